@@ -185,7 +185,7 @@ def programs(root: Path, architecture: str, again: str) -> list[Symlink]:
 
 
 def place(root: Path, found: list[Symlink]) -> None:
-    SetupWork(root=root).place(
+    SetupWork(root=root).install(
         [link for link in found if not link.is_contested and link.command not in OWN_COMMANDS[1:]], []
     )
 

@@ -157,7 +157,7 @@ def cib_xml(
     """A CIB as text.
 
     `options`: the cluster options by name, or their `nvpair`s. `nodes`: how many, or their `node`s. `sections`: what follows the
-    constraints, such as `rsc_defaults`. `header`: the attributes of the element `cib`.
+    constraints, such as `parse_rsc_defaults`. `header`: the attributes of the element `cib`.
     """
     pairs = options if isinstance(options, str) else nvpairs("o", options)
     members = (

@@ -54,7 +54,7 @@ def nothing_is_left_on_this_machine() -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def no_peer_installed(monkeypatch: pytest.MonkeyPatch) -> None:
     """The XML follows the schemas of an installed Pacemaker; a test that is about them sets its own."""
-    monkeypatch.setattr(output_schema, "PLACE", "/nonexistent")
+    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", "/nonexistent")
 
 
 def pytest_configure() -> None:

@@ -10,17 +10,17 @@ from collections.abc import Iterator
 
 from lxml import html
 
-from quorate.console.reading.look import look
+from quorate.console.reading.look import build_snapshot
 from quorate.console.reading.status import status as console_status
 from quorate.core.doctor import MachineFacts, Running, examine
 from quorate.model.cib import Cib
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.zones import UTC, LocalTime
 from quorate.tools.doctor import text as doctor_text
 from quorate.tools.doctor.gathering import Gathered
-from quorate.tools.explain.overview import overview
+from quorate.tools.explain.overview import format_overview
 from quorate.tools.monitor.status import build
 from quorate.tools.monitor.text import BANNER_MARK, render
 from tests.console.standin import StandIn, application
@@ -114,9 +114,9 @@ def told(found: StatusReply) -> Iterator[tuple[str, str]]:
     lines = render(build(cib.root, now, reply=found)).splitlines()
     first = [line for line in lines if line.startswith(BANNER_MARK) or any(each in line for each in _IN_REST)]
     yield "crm status", "\n".join(first or ["(no line of its own above the summary)"])
-    yield "quorate explain", overview(cib.root, NOW, found, as_json=False)
+    yield "quorate explain", format_overview(cib.root, NOW, found, as_json=False)
     yield "quorate doctor", _doctor(found, cib)
-    page = console_status(look(found, now), {})
+    page = console_status(build_snapshot(found, now), {})
     yield "console, first page", _console(StandIn(page))
     yield "API, verdict of /status", f"{page.verdict.level}: {page.verdict.text} [{page.verdict.command}]"
 
@@ -128,12 +128,12 @@ def _doctor(found: StatusReply, cib: Cib) -> str:
         for each in found.arbiters
         if each.last == "silent"
     ]
-    tried = {node.name: Tried(worked_at=NOW - 3600, device="power") for node in found.nodes}
+    tried = {node.name: FencingAttempts(worked_at=NOW - 3600, device="power") for node in found.nodes}
     machine, settings = MachineFacts(problems=tuple(silent)), clusters.sized(len(found.nodes))
     facts = clusters.facts(settings, cib, now=NOW, tried=tried, machine=machine, running=Running(status=found))
     diagnosis = examine(facts)
     gathered = Gathered(facts=facts, looked="quorate.toml, this machine and the running cluster")
-    paragraphs = doctor_text.text(diagnosis, gathered).split("\n\n")[1:]
+    paragraphs = doctor_text.format_report(diagnosis, gathered).split("\n\n")[1:]
     return "\n".join([*paragraphs[:-1][:2], "...", paragraphs[-1].splitlines()[-1]])
 
 

@@ -103,16 +103,16 @@ async def join(name: str, *, config: str | os.PathLike[str] | None = None) -> Gr
     long as the node's manager is not ready, so limit it with `asyncio.timeout`.
     """
     try:
-        where = places.places(places.load_settings(places.config_path(None if config is None else os.fspath(config))))
+        paths = places.places(places.load_settings(places.config_path(None if config is None else os.fspath(config))))
     except (places.PlaceError, settings.SettingsError) as error:
         raise Ended(str(error)) from None
-    made = Group(name)
+    group = Group(name)
     try:
-        await made._begin(where.engine_socket)
+        await group._connect(paths.engine_socket)
     except BaseException:
-        await made.leave()
+        await group.leave()
         raise
-    return made
+    return group
 
 
 class Group:
@@ -128,9 +128,9 @@ class Group:
         self._events: deque[Event] = deque()
         self._waiting_bytes = 0
         self._arrived = asyncio.Event()
-        self._room = asyncio.Event()
-        self._room.set()
-        self._ended: Ended | None = None
+        self._may_read = asyncio.Event()
+        self._may_read.set()
+        self._end_error: Ended | None = None
         self._sending: dict[int, asyncio.Future[None]] = {}
         self._last_token = 0
         self._writer: asyncio.StreamWriter | None = None
@@ -150,34 +150,34 @@ class Group:
         """
         if len(payload) > MESSAGE_BYTES_MAX:
             raise MessageLost(f"{len(payload)} bytes are more than the {MESSAGE_BYTES_MAX} of one message: cut it")
-        if self._ended is not None or self._writer is None:
-            raise self._ended or Ended(f"group {self.name} has been left")
+        if self._end_error is not None or self._writer is None:
+            raise self._end_error or Ended(f"group {self.name} has been left")
         self._last_token += 1
         token = self._last_token
-        fate = self._sending[token] = asyncio.get_running_loop().create_future()
-        self._room.set()  # Its outcome arrives behind the events not yet read, so reading must resume.
+        outcome = self._sending[token] = asyncio.get_running_loop().create_future()
+        self._may_read.set()  # Its outcome arrives behind the events not yet read, so reading must resume.
         request = applications.GroupSend(token=token, payload=bytes(payload))
         self._writer.write(frames.frame(applications.encode(request)))
         try:
             await self._writer.drain()
-            await fate
+            await outcome
         except ConnectionError:
-            await asyncio.wait([fate])  # The reader task reports the cause.
-            fate.result()
+            await asyncio.wait([outcome])  # The reader task reports the cause.
+            outcome.result()
         finally:
             self._sending.pop(token, None)
 
     async def receive(self) -> Event:
         """Return the next view or message, in order. Raises Ended after the last one."""
         while not self._events:
-            if self._ended is not None:
-                raise self._ended
+            if self._end_error is not None:
+                raise self._end_error
             self._arrived.clear()
             await self._arrived.wait()
         event = self._events.popleft()
         self._waiting_bytes -= _size(event)
         if len(self._events) < _EVENTS_MAX // 2:
-            self._room.set()
+            self._may_read.set()
         return event
 
     def __aiter__(self) -> Group:
@@ -210,7 +210,7 @@ class Group:
     ) -> None:
         await self.leave()
 
-    async def _begin(self, path: Path) -> None:
+    async def _connect(self, path: Path) -> None:
         try:
             reader, self._writer = await asyncio.open_unix_connection(str(path))
         except PermissionError:
@@ -218,20 +218,20 @@ class Group:
         except OSError as error:
             raise Ended(f"{path}: no engine answers ({error.strerror}); is the node running (`quorate run`)?") from None
         self._writer.write(frames.frame(applications.encode(applications.GroupJoin(name=self.name))))
-        self._task = asyncio.create_task(self._read(reader))
+        self._task = asyncio.create_task(self._read_events(reader))
         while self._view is None:
-            if self._ended is not None:
-                raise self._ended
+            if self._end_error is not None:
+                raise self._end_error
             self._arrived.clear()
             await self._arrived.wait()
 
-    async def _read(self, reader: asyncio.StreamReader) -> None:
+    async def _read_events(self, reader: asyncio.StreamReader) -> None:
         incoming = frames.FrameReader(_FRAME_MAX)
         cause = "the engine of this node has ended"
         try:
             while data := await reader.read(_READ_BYTES):
-                for one in incoming.feed(data):
-                    self._hear(applications.decode_event(one))
+                for payload in incoming.feed(data):
+                    self._on_event(applications.decode_event(payload))
                 if self._waiting_bytes > _WAITING_BYTES_MAX:
                     cause = (
                         f"{len(self._events)} events of {self._waiting_bytes} bytes wait to be received while this program sends; "
@@ -239,8 +239,8 @@ class Group:
                     )
                     break
                 if len(self._events) >= _EVENTS_MAX and not self._sending:
-                    self._room.clear()
-                await self._room.wait()
+                    self._may_read.clear()
+                await self._may_read.wait()
         except ConnectionError:
             pass  # The engine closed the connection with data still unread.
         except OSError as error:
@@ -251,38 +251,38 @@ class Group:
         if self._writer is not None:
             self._writer.close()  # This tells the engine that the member has left.
 
-    def _hear(self, event: applications.GroupEvent) -> None:
+    def _on_event(self, event: applications.GroupEvent) -> None:
         match event:
             case applications.GroupView():
                 self.node = event.node
                 self._view = View(id=event.id, members=event.members, together=event.together)
-                self._keep(self._view)
+                self._enqueue(self._view)
             case applications.GroupMessage(token=token):
                 is_own = token is not None
-                self._keep(Message(sender=event.sender, payload=event.payload, is_own=is_own))
-                fate = self._sending.get(token) if token is not None else None
-                if fate is not None and not fate.done():
-                    fate.set_result(None)
+                self._enqueue(Message(sender=event.sender, payload=event.payload, is_own=is_own))
+                outcome = self._sending.get(token) if token is not None else None
+                if outcome is not None and not outcome.done():
+                    outcome.set_result(None)
             case applications.GroupLost(token=token, cause=cause):
-                fate = self._sending.get(token)
-                if fate is not None and not fate.done():
-                    fate.set_exception(MessageLost(f"a message to group {self.name}: {cause}"))
+                outcome = self._sending.get(token)
+                if outcome is not None and not outcome.done():
+                    outcome.set_exception(MessageLost(f"a message to group {self.name}: {cause}"))
             case applications.GroupEnded(cause=cause):
                 self._end(cause)
         self._arrived.set()
 
-    def _keep(self, event: Event) -> None:
+    def _enqueue(self, event: Event) -> None:
         self._events.append(event)
         self._waiting_bytes += _size(event)
 
     def _end(self, cause: str) -> None:
         """End the membership. Only the first cause is kept. Events that arrived earlier can still be received."""
-        if self._ended is None:
-            self._ended = Ended(f"group {self.name}: {cause}")
-        for fate in self._sending.values():
-            if not fate.done():
-                fate.set_exception(self._ended)
-        self._room.set()
+        if self._end_error is None:
+            self._end_error = Ended(f"group {self.name}: {cause}")
+        for outcome in self._sending.values():
+            if not outcome.done():
+                outcome.set_exception(self._end_error)
+        self._may_read.set()
         self._arrived.set()
 
 

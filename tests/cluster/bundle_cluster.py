@@ -46,7 +46,7 @@ class BundleCluster:
         self.stack = QuorateStack()
         if problem := self.stack.missing():
             pytest.skip(problem)
-        stand_in = f'#!/bin/sh\nexec {shlex.join(python.file(podman.__file__))} "$@"\n'
+        stand_in = f'#!/bin/sh\nexec {shlex.join(python.script_argv(podman.__file__))} "$@"\n'
         plan = self.stack.plan(
             MEMBERS, two_node=True, observe=[FLOATING], files=_OF_PODMAN if ARCHIVE else {STAND_IN: (stand_in, 0o755)}
         )

@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
+from quorate.model.messages.rights import ROWS, RequestRights, Share, format_grants
 from quorate.model.settings.agreed import Agreed
 
 from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - fixtures
@@ -73,8 +73,10 @@ def test_each_role_gets_what_the_table_says(cluster: PeopleCluster, agreed: Agre
             for kind, sample in given.items():
                 within, beyond = next(answers), next(answers) if sample.beyond is not None else None
                 row = next(row for row in ROWS if row.request is kind)
-                if not is_as_said(row, granted(row)[column], within, beyond, has_beyond=sample.beyond is not None):
-                    wrong.append((user, kind.__name__, granted(row)[column], within, beyond))
+                if not is_as_said(
+                    row, format_grants(row)[column], within, beyond, has_beyond=sample.beyond is not None
+                ):
+                    wrong.append((user, kind.__name__, format_grants(row)[column], within, beyond))
     assert wrong == []
 
 

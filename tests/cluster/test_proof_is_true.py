@@ -15,10 +15,10 @@ from typing import Any
 
 import pytest
 
-from quorate.analysis.proof.cases import cases
-from quorate.analysis.proof.proof import formed, prove
+from quorate.analysis.proof.cases import all_cases
+from quorate.analysis.proof.proof import form_cluster, prove
 from quorate.analysis.proof.times import recorded_times
-from quorate.analysis.proof.verdicts import Verdict, Word
+from quorate.analysis.proof.verdicts import FaultOutcome, Verdict
 from quorate.lab import LaboratoryError
 from quorate.lab.kernel import boottime_ns
 from quorate.lab.stacks import FLOATING, StackError
@@ -54,19 +54,19 @@ class Told:
         for node in NODES:
             for key, ms in recorded_times(str(Path(cluster.lab.directory, node, "lib/quorate")), node).items():
                 measured[key] = max(ms, measured.get(key, 0))
-        proved, _ = formed(settings, cib, measured)
-        self.all_rows = [fault.text for fault in cases(proved)]
-        (self.serving,) = proved.watch.where("address")
+        proved, _ = form_cluster(settings, cib, measured)
+        self.all_rows = [fault.text for fault in all_cases(proved)]
+        (self.serving,) = proved.watch.serving_nodes("address")
         self.other = next(node for node in NODES if node != self.serving)
         texts = [self.text(row) for row in rows]
-        self._proof = prove(settings, cib, chosen=lambda fault: fault.text in texts, seeds=1, recorded=measured)
+        self._proof = prove(settings, cib, select=lambda fault: fault.text in texts, seeds=1, recorded=measured)
 
     def text(self, row: str) -> str:
         return row.format(active=self.serving, other=self.other)
 
     def verdict(self, row: str) -> Verdict:
         found = self._proof.find(self.text(row))
-        assert found is not None and found.is_played, f"the proof does not play {self.text(row)!r}: {found}"
+        assert found is not None and found.is_simulated, f"the proof does not play {self.text(row)!r}: {found}"
         return found
 
 
@@ -139,7 +139,7 @@ def _play(played: Played, row: str, after: contextlib.ExitStack) -> tuple[Ending
     fenced = {names[node] for node in (*verdict.worst.fenced, *verdict.worst.struck)} - hit
     struck = boottime_ns()
     played.kind.rows[row](Ground(cluster, active, other, after))
-    time.sleep(STAYS_S if verdict.word >= Word.STAYS_DOWN else SEEN_S)
+    time.sleep(STAYS_S if verdict.word >= FaultOutcome.STAYS_DOWN else SEEN_S)
     told_ending = (ends, fenced)
 
     def ending() -> Ending:

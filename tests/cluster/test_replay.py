@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.replay.player import Player
-from quorate.analysis.replay.sources import find
+from quorate.analysis.replay.sources import find_recordings
 from quorate.cli import replay
 from quorate.lab.kernel import boottime_ns
 
@@ -54,7 +54,7 @@ def test_a_takeover_is_played_again(cluster: Cluster, tmp_path: Path) -> None:
         assert set(modes) == {"700", "600"}
     cluster.lab.run(others[0], ["sleep", "2"])  # what was heard is written within a second
     fetch(cluster, others, tmp_path)
-    found = find(tmp_path)
+    found = find_recordings(tmp_path)
     assert not found.problems and sorted(found.films) == others
     for films in found.films.values():
         for film in films:
@@ -73,7 +73,7 @@ def test_a_report_brings_the_recordings_of_all_nodes_without_secrets(cluster: Cl
     cluster.lab.run("n1", ["sh", "-c", "cd /run && crm_report -f 1h played"])
     path = tmp_path / "played.tar.bz2"
     path.write_bytes(base64.b64decode(cluster.lab.run("n1", ["base64", "-w0", "/run/played.tar.bz2"]).stdout))
-    found = find(path)
+    found = find_recordings(path)
     assert not found.problems and sorted(found.films) == sorted(NODES)
     for films in found.films.values():
         player = Player(films[-1])

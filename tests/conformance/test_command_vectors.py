@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.conformance.shared import has_judge, judge, recorded
 
 FLOOR = Path(__file__).with_name("command_floor.json")
@@ -46,7 +46,7 @@ def run(vector: dict[str, Any], cibs: Path, compare: ModuleType, place: Path) ->
         "QUORATE_RUN": str(place),
     }
     environ |= {key: value.replace("@DIR@", folder) for key, value in vector.get("env", {}).items()}
-    call, out, err = captured(name, *arguments, environ=environ, stdin=stdin.encode(), cwd=folder)
+    call, out, err = capturing_invocation(name, *arguments, environ=environ, stdin=stdin.encode(), cwd=folder)
     code = pacemaker_commands.execute(call)
     left = {
         each.name: compare.neutral(each.read_text(errors="replace"), folder)

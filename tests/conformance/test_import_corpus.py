@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.model.cib import Cib, options_at
-from quorate.model.migration.configuration import differences, first_cib, where_it_ran
+from quorate.model.migration.configuration import active_nodes_by_resource, differences, first_cib
 from quorate.model.migration.members import Member
 from tests.conformance.shared import shared
 
@@ -26,7 +26,7 @@ def test_every_configuration_of_the_corpus_can_be_taken_over() -> None:
         ]
         first = first_cib(cib, members, cluster="shop", version="1", engine="heartbeat")
         assert options_at(first, 0).maintenance_mode, path.name
-        assert where_it_ran(first) == {
-            resource: kept for resource, nodes in where_it_ran(cib).items() if (kept := nodes & set(names))
+        assert active_nodes_by_resource(first) == {
+            resource: kept for resource, nodes in active_nodes_by_resource(cib).items() if (kept := nodes & set(names))
         }, path.name
         list(differences(cib, members, 0))

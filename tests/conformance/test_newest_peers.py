@@ -125,7 +125,7 @@ def test_the_newest_schemas_are_followed(
     ]
     assert max(versions) <= number(ROWS[ANSWERS])
 
-    monkeypatch.setattr(output_schema, "PLACE", str(place / "api"))
+    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(place / "api"))
     schema = etree.RelaxNG(etree.parse(str(place / ANSWERS)))
     refused = {}
     for seed in range(commands.LINES):

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.tools.invocation import captured
-from quorate.tools.shell.language.render import meaning
+from quorate.tools.invocation import capturing_invocation
+from quorate.tools.shell.language.render import canonical_form
 from quorate.tools.shell.levels.configure_load import load
 from quorate.tools.shell.session import Session
 from tests.conformance.shared import shared
@@ -24,13 +24,13 @@ EMPTY = (
 
 
 def _session(path: Path) -> Session:
-    return Session(captured("crm", environ={"CIB_file": str(path)})[0])
+    return Session(capturing_invocation("crm", environ={"CIB_file": str(path)})[0])
 
 
 def _objects(session: Session) -> dict[tuple[str, str], object]:
     return {
         (each.keyword, each.id): (
-            meaning(each.element),
+            canonical_form(each.element),
             [m.get("id") for m in each.element if m.tag in ("primitive", "group")],
         )
         for each in session.staged.objects()

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.conformance.shared import recorded
 
 FLOOR = Path(__file__).with_name("shell_floor.json")
@@ -58,7 +58,7 @@ def run(vector: dict[str, Any], initial: str, place: Path) -> tuple[int, str, st
     for name, text in (vector.get("files") or {}).items():
         (place / name).write_text(text)
     arguments = [word.replace("<DIR>", str(place)) for word in vector["argv"]]
-    call, out, _ = captured(
+    call, out, _ = capturing_invocation(
         *arguments,
         environ={"CIB_file": str(cib), "HOME": str(place / "home"), "TERM": "dumb"},
         stdin=(vector.get("stdin") or "").replace("<DIR>", str(place)).encode(),
@@ -111,7 +111,7 @@ def test_what_is_shown_can_be_loaded(tmp_path: Path, capsys: pytest.CaptureFixtu
         scratch.mkdir()
         vector = {**vector, "files": {"F1": vector["input"]}}
         code, _, after = run(vector, base, scratch)
-        shown = captured("crm", "configure", "show", environ={"CIB_file": str(scratch / "cib.xml")})
+        shown = capturing_invocation("crm", "configure", "show", environ={"CIB_file": str(scratch / "cib.xml")})
         assert pacemaker_commands.execute(shown[0]) == 0
         same = meaning(configuration(after)) == meaning(configuration(vector["configuration"]))
         reached["runs"] += 1

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor import output_schema
 from tests.conformance.shared import recorded
 
@@ -41,7 +41,7 @@ def measure(place: Path) -> dict[str, dict[str, int]]:
         path = str(place / "status_cibs" / f"{entry['cib']}.xml")
         for run in entry["runs"]:
             argv = [path if word == "CIB" else word for word in run["argv"]]
-            call, out, _ = captured(argv[0], *argv[1:], environ={"CIB_file": path, "TZ": "UTC"})
+            call, out, _ = capturing_invocation(argv[0], *argv[1:], environ={"CIB_file": path, "TZ": "UTC"})
             try:
                 code = pacemaker_commands.execute(call)
             except Exception as error:  # counted as a difference; the floor tells
@@ -63,7 +63,7 @@ def test_no_fewer_recorded_runs_match_than_the_floor(
         pytest.skip(f"{sum(f['runs'] for f in floor.values())} recorded runs are not here (set QUORATE_SHARED)")
     monkeypatch.setenv("TZ", "UTC")
     (tmp_path / "resources-2.24.rng").touch()  # the schema of the recorded version
-    monkeypatch.setattr(output_schema, "PLACE", str(tmp_path))
+    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(tmp_path))
     reached = measure(place)
     with capsys.disabled():
         print(

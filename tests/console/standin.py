@@ -14,10 +14,10 @@ from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console.api.routes import routes as api
-from quorate.console.cluster import Refused, Visitor
+from quorate.console.cluster import Principal, Refused
 from quorate.console.pages.routes import routes
-from quorate.console.values import Act, Change, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
-from quorate.console.web.page import refusal
+from quorate.console.values import Change, ConsoleAction, Done, Effects, Fencing, Proof, Status, Text, TimeLine, Why
+from quorate.console.web.page import refusal_response
 from quorate.model.messages.protocol import StatusReply
 
 from . import samples
@@ -30,22 +30,22 @@ class StandIn:
 
     def __init__(self, status: Status = samples.HEALTHY) -> None:
         self.status_now = status
-        self.done: list[tuple[Act | str, str]] = []
+        self.done: list[tuple[ConsoleAction | str, str]] = []
         self.refuses: Refused | None = None
         self.is_down = False
 
-    async def status(self, who: Visitor) -> Status:
+    async def status(self, who: Principal) -> Status:
         if self.is_down:
             raise Refused(503, "no-manager", "The manager of db2 does not answer.")
         return self.status_now
 
-    async def why(self, who: Visitor, resource: str) -> Why:
+    async def why(self, who: Principal, resource: str) -> Why:
         return samples.why(resource)
 
-    async def fencing(self, who: Visitor) -> tuple[Fencing, ...]:
+    async def fencing(self, who: Principal) -> tuple[Fencing, ...]:
         return ()
 
-    async def incident(self, who: Visitor, name: str) -> TimeLine:
+    async def incident(self, who: Principal, name: str) -> TimeLine:
         known = {each.id: each for each in self.status_now.incidents}
         if name not in known and name != samples.LOSS.id:
             raise Refused(404, "no-such-incident", f"There is no incident {name}.")
@@ -53,35 +53,37 @@ class StandIn:
         incident = incident if name != samples.LOSS.id else samples.TIME_LINE.incident
         return replace(samples.TIME_LINE, incident=incident, questions=self.status_now.questions)
 
-    async def configuration(self, who: Visitor) -> bytes:
+    async def configuration(self, who: Principal) -> bytes:
         return b"<cib/>"
 
-    async def effects(self, who: Visitor, act: Act) -> Effects:
+    async def effects(self, who: Principal, act: ConsoleAction) -> Effects:
         return replace(samples.EFFECTS, etag=self.status_now.etag)
 
-    async def do(self, who: Visitor, act: Act, *, etag: str = "", request: str = "", wait_s: float = 0) -> Done:
+    async def do(
+        self, who: Principal, act: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
+    ) -> Done:
         return self._do(act, etag, request)
 
-    async def stage(self, who: Visitor, configuration: bytes) -> Change:
+    async def stage(self, who: Principal, configuration: bytes) -> Change:
         return samples.CHANGE
 
-    async def change(self, who: Visitor, name: str) -> Change:
+    async def change(self, who: Principal, name: str) -> Change:
         return replace(samples.CHANGE, id=name)
 
-    async def commit(self, who: Visitor, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
+    async def commit(self, who: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
         return self._do(f"commit {name}", etag, "")
 
-    async def drop(self, who: Visitor, name: str) -> None:
+    async def drop(self, who: Principal, name: str) -> None:
         self.done.append((f"drop {name}", ""))
 
-    async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
+    async def proofs(self, who: Principal) -> tuple[Proof, ...]:
         return samples.PROOFS
 
-    async def prove(self, who: Visitor, change: str = "") -> Proof:
+    async def prove(self, who: Principal, change: str = "") -> Proof:
         self.done.append((f"prove {change}", ""))
         return samples.PROOFS[0]
 
-    async def events(self, who: Visitor) -> AsyncIterator[str]:
+    async def events(self, who: Principal) -> AsyncIterator[str]:
         last = ""
         while True:
             if last != self.status_now.etag:
@@ -92,7 +94,7 @@ class StandIn:
     async def reply(self) -> StatusReply:
         raise AssertionError("this is for the metrics; no page asks for it")
 
-    def _do(self, act: Act | str, etag: str, request: str) -> Done:
+    def _do(self, act: ConsoleAction | str, etag: str, request: str) -> Done:
         if self.refuses is not None:
             raise self.refuses
         if etag != self.status_now.etag and not isinstance(act, str):
@@ -107,14 +109,14 @@ class Entrance:
     def __init__(self, app: ASGIApp, headers: dict[str, str]) -> None:
         self._app = app
         self._headers = [(name.lower().encode(), value.encode()) for name, value in headers.items()]
-        self.who = Visitor("root", "configure")
+        self.who = Principal("root", "configure")
         self.is_hanging = False
         self.is_busy = False  # it refuses, as the guard does who counts the requests
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self.is_busy:
             refused = Refused(429, "too-many-requests", "These are more than 10 requests a second. Wait a moment.")
-            return await refusal(Request(scope), refused)(scope, receive, send)
+            return await refusal_response(Request(scope), refused)(scope, receive, send)
         while self.is_hanging:
             await asyncio.sleep(0.05)
 

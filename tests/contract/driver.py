@@ -23,7 +23,7 @@ from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation.campaigns.group.changes import NETWORKS
-from quorate.simulation.campaigns.group.changes import agreed as agreed_settings
+from quorate.simulation.campaigns.group.changes import make_settings as agreed_settings
 from quorate.simulation.campaigns.group.cluster import EngineNode, engine_configuration
 from quorate.simulation.network import Network
 from quorate.simulation.world import World
@@ -130,7 +130,7 @@ class SimulatedDriver:
         self._nodes[node].request(request)
 
     def drop_manager(self, node: int) -> None:
-        self._nodes[node].manager_gone("dropped")
+        self._nodes[node].on_manager_gone("dropped")
         self._events[node] = []
 
     def events(self, node: int) -> list[group.EngineEvent]:

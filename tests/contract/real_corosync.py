@@ -209,7 +209,7 @@ class CorosyncCluster(RealCluster):
         """Of what the node's quorate.toml says."""
         settings = Settings.parse(node.config.read_text(), str(node.config))
         key_file = node.directory / "corosync.key"
-        text = corosync_conf.write(settings, log_file=f"{node.directory}/corosync.log", key_file=str(key_file))
+        text = corosync_conf.format_conf(settings, log_file=f"{node.directory}/corosync.log", key_file=str(key_file))
         provider = "    provider: corosync_votequorum\n"
         node.conf.write_text(text.replace(provider, provider + self.quorum) + ORDINARY)
 

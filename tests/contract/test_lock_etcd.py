@@ -162,7 +162,7 @@ def test_an_endpoint_that_hangs_or_does_not_tell_what_it_did_stops_nothing(tmp_p
             store = EtcdStore(chosen, run_directory=tmp_path)
             assert store.load().is_new is is_new
             store.close()
-            store._gateway._turn = endpoints.index(tells_nothing)  # it is asked first again
+            store._gateway._endpoint_index = endpoints.index(tells_nothing)  # it is asked first again
             store.write(batch(Lock(name="web", owner="n1", token=7, lease_ms=5), is_settled=True))
             store.write(batch(Lock(name="web", owner="n1", token=8, lease_ms=5)))
             store.close()

@@ -17,8 +17,8 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from quorate.console.metrics.drbd import Drbd, resources_of
-from quorate.console.metrics.page import text, text_of_durations
+from quorate.console.metrics.drbd import Drbd, parse_resources
+from quorate.console.metrics.page import format_durations, format_metrics
 from quorate.model.messages.protocol import OpenQuestion, StatusReply
 from tests.build import monitored
 from tests.unit.console import clusters
@@ -43,7 +43,7 @@ DC_INSTANCE = (
 
 def page_of(reply: StatusReply, number: int) -> bytes:
     """What the node with this number tells."""
-    return text(facts(msgspec.structs.replace(reply, node=f"db{number}", node_id=number)))
+    return format_metrics(facts(msgspec.structs.replace(reply, node=f"db{number}", node_id=number)))
 
 
 def troubles() -> Iterator[bytes]:
@@ -57,17 +57,17 @@ def troubles() -> Iterator[bytes]:
         arbiters=(clusters.arbiter("silent"),),
         questions=(question,),
     )
-    drbd = Drbd(resources=resources_of(DRBD), split_brains=(("data", "0"),))
-    yield text(facts(ill, missing=frozenset({"/dev/shared"}), drbd=drbd))
+    drbd = Drbd(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
+    yield format_metrics(facts(ill, missing=frozenset({"/dev/shared"}), drbd=drbd))
     states = clusters.state(1, clusters.ON_DB1) + clusters.state(2, clusters.ON_DB2)
     maintained = clusters.demo_cib(states, options=clusters.pair("maintenance-mode", "true"))
     upgraded = msgspec.structs.replace(STOPPED, cluster="upgraded", cib=maintained, fences=(clusters.fence("success"),))
-    yield text(facts(upgraded))
-    yield text(facts(msgspec.structs.replace(upgraded, node="db2", version="0.2.0")))
-    yield text(facts(None))
+    yield format_metrics(facts(upgraded))
+    yield format_metrics(facts(msgspec.structs.replace(upgraded, node="db2", version="0.2.0")))
+    yield format_metrics(facts(None))
     twice, more, _ = MATRIX["a service runs on two nodes"]
-    yield text(facts(msgspec.structs.replace(twice.reply(**more), cluster="twice")))
-    yield text(facts(msgspec.structs.replace(HEALTHY, cluster="storage", cib=with_a_set_away())))
+    yield format_metrics(facts(msgspec.structs.replace(twice.reply(**more), cluster="twice")))
+    yield format_metrics(facts(msgspec.structs.replace(HEALTHY, cluster="storage", cib=with_a_set_away())))
 
 
 def with_a_set_away() -> bytes:
@@ -229,8 +229,8 @@ def test_each_panel_of_the_own_dashboard_shows_something(server: Prometheus, pan
 
 @pytest.mark.parametrize("reply", [*JOBS.values(), None])
 def test_promtool_has_nothing_to_say_of_the_page(reply: StatusReply | None) -> None:
-    known = Drbd(resources=resources_of(DRBD), split_brains=(("data", "0"),))
-    page = text(facts(reply, drbd=known)) + text_of_durations({"pacemaker": 0.01})
+    known = Drbd(resources=parse_resources(DRBD), split_brains=(("data", "0"),))
+    page = format_metrics(facts(reply, drbd=known)) + format_durations({"pacemaker": 0.01})
     checked = subprocess.run([prometheus.TOOL, "check", "metrics"], input=page, capture_output=True)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, b"", b"")
 
@@ -324,7 +324,7 @@ def test_alerts_wait_for_what_passes_by_itself(reply: StatusReply, minutes: int,
 )
 def test_a_person_is_called_when_nobody_else_repairs_it(name: str, minutes: int, expected: str, tmp_path: Path) -> None:
     state, more, _ = MATRIX[name]
-    check_firing(tmp_path, text(facts(state.reply(**more))), minutes, expected)
+    check_firing(tmp_path, format_metrics(facts(state.reply(**more))), minutes, expected)
 
 
 def test_a_node_that_does_not_answer_any_more_is_told(tmp_path: Path) -> None:
@@ -350,4 +350,4 @@ def test_a_peer_without_a_disk_on_purpose_is_no_danger(
 ) -> None:
     peer = {"volume": 0, "peer-disk-state": disk, "peer-client": is_client}
     told = json.dumps([{"name": "data", "connections": [{"peer-node-id": 2, "peer_devices": [peer]}]}]).encode()
-    check_firing(tmp_path, text(facts(HEALTHY, drbd=Drbd(resources=resources_of(told)))), 30, expected)
+    check_firing(tmp_path, format_metrics(facts(HEALTHY, drbd=Drbd(resources=parse_resources(told)))), 30, expected)

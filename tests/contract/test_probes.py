@@ -151,7 +151,7 @@ def test_an_address_used_twice_shows_two_cards(network: Network) -> None:
 
 def test_two_links_over_one_switch_are_no_address_used_twice(network: Network, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each machine answers for all its addresses by both cards."""
-    monkeypatch.setattr(link_watch, "LOOK_SECONDS", 0.5)
+    monkeypatch.setattr(link_watch, "PROBE_SECONDS", 0.5)
     second = {"node": "10.92.0.1", "gateway": "10.92.0.2"}
     for machine, own in second.items():
         there = network.namespace(machine)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorate.host.manager.absent_nodes import Refusals, refused, refused6
+from quorate.host.manager.absent_nodes import Refusals, parse_refusal, parse_refusal6
 from quorate.model.engine import group
 from quorate.model.settings import UdpLink
 
@@ -55,5 +55,5 @@ def test_a_kernel_without_an_engine_is_heard_and_a_busy_port_is_not(version: int
 
 @pytest.mark.parametrize("length", range(0, 60, 3))
 def test_what_is_cut_short_says_nothing(length: int) -> None:
-    assert refused(b"\x45" + bytes(length)) is None
-    assert refused6(b"\x01\x04" + bytes(min(length, 40))) is None
+    assert parse_refusal(b"\x45" + bytes(length)) is None
+    assert parse_refusal6(b"\x01\x04" + bytes(min(length, 40))) is None

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.slowness import cause
-from quorate.host.agents.looks import Subject, command, read
+from quorate.core.slowness import diagnose_wait
+from quorate.host.agents.looks import SampleTarget, decode_sample, sampler_argv
 from quorate.model.agents.waits import WaitSample
 from quorate.model.words import in_words
 from tests.waiting import until
@@ -40,10 +40,10 @@ def nobody_looks_on() -> Iterator[None]:
 
 def look_at(pid: int, service: tuple[int, ...] = ()) -> WaitSample:
     """It may hang afterwards, where a file system does."""
-    program = subprocess.Popen(command(Subject(pid, processes=service), 1.0), stdout=subprocess.PIPE)
+    program = subprocess.Popen(sampler_argv(SampleTarget(pid, processes=service), 1.0), stdout=subprocess.PIPE)
     assert program.stdout is not None
     with program.stdout:
-        found = read(program.stdout.readline())
+        found = decode_sample(program.stdout.readline())
     program.kill()
     _looking.append(program)
     assert found is not None
@@ -53,7 +53,7 @@ def look_at(pid: int, service: tuple[int, ...] = ()) -> WaitSample:
 def says(pid: int, code: str, *words: str, service: tuple[int, ...] = ()) -> str:
     """The sentence. `code`: of what is at the end."""
     look = look_at(pid, service)
-    found = cause(look)
+    found = diagnose_wait(look)
     assert found is not None, look
     text = in_words(found.said)
     assert found.code == code, (text, look)
@@ -214,7 +214,7 @@ def test_a_log_that_takes_nothing(tmp_path: Path) -> None:
 
 def test_an_agent_that_works() -> None:
     with operation("while :; do :; done") as process:
-        found = cause(look_at(process.pid))
+        found = diagnose_wait(look_at(process.pid))
         assert found is not None and found.code in ("busy", "no-processor")  # as the machine has time for it
 
 
@@ -385,7 +385,7 @@ def test_a_lock_of_an_open_file(tmp_path: Path) -> None:
         program = f"import fcntl; fcntl.fcntl(open('{tmp_path}/lock', 'w'), fcntl.F_OFD_SETLKW, bytes({list(whole)}))"
         with operation(f'{PYTHON} -IS -c "{program}"') as process:
             until(lambda: "fcntl_setlk" in _stacks(process.pid))
-            found = cause(look_at(process.pid))
+            found = diagnose_wait(look_at(process.pid))
             assert found is not None and f"waited for a lock on {tmp_path}/lock" in in_words(found.said)
             assert found.code == "lock-of-unknown" or f"PID {os.getpid()}" in in_words(found.said)
 
@@ -395,14 +395,14 @@ def test_a_deadlock_in_a_program_gets_no_sentence() -> None:
         f'{PYTHON} -IS -c "import _thread; lock = _thread.allocate_lock(); lock.acquire(); lock.acquire()"'
     ) as process:
         until(lambda: "futex" in _stacks(process.pid))
-        assert cause(look_at(process.pid)) is None
+        assert diagnose_wait(look_at(process.pid)) is None
 
 
 def test_two_causes_at_once_get_no_sentence(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     with operation(f"cat {tmp_path}/fifo & sleep 67 & wait") as process:
         until(lambda: does(process.pid, "cat") and does(process.pid, "sleep"))
-        assert cause(look_at(process.pid)) is None
+        assert diagnose_wait(look_at(process.pid)) is None
 
 
 def test_a_helper_that_sleeps_is_not_blamed_for_a_deadlock() -> None:
@@ -410,4 +410,4 @@ def test_a_helper_that_sleeps_is_not_blamed_for_a_deadlock() -> None:
     program = "import _thread; lock = _thread.allocate_lock(); lock.acquire(); lock.acquire()"
     with operation(f'sleep 68 & {PYTHON} -IS -c "{program}"') as process:
         until(lambda: "futex" in _stacks(process.pid) and does(process.pid, "sleep"))
-        assert cause(look_at(process.pid)) is None
+        assert diagnose_wait(look_at(process.pid)) is None

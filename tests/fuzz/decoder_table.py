@@ -111,12 +111,12 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "model.options.option:Option.parse": _options,
     "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),
     "model.signed:read": _signed,
-    "model.state.files:unsealed": lambda module, case: module.unsealed(1, as_bytes(case)),
+    "model.state.files:unsealed": lambda module, case: module.decode_generation(1, as_bytes(case)),
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
     "tools.shell.language.lexer:lines_of": lambda module, case: module.lines_of(as_text(case)),
     "tools.shell.language.parse:parse": lambda module, case: module.parse(lexer.split(as_text(case)) or ["a"], CONTEXT),
-    "tools.shell.main:parse_line": lambda module, case: module.parse_line(_words(case)),
+    "tools.shell.main:parse_line": lambda module, case: module.parse_command_line(_words(case)),
 }
 
 # Exceptions by which a decoder refuses its input, where its docstring does not name them.
@@ -231,12 +231,12 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.options.option:Option.parse": ("10", "10s", "true", "b", "50%", "-INFINITY", "PT10S"),
     "model.posix.syntax:Parser": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
     "model.rules.date_spec:parse_range": ("1-5",),
-    "model.settings.agreed:Agreed.parse": (Agreed.of(Settings.parse(SETTINGS, "fuzz")).text,),
+    "model.settings.agreed:Agreed.parse": (Agreed.from_settings(Settings.parse(SETTINGS, "fuzz")).text,),
     "model.settings.corosync:parse": ("totem {\n version: 2\n}\nnodelist {\n node {\n nodeid: 1\n }\n}\n",),
     "model.settings:Settings.parse": (SETTINGS,),
     "model.settings:Settings.parse_bytes": (SETTINGS,),
     "model.state.files:parse_journal": (
-        files.journal_header(1, Position(1, 1)) + files.framed(1, Position(1, 2), b"a"),
+        files.journal_header(1, Position(1, 1)) + files.encode_record(1, Position(1, 2), b"a"),
     ),
     "model.state.usage:read": ("4096/512/2 web=10/20/3 db=100/200/30",),
     "model.store.backup:decode": (backup.encode({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken="now", revision=1),),

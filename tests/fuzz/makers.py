@@ -201,7 +201,7 @@ def _journal(source: Source) -> bytes:
 
     header = files.journal_header(ARGUMENTS["generation"], position())
     records = [
-        files.framed(ARGUMENTS["generation"], position(), as_bytes(source.text()))
+        files.encode_record(ARGUMENTS["generation"], position(), as_bytes(source.text()))
         for _ in range(source.pick((1, 2, 3)))
     ]
     return header + _changed_bytes(source, b"".join(records))

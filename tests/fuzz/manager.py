@@ -23,7 +23,7 @@ from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
 from quorate.core.remotes import rights
-from quorate.host.log import sentence
+from quorate.host.log import format_report
 from quorate.host.remote.calls import Calls
 from quorate.model import entries, update
 from quorate.model.cib import Cib
@@ -34,7 +34,7 @@ from quorate.model.untrusted import decode_msgpack
 from quorate.simulation.campaigns.daily import configuration
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.node import SimulatedNode
-from quorate.simulation.updaters import Doings, SimulatedUpdater, updates_of
+from quorate.simulation.updaters import SimulatedUpdater, TaskModel, updates_of
 from quorate.simulation.world import World
 
 from . import decoders
@@ -87,7 +87,7 @@ def own_attributes() -> tuple[str, ...]:
 
 
 def _attribute_name(source: Source) -> Any:
-    return update.WORD if source.one_in(4) else source.pick(own_attributes())
+    return update.RESULT_ATTRIBUTE if source.one_in(4) else source.pick(own_attributes())
 
 
 def _attribute_value(source: Source) -> Any:
@@ -240,7 +240,13 @@ def _step(source: Source) -> tuple[Any, ...]:
             word = Json(
                 source.message(update.OrderResult) | ({"later": source.pick(NESTED)} if source.one_in(4) else {})
             )
-            request = {"type": "attribute-set", "serial": 1, "request": "@new", "name": update.WORD, "value": word}
+            request = {
+                "type": "attribute-set",
+                "serial": 1,
+                "request": "@new",
+                "name": update.RESULT_ATTRIBUTE,
+                "value": word,
+            }
             return "remote_says", {
                 "type": "question",
                 "client": 1,
@@ -302,7 +308,7 @@ def check_effects(now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
             case fx.Report():
                 if effect.code == PART_DISABLED:
                     raise Finding(f"{PART_DISABLED} ({effect.fields.get('part')})", str(effect.fields))
-                sentence(effect.code, effect.fields)
+                format_report(effect.code, effect.fields)
             case fx.Answer():
                 protocol.decode_answer(protocol.encode(effect.answer))
             case fx.ToRemote():
@@ -356,7 +362,7 @@ class FuzzedCluster:
         self._key = ""
         for node in self.cluster.nodes.values():
             node.make_manager = functools.partial(_CheckedManager, functools.partial(self._spoil, node.name))
-        for place in self.cluster.places.values():
+        for place in self.cluster.all_nodes.values():
             place.boot()
         self._run_until(lambda: bool(self.cluster.owners("site")), "the cluster does not start")
 
@@ -364,9 +370,9 @@ class FuzzedCluster:
         """Plan an update whose first node is the remote one, and begin it if the verb says so."""
         if verb == "none":
             return
-        for name, place in self.cluster.places.items():
+        for name, place in self.cluster.all_nodes.items():
             if name != REMOTE or verb == "begin":  # or else the plan waits for the word of the remote node
-                SimulatedUpdater(self.cluster, place, Doings())
+                SimulatedUpdater(self.cluster, place, TaskModel())
         turns = tuple(update.Turn(node=name, has_work=name == REMOTE) for name in (REMOTE, *MEMBERS))
         self._ask(MEMBERS[0], protocol.UpdateChange, request="plan", verb="plan", run="u", turns=turns)
         if verb == "begin":
@@ -381,11 +387,11 @@ class FuzzedCluster:
             case None | remote.Gone():
                 pass
             case remote.Question() as question:
-                Calls(_settings(), Path("/nonexistent"), self.cluster.nodes[host].learns)._asked(
+                Calls(_settings(), Path("/nonexistent"), self.cluster.nodes[host].deliver)._on_question(
                     _Link(), REMOTE, question
                 )
             case message:
-                self.cluster.nodes[host].learns(ev.RemoteHeard(node=REMOTE, call=call, message=message))
+                self.cluster.nodes[host].deliver(ev.RemoteHeard(node=REMOTE, call=call, message=message))
 
     def remote_reports(self, fields: dict[str, Any]) -> None:
         self._spoiled["ActionOutcome"] = fields
@@ -394,7 +400,7 @@ class FuzzedCluster:
     def user_asks(self, member: str, user: str, tree: Any) -> None:
         if (request := self._decoded(protocol.decode_request, tree)) is not None:
             uid = 0 if user == "root" else 1000
-            self.cluster.nodes[member].learns(
+            self.cluster.nodes[member].deliver(
                 ev.Asked(client=5, uid=uid, user=user, groups=("haclient",), request=request)
             )
 
@@ -404,13 +410,13 @@ class FuzzedCluster:
         else:
             for node in self._joined():  # Root may have had a node fenced, with the attribute `terminate`.
                 for agent in sorted({_agent(each) for each in node.manager.state.cib.configuration.iter("primitive")}):
-                    node.learns(ev.MetadataLoaded(agent=agent, xml=as_bytes(fields["xml"], self._live())))
+                    node.deliver(ev.MetadataLoaded(agent=agent, xml=as_bytes(fields["xml"], self._live())))
             self.accepted += 1
         self._refresh(None)
 
     def kernel_tells(self, member: str, tree: Any, name: Any) -> None:
         if (news := self._decoded(_event_decoder(ev.ServiceNews), tree)) is not None:
-            self.cluster.nodes[member].learns(msgspec.structs.replace(news, name=kernel.decode_name(as_bytes(name))))
+            self.cluster.nodes[member].deliver(msgspec.structs.replace(news, name=kernel.decode_name(as_bytes(name))))
 
     def wait(self, seconds: float) -> None:
         end = self.world.now + int(seconds * SECOND)

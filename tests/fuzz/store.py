@@ -112,7 +112,7 @@ class _Reader:
         if self.has_ended:
             raise Finding("an answer after the end of a watch", repr(answer)[:200])
         received = requests.decode_answer(requests.encode(requests.Answered(1, answer))).answer
-        msgspec.json.encode(etcd.watched(etcd.Head(1, 1, 1, 1), received))
+        msgspec.json.encode(etcd.watch_response(etcd.Head(1, 1, 1, 1), received))
         if isinstance(received, requests.Seen):
             if self.events and received.events[0].revision <= self.events[-1].revision:
                 raise Finding("a revision was split or repeated")
@@ -144,7 +144,7 @@ class Watches:
     def on_changed(self, events: tuple[entries.Event, ...]) -> None:
         self._events += events
         with timed("store, history"):
-            self._changes.happened(events)
+            self._changes.record(events)
 
     def deliver(self, slices: int) -> None:
         for _ in range(slices):
@@ -172,17 +172,17 @@ class Pair:
         self.now, self.lease, self._number = 0, 1, 0
         self.answers: dict[int, requests.Reply] = {}
         self.stores = {
-            node: Store(node, other, f"boot-{node}", f"disk-{node}", entries.Image(), None, fresh=7 + place, now=0)
+            node: Store(node, other, f"boot-{node}", f"disk-{node}", entries.Image(), None, seed=7 + place, now=0)
             for place, (node, other) in enumerate((NODES, NODES[::-1]))
         }
         self.watches = {node: Watches(store) for node, store in self.stores.items()}
-        self._queue: deque[tuple[str, ev.Event]] = deque((node, ev.Viewed((1, 1, 1), True)) for node in NODES)
+        self._queue: deque[tuple[str, ev.Event]] = deque((node, ev.ViewStarted((1, 1, 1), True)) for node in NODES)
         self.tick(2)
         assert all(store.is_both for store in self.stores.values())
 
     def ask(self, node: str, request: requests.Request) -> requests.Reply | None:
         self._number += 1
-        self._queue.append((node, ev.Asked(self._number, request)))
+        self._queue.append((node, ev.ClientRequest(self._number, request)))
         self._drain()
         return self.answers.get(self._number)
 
@@ -204,7 +204,7 @@ class Pair:
         match effect:
             case fx.Send():
                 message = between.decode(between.encode(effect.message))
-                self._queue.extend((each, ev.MessageHeard(message, each == node)) for each in NODES)
+                self._queue.extend((each, ev.MessageDelivered(message, each == node)) for each in NODES)
             case fx.Save():
                 for record in effect.records:
                     entries.decode_record(entries.encode(record))

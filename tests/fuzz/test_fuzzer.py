@@ -45,11 +45,17 @@ def test_a_nested_recipe_is_the_same_tree_in_both_formats() -> None:
 
 def test_a_value_of_the_remote_node_reaches_both_members() -> None:
     cluster = manager.FuzzedCluster()
-    request = {"type": "attribute-set", "serial": 1, "request": "@new", "name": update.WORD, "value": "told"}
+    request = {
+        "type": "attribute-set",
+        "serial": 1,
+        "request": "@new",
+        "name": update.RESULT_ATTRIBUTE,
+        "value": "told",
+    }
     cluster.remote_says({"type": "question", "client": 1, "uid": 0, "user": "root", "groups": [], "request": request})
     cluster.wait(1)
     told = [
-        status.get_attribute(node.manager.state.cib, manager.REMOTE, update.WORD)
+        status.get_attribute(node.manager.state.cib, manager.REMOTE, update.RESULT_ATTRIBUTE)
         for node in cluster.cluster.nodes.values()
     ]
     assert told == ["told", "told"]

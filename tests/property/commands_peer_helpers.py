@@ -8,7 +8,7 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.property.cluster_shapes import shaped
 from tests.property.scheduler_helpers import settled
 
@@ -111,5 +111,5 @@ def crm_ticket(of: Cluster) -> list[str]:
 
 
 def ours(line: list[str], file: Path) -> tuple[int, str]:
-    call, out, _ = captured(*line, environ={"CIB_file": str(file), "TZ": "UTC"}, cwd=str(file.parent))
+    call, out, _ = capturing_invocation(*line, environ={"CIB_file": str(file), "TZ": "UTC"}, cwd=str(file.parent))
     return pacemaker_commands.execute(call), out.getvalue()

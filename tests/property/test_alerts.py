@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from quorate.host.alerts.journal import NAME, AlertJournal
 from quorate.host.alerts.receiver import BODY_BYTES_MAX, Exchange, Refused
-from quorate.host.alerts.runner import timestamp
+from quorate.host.alerts.runner import format_timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.examples import at_least
@@ -75,9 +75,9 @@ def test_every_event_is_told_to_everybody_in_order_over_any_restarts(steps: list
 def test_what_was_told_of_each_subject_is_known_after_a_restart(tells: list[tuple[str, str]]) -> None:
     node = AlertsRig(TWO)
     for subject, state in tells:
-        node.alerts._tell(subject, state)
-        node.take(node.alerts._end())
-    assert restarted(node, TWO).alerts._told == node.alerts._told
+        node.alerts._set_reported(subject, state)
+        node.take(node.alerts._finish_event())
+    assert restarted(node, TWO).alerts._last_reported == node.alerts._last_reported
 
 
 HEADS = st.sampled_from([b"", b"POST /answer HTTP/1.1\r\nHost: x\r\n", b"GET /answer?t="])
@@ -88,12 +88,12 @@ def test_any_bytes_are_a_request_or_are_refused(head: bytes, parts: list[bytes])
     exchange = Exchange()
     try:
         for data in (head, *parts):
-            if data and (request := exchange.received(data)) is not None:
+            if data and (request := exchange.receive_data(data)) is not None:
                 assert len(request.body) <= BODY_BYTES_MAX and isinstance(request.token, str)
                 break
     except Refused as refused:
         assert refused.status in (400, 413, 431)
-        assert exchange.answer(refused.status, {}, b"why").startswith(b"HTTP/1.1 4")
+        assert exchange.encode_response(refused.status, {}, b"why").startswith(b"HTTP/1.1 4")
 
 
 @given(st.text(max_size=300) | st.from_regex(answers.PATTERN.pattern, fullmatch=True))
@@ -109,7 +109,7 @@ def test_no_text_is_taken_for_a_token(text: str) -> None:
 WORDS = st.text(min_size=1, max_size=30)
 
 
-@given(WORDS, WORDS, WORDS, st.sampled_from(answers.WORDS), st.integers(0, 2**40), st.integers(0, 10_000))
+@given(WORDS, WORDS, WORDS, st.sampled_from(answers.DECISIONS), st.integers(0, 2**40), st.integers(0, 10_000))
 def test_a_token_survives_its_way_and_no_changed_character_does(
     cluster: str, target: str, by: str, word: str, until: int, at: int
 ) -> None:
@@ -139,4 +139,4 @@ def test_any_journal_is_read_without_an_exception(data: bytes) -> None:
 
 @given(st.text(max_size=40), st.integers(0, 4_000_000_000_000_000))
 def test_any_format_of_timestamps_gives_a_text(form: str, wall_us: int) -> None:
-    assert isinstance(timestamp(form.replace("\0", ""), wall_us), str)
+    assert isinstance(format_timestamp(form.replace("\0", ""), wall_us), str)

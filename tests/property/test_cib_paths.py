@@ -6,7 +6,7 @@ import hypothesis.strategies as st
 from hypothesis import given
 from lxml import etree
 
-from quorate.model.cib.paths import FEW, Finder, keys_of
+from quorate.model.cib.paths import INDEX_THRESHOLD, Finder, keys_of
 
 NAMES = ("a", "b", "c")
 TAGS = ("x", "y-z")
@@ -43,7 +43,7 @@ def test_they_lead_to_what_xpath_finds(top: etree._Element, todo: list[tuple[str
     root = etree.Element("cib")
     root.append(top)
     finder = Finder(root)
-    for _ in range(FEW):
+    for _ in range(INDEX_THRESHOLD):
         finder.find("/cib")
     for path, then in todo:
         found = finder.find(f"/cib{path}")
@@ -51,11 +51,11 @@ def test_they_lead_to_what_xpath_finds(top: etree._Element, todo: list[tuple[str
         if found is None or then == "look":
             continue
         if then == "remove":
-            finder.leaves(found)
+            finder.on_remove(found)
             parent = found.getparent()
             assert parent is not None
             parent.remove(found)
         else:
             before = keys_of(found)
             found.set("id", name)
-            finder.renamed(found, before)
+            finder.on_attributes_changed(found, before)

@@ -20,7 +20,7 @@ from tests.property.commands_peer_helpers import LINES, Cluster, crm_attribute, 
 from tests.waiting import PATIENCE_SECONDS
 
 PLACE = Path("/usr/sbin")
-SCHEMAS = output_schema.PLACE
+SCHEMAS = output_schema.SCHEMA_DIRECTORY
 STAMPS = (
     "cib-last-written",
     "update-origin",
@@ -93,7 +93,7 @@ def test_the_same_answer_as_pacemaker(
 ) -> None:
     monkeypatch.setenv("TZ", "UTC")
     monkeypatch.setattr(
-        output_schema, "PLACE", SCHEMAS
+        output_schema, "SCHEMA_DIRECTORY", SCHEMAS
     )  # the other tests' setting has attributes that this Pacemaker does not know
     differ = []
     for seed in range(int(os.environ.get("QUORATE_PEER_LINES", LINES))):

@@ -6,7 +6,16 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.core.detector import AddressSeen, NodeSeen, Observation, PluginState, Role, Truth, judge, worst
+from quorate.core.detector import (
+    AddressObservation,
+    NodeObservation,
+    Observation,
+    PluginState,
+    Role,
+    Truth,
+    check_observation,
+    worst,
+)
 from quorate.core.detector.keepalived import compare
 from quorate.model.files import keepalived as keepalived_conf
 
@@ -19,7 +28,7 @@ truths = st.sampled_from(Truth)
 def observations(draw: st.DrawFn) -> Observation:
     names = ["n1", "n2", "n3"][: draw(st.integers(1, 3))]
     nodes = tuple(
-        NodeSeen(
+        NodeObservation(
             name=name,
             role=draw(st.sampled_from(Role)),
             alive=draw(truths),
@@ -32,7 +41,7 @@ def observations(draw: st.DrawFn) -> Observation:
         for number, name in enumerate(names)
     )
     addresses = tuple(
-        AddressSeen(
+        AddressObservation(
             address=address,
             macs=draw(st.frozensets(st.sampled_from(MACS))),
             could_ask=draw(st.booleans()),
@@ -46,14 +55,16 @@ def observations(draw: st.DrawFn) -> Observation:
 @given(observations())
 def test_the_order_of_nodes_and_addresses_changes_nothing(seen: Observation) -> None:
     turned = msgspec.structs.replace(seen, nodes=seen.nodes[::-1], addresses=seen.addresses[::-1])
-    assert worst(judge(seen)) is worst(judge(turned))
-    assert {(f.code, f.subject) for f in judge(seen)} == {(f.code, f.subject) for f in judge(turned)}
+    assert worst(check_observation(seen)) is worst(check_observation(turned))
+    assert {(f.code, f.subject) for f in check_observation(seen)} == {
+        (f.code, f.subject) for f in check_observation(turned)
+    }
 
 
 @given(observations())
 def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
     """Forget one fact after the other: proof only gets less."""
-    if worst(judge(seen)) is PluginState.SPLIT_BRAIN:
+    if worst(check_observation(seen)) is PluginState.SPLIT_BRAIN:
         return
     for place, node in enumerate(seen.nodes):
         for less in (
@@ -64,12 +75,12 @@ def test_seeing_less_never_makes_a_split_brain(seen: Observation) -> None:
             msgspec.structs.replace(node, services=dict.fromkeys(node.services, Truth.UNKNOWN)),
         ):
             nodes = (*seen.nodes[:place], less, *seen.nodes[place + 1 :])
-            assert worst(judge(msgspec.structs.replace(seen, nodes=nodes))) is not PluginState.SPLIT_BRAIN
+            assert worst(check_observation(msgspec.structs.replace(seen, nodes=nodes))) is not PluginState.SPLIT_BRAIN
 
 
 @given(observations())
 def test_a_split_brain_names_what_is_held_twice_or_beside_a_living_primary(seen: Observation) -> None:
-    for finding in judge(seen):
+    for finding in check_observation(seen):
         if finding.code in ("two-holders", "two-dcs", "two-lock-holders"):
             assert len(set(finding.nodes)) >= 2
         if finding.code == "split-brain":

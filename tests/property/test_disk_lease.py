@@ -17,15 +17,15 @@ from hypothesis import strategies as st
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration import disk_lease
 from quorate.core.arbitration.disk import (
-    Begun,
     DiskDone,
     DiskNode,
+    DiskOpened,
     DiskReply,
     Event,
-    Fired,
-    Questioned,
+    QuestionReceived,
     Read,
     Setup,
+    TimerFired,
     Write,
 )
 from quorate.core.arbitration.disk_format import Fault, Header, Record
@@ -76,7 +76,7 @@ class World:
         self.grants: list[tuple[int, int, int]] = []  # (token, slot, boot)
         self.key = 0
         for node in self.nodes:
-            self.give(node, Begun())
+            self.give(node, DiskOpened())
 
     def _machine(self, slot: int, boot: int) -> DiskNode:
         names = tuple(f"n{node}" for node in self.header.nodes)
@@ -140,7 +140,7 @@ class World:
             lineage=1,
             lease_ms=LEASE_MS,
         )
-        self.give(node, Questioned(client=self.key, question=question))
+        self.give(node, QuestionReceived(client=self.key, question=question))
 
     def land(self, number: int, how: str) -> None:
         """The operation under way ends: whole, torn and reported as failed, failed without a trace, or failed although it
@@ -180,7 +180,7 @@ class World:
             node.boot += 1
             node.believes_until = -1
         node.machine = self._machine(number, node.boot)
-        self.give(node, Begun())
+        self.give(node, DiskOpened())
 
     def advance(self, duration: int) -> None:
         """Time passes and due timers fire, also those of a node that has an operation under way."""
@@ -189,7 +189,7 @@ class World:
             for name, at in sorted(node.timers.items(), key=lambda item: item[1]):
                 if at <= self.clock(node) and node.timers.get(name) == at:
                     del node.timers[name]
-                    self.give(node, Fired(name=name))
+                    self.give(node, TimerFired(name=name))
 
     def holders(self) -> list[int]:
         return [node.slot for node in self.nodes if self.clock(node) < node.believes_until]
@@ -326,7 +326,7 @@ def seeds_find(count: int = 400) -> bool:
 
 def unchallenged(self: disk_lease.Lease, me: Record, look: disk_lease.Look, question: Question) -> disk_lease.LeaseStep:
     self._stage = disk_lease.Stage.IDLE
-    return self._answered(me, self._answer(me, question, Verdict.GRANTED, "", token=me.decided))
+    return self._finish_request(me, self._answer(me, question, Verdict.GRANTED, "", token=me.decided))
 
 
 BUGS = {
@@ -334,7 +334,7 @@ BUGS = {
     "a ballot does not look for a higher one": ("_outbid", lambda self, me, look: False),
     "a ballot does not look for a newer claim": ("_stand", lambda self, me, look, own: STAND(self, me, look, own=True)),
 }
-STAND = disk_lease.Lease._stand
+STAND = disk_lease.Lease._start_ballot
 
 
 @pytest.mark.parametrize("bug", BUGS)

@@ -80,7 +80,7 @@ def test_every_configuration_has_a_diagnosis(cib: Cib, settings: str, is_running
     assert cib.serialize() == before
     for finding in diagnosis.findings:
         assert finding.code in CODES and finding.what and finding.where and finding.remedy
-    told = json.loads(text.as_json(diagnosis, gathered))
+    told = json.loads(text.format_json(diagnosis, gathered))
     assert told["exit_code"] == text.exit_code(diagnosis, gathered)
-    assert text.text(diagnosis, gathered).splitlines()[-1] == told["verdict"]
+    assert text.format_report(diagnosis, gathered).splitlines()[-1] == told["verdict"]
     assert examine(gathered.facts) == diagnosis

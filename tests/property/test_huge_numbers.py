@@ -128,7 +128,7 @@ def test_the_scheduler_reads_any_number(text: str) -> None:
 def test_a_running_cluster_takes_any_number() -> None:
     """Every option in turn, on managers that have timers and send what they read."""
     life = AdministeredCluster(World(3), ["n1", "n2"])
-    assert life.rests()
+    assert life.wait_until_idle()
     for option in CLUSTER_OPTIONS:
         if option.names[0] in ("stop-all-resources", "maintenance-mode"):
             continue

@@ -19,7 +19,7 @@ from quorate.arbiter_servers.lock_service import api
 from quorate.arbiter_servers.lock_service.access import AccessDenied, Tokens, plain_client
 from quorate.arbiter_servers.lock_service.config import PlainClient, TokenClient, example, parse
 from quorate.host.arbiters.http import HttpClient, HttpError
-from quorate.host.arbiters.lock import told_in, verdict_of
+from quorate.host.arbiters.lock import decode_lock_answer, verdict_of
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.settings import SettingsError
 from tests.waiting import PATIENCE_SECONDS
@@ -99,7 +99,7 @@ def test_an_answer_for_the_driver(body: bytes, operation: Operation):
         arbiter="x", key=1, operation=operation, cluster="web", holder="n1", epoch=1, lineage=1, lease_ms=1_000, token=5
     )
     try:
-        told = told_in(body)
+        told = decode_lock_answer(body)
     except msgspec.DecodeError:
         return
     msgspec.msgpack.encode(told)  # the other nodes are told of it

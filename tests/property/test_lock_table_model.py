@@ -207,11 +207,11 @@ def _forgets_at_restart(patch: pytest.MonkeyPatch) -> None:
 
 
 def _gives_tokens_again(patch: pytest.MonkeyPatch) -> None:
-    whole = table.granted
+    whole = table.grant_lease
     patch.setattr(
         table,
-        "granted",
-        lambda *given, anew: msgspec.structs.replace(whole(*given, anew=anew), token=given[0].token or 1),
+        "grant_lease",
+        lambda *given, anew: msgspec.structs.replace(whole(*given, new_token=anew), token=given[0].token or 1),
     )
 
 
@@ -220,7 +220,7 @@ def _renews_for_anybody(patch: pytest.MonkeyPatch) -> None:
         table,
         "_renew",
         lambda lock, request, at: table.LockReply(
-            outcome=LockOutcome.GRANTED, lock=table.granted(lock, request, at, anew=False)
+            outcome=LockOutcome.GRANTED, lock=table.grant_lease(lock, request, at, new_token=False)
         ),
     )
 
@@ -230,12 +230,12 @@ def _forgets_epochs(patch: pytest.MonkeyPatch) -> None:
 
 
 def _shortens_leases(patch: pytest.MonkeyPatch) -> None:
-    whole = table.granted
+    whole = table.grant_lease
     patch.setattr(
         table,
-        "granted",
+        "grant_lease",
         lambda *given, anew: msgspec.structs.replace(
-            whole(*given, anew=anew), expires_at=given[2].now + given[1].ttl_ms * MS, lease_ms=given[1].ttl_ms
+            whole(*given, new_token=anew), expires_at=given[2].now + given[1].ttl_ms * MS, lease_ms=given[1].ttl_ms
         ),
     )
 

@@ -7,11 +7,11 @@ import posixpath
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.model.agents.programs import Folders, NoSuchAgent, folders_of, plugin, program
+from quorate.model.agents.programs import AgentDirectories, NoSuchAgent, plugin, program, search_path
 from quorate.model.files import is_below, is_name
 
 CLASSES = ("ocf", "lsb", "service", "systemd", "stonith", "heartbeat", "")
-FOLDERS = Folders(ocf=("/ocf/resource.d", "/own/agents"), fence=("/own/fence", "/usr/sbin"), lsb="/etc/init.d")
+FOLDERS = AgentDirectories(ocf=("/ocf/resource.d", "/own/agents"), fence=("/own/fence", "/usr/sbin"), lsb="/etc/init.d")
 TEXT = st.one_of(
     st.text(), st.text("./x_fence\0\n", max_size=12), st.from_regex(r"(\.\./|/|fence_x|x){1,5}", fullmatch=True)
 )
@@ -25,7 +25,7 @@ def test_an_agent_lies_in_a_folder_of_agents(agent_class: str, provider: str | N
         return
     assert posixpath.normpath(path) == path and "\0" not in path
     folder, _, file = path.rpartition("/")
-    assert file == name and folder in folders_of(FOLDERS, agent_class, provider)
+    assert file == name and folder in search_path(FOLDERS, agent_class, provider)
     above = folder.rpartition("/")[0] if agent_class == "ocf" else folder
     assert above in {"ocf": FOLDERS.ocf, "stonith": FOLDERS.fence}.get(agent_class, (FOLDERS.lsb,))
     assert agent_class != "stonith" or name.startswith("fence_")

@@ -9,7 +9,7 @@ from quorate.model.settings import Settings
 from quorate.model.settings import changes as change
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.raw import ChangeError
-from quorate.model.settings.text import text_of, written
+from quorate.model.settings.text import format_shared_part, update_text
 
 FILE = """\
 cluster = "demo"  # ours
@@ -36,26 +36,26 @@ def ends(agreed: Agreed, network: int) -> dict[str, str]:
 
 changes = st.one_of(
     st.builds(
-        lambda name, at: lambda a: change.node_added(a, name, [f"10.{n}.0.{at}" for n, _ in enumerate(a.links)]),
+        lambda name, at: lambda a: change.add_node(a, name, [f"10.{n}.0.{at}" for n, _ in enumerate(a.links)]),
         names,
         places,
     ),
-    st.builds(lambda name: lambda a: change.node_removed(a, name), names),
-    st.builds(lambda name, other: lambda a: change.node_renamed(a, name, other), names, names),
-    st.builds(lambda name, at: lambda a: change.link_changed(a, "net0", {name: f"10.0.0.{at}"}, {}), names, places),
-    st.builds(lambda port: lambda a: change.link_added(a, f"p{port}", ends(a, port), {"port": f"540{port}"}), places),
-    st.builds(lambda port: lambda a: change.link_removed(a, f"p{port}"), places),
+    st.builds(lambda name: lambda a: change.remove_node(a, name), names),
+    st.builds(lambda name, other: lambda a: change.rename_node(a, name, other), names, names),
+    st.builds(lambda name, at: lambda a: change.change_link(a, "net0", {name: f"10.0.0.{at}"}, {}), names, places),
+    st.builds(lambda port: lambda a: change.add_link(a, f"p{port}", ends(a, port), {"port": f"540{port}"}), places),
+    st.builds(lambda port: lambda a: change.remove_link(a, f"p{port}"), places),
     st.builds(lambda ms: lambda a: change.options_set(a, {"token_ms": f"{ms}000"}), places),
-    st.just(lambda a: change.arbiter_added(a, "office", "lock", LOCK)),
-    st.just(lambda a: change.arbiter_changed(a, "office", {"insecure": "true"})),
-    st.just(lambda a: change.arbiter_removed(a, "office")),
+    st.just(lambda a: change.add_arbiter(a, "office", "lock", LOCK)),
+    st.just(lambda a: change.change_arbiter(a, "office", {"insecure": "true"})),
+    st.just(lambda a: change.remove_arbiter(a, "office")),
 )
 
 
 @given(st.lists(changes, max_size=12))
 def test_the_file_follows_every_change(steps):
     text = FILE
-    agreed = Agreed.of(Settings.parse(text, ""))
+    agreed = Agreed.from_settings(Settings.parse(text, ""))
     for step in steps:
         try:
             following = step(agreed)
@@ -64,11 +64,11 @@ def test_the_file_follows_every_change(steps):
         is_gone = following.name_of(Settings.parse(text, "").node_id) is None
         if is_gone:
             continue  # nobody writes there any more
-        agreed, text = following, written(text, following)
+        agreed, text = following, update_text(text, following)
         found = Settings.parse(text, "")
-        assert Agreed.of(found) == agreed
+        assert Agreed.from_settings(found) == agreed
         assert (found.log_file, found.watchdog.device) == ("/var/log/q", "/dev/watchdog")
         assert "# ours" in text and "# its own" in text
         shared = f'node = "{found.node}"\n[watchdog]\ndevice = "/dev/watchdog"\n'
-        head, tables = text_of(agreed).split("\n\n", 1)
-        assert Agreed.of(Settings.parse(f"{head}\n{shared}{tables}", "")) == agreed
+        head, tables = format_shared_part(agreed).split("\n\n", 1)
+        assert Agreed.from_settings(Settings.parse(f"{head}\n{shared}{tables}", "")) == agreed

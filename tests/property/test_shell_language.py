@@ -7,9 +7,9 @@ from hypothesis import strategies as st
 from lxml import etree
 
 from quorate.tools.shell.language.kinds import BY_KEYWORD, Object
-from quorate.tools.shell.language.lexer import lines_of, quoted, split
+from quorate.tools.shell.language.lexer import lines_of, quote_value, split
 from quorate.tools.shell.language.parse import parse
-from quorate.tools.shell.language.render import meaning, render
+from quorate.tools.shell.language.render import canonical_form, render
 from quorate.tools.shell.language.render_sets import Rendering
 from quorate.tools.shell.language.sets import Context
 
@@ -21,7 +21,7 @@ CONTEXT = Context(find=lambda id: None, agent=lambda spec: ("ocf", "heartbeat", 
 
 @given(TEXT)
 def test_a_value_comes_back(value: str) -> None:
-    assert split(f"x={quoted(value)}") == [f"x={value}"]
+    assert split(f"x={quote_value(value)}") == [f"x={value}"]
 
 
 def _pairs(parent: etree._Element, tag: str, pairs: dict[str, str]) -> None:
@@ -49,7 +49,7 @@ def test_a_primitive_comes_back(
     text = render(Object(kind=BY_KEYWORD["primitive"], id=name, element=element), Rendering())
     (line,) = lines_of(text)
     words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
-    assert meaning(parse(words, CONTEXT)) == meaning(element)
+    assert canonical_form(parse(words, CONTEXT)) == canonical_form(element)
 
 
 @given(
@@ -76,4 +76,4 @@ def test_resource_sets_come_back(sets: list[tuple[list[str], str, dict[str, str]
     text = render(Object(kind=BY_KEYWORD["order"], id="o", element=element), Rendering())
     (line,) = lines_of(text)
     words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
-    assert meaning(parse(words, CONTEXT)) == meaning(element)
+    assert canonical_form(parse(words, CONTEXT)) == canonical_form(element)

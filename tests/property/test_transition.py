@@ -76,7 +76,7 @@ def test_order_limits_and_end(graph: Graph, data: st.DataObject) -> None:
             transition.confirm(flight.action)
             confirmed.add(chosen)
     assert not transition.flights
-    assert transition.left == len(graph.synapses) - len(begun)
+    assert transition.unfired_count == len(graph.synapses) - len(begun)
     if not failed and graph.migration_limit != 0:
         assert confirmed == set(inputs) and transition.is_over
     if failed:

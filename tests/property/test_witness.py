@@ -44,18 +44,18 @@ def test_one_winner_and_no_cut_without_proof(story: list[tuple[str, str, tuple[s
             if len(members) > 1 or number:
                 member_boots.add((node, state.boot_id))
         elif what == "enter":
-            witness.enter(Side(holder=node, members=members), now)
+            witness.enter_contest(Side(holder=node, members=members), now)
             later = now + SECOND
             assert sum(witness.outcome(name, later).wins is True for name in NODES) <= 1
             now = later
         elif what == "grant" and (now >= grant_until or node in grant_side):
             grant_until, grant_side = now + 8 * SECOND, frozenset(members)
-            for cut in witness.granted(Side(holder=node, members=members), grant_until, now):
+            for cut in witness.on_granted(Side(holder=node, members=members), grant_until, now):
                 assert cut.node not in members
                 assert (cut.node, cut.boot_id) in member_boots
                 assert cut.boot_id == last[cut.node].boot_id and not last[cut.node].leaving
         elif what == "ended":
-            witness.cut_ended(node, last[node].boot_id if node in last else "", flag, now)
+            witness.on_cut_finished(node, last[node].boot_id if node in last else "", flag, now)
         for one in NODES:
             for other in NODES:
                 allowed = witness.may_cut(one, other, now, is_settled=True)

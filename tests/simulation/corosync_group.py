@@ -55,7 +55,7 @@ class CorosyncNode:
         self.machine = self._make_machine(NodeId(self.id), self._token_ms)
         self._tick_at = self.world.now
         self._tick()
-        self._corosync.started(self.id)
+        self._corosync.on_started(self.id)
         self.handle(interface.CorosyncFound())
 
     def crash(self) -> None:
@@ -67,7 +67,7 @@ class CorosyncNode:
     def _end(self, how: str, orderly: bool) -> None:
         self.computer.crash()
         self.machine = None
-        self._corosync.ended(self.id, orderly)
+        self._corosync.on_exited(self.id, orderly)
         self.world.note(self.computer.name, how)
 
     def request(self, request: group.EngineRequest) -> None:
@@ -82,7 +82,7 @@ class CorosyncNode:
     def manager_gone(self, cause: str) -> None:
         self.computer.receive(lambda: self.handle(interface.ManagerGone(cause=cause)))
 
-    def heard(self, event: interface.Event, client: int) -> None:
+    def on_group_event(self, event: interface.Event, client: int) -> None:
         def arrive() -> None:
             if self._client == client:
                 self.handle(event)
@@ -90,7 +90,7 @@ class CorosyncNode:
 
         self.computer.receive(arrive)
 
-    def heard_quorum(self, event: interface.Event) -> None:
+    def on_quorum_event(self, event: interface.Event) -> None:
         self.computer.receive(lambda: self.handle(event))
 
     def _tick(self) -> None:
@@ -149,7 +149,7 @@ class CorosyncChecker(GroupChecker):
             run.view = None  # the others went on without it while it did not run; it came along from nowhere
         super()._on_view(node, run, view)
 
-    def _entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
+    def _check_entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
         self._seen.setdefault((key, node, run.number), []).append(entry)
 
     def _compare_change(
@@ -168,8 +168,8 @@ class CorosyncChecker(GroupChecker):
         if ends[0] != ends[1]:
             self._fail(one[0], f"{one[0]} and {other[0]} were in view {key} to its end and saw different messages")
 
-    def at_rest(self) -> None:
-        super().at_rest()
+    def check_idle(self) -> None:
+        super().check_idle()
         runs = [(node, run) for node, run in sorted(self._runs.items()) if run.view is not None]
         for node, run in runs[1:]:
             first, first_run = runs[0]

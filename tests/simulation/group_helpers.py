@@ -16,7 +16,7 @@ def together(nodes: int = 3, links: tuple[str, ...] = ("lan",), token_ms: int = 
 
 def settle_ms(cluster: GroupCluster, seconds: float = 20) -> float:
     began = cluster.world.now
-    assert cluster.run_while(lambda: not cluster.is_converged(), seconds), cluster.checker.divergence()
+    assert cluster.run_while(lambda: not cluster.is_converged(), seconds), cluster.checker.format_divergence()
     return (cluster.world.now - began) / MILLISECOND
 
 

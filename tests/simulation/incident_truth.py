@@ -17,10 +17,10 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import FenceDevice, SimulatedCluster
-from quorate.simulation.idle import busy
+from quorate.simulation.idle import busy_reason
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import OCF_OK, OCF_PROMOTED, plain
+from quorate.simulation.services import OCF_OK, OCF_PROMOTED, primitive_id
 from quorate.simulation.world import World
 from quorate.tools.history.incidents.account import IncidentCause
 
@@ -100,7 +100,11 @@ class Truth(Observer):
         self.away += [(service, since, None) for service, since in self._silent.items()]
 
     def _falls(self, node: str, resource: str, *, is_promoted: bool) -> None:
-        gone = {(plain(resource), True)} if is_promoted else {(plain(resource), True), (plain(resource), False)}
+        gone = (
+            {(primitive_id(resource), True)}
+            if is_promoted
+            else {(primitive_id(resource), True), (primitive_id(resource), False)}
+        )
         self._change(lambda: self._answers.difference_update({(service, node) for service in gone}))
 
     def _has_answered(self, resource: str, node: str) -> None:
@@ -108,18 +112,18 @@ class Truth(Observer):
             if instance in self._answers:
                 self.answered_at[instance] = self.now
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.agent_class != "stonith" and effect.operation in ("stop", "demote"):
-            self._has_answered(plain(effect.resource), node)
+            self._has_answered(primitive_id(effect.resource), node)
             self._falls(node, effect.resource, is_promoted=effect.operation == "demote")
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        service = plain(effect.resource), effect.operation == "promote"
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        service = primitive_id(effect.resource), effect.operation == "promote"
         if effect.agent_class == "stonith" or effect.operation == "notify":
             return
         if effect.operation == "monitor":
             if effect.interval_ms and rc in (OCF_OK, OCF_PROMOTED):
-                self._has_answered(plain(effect.resource), node)
+                self._has_answered(primitive_id(effect.resource), node)
             return
         if rc == OCF_OK and effect.operation in ("start", "promote"):
             self.answered_at[service, node] = self.now
@@ -127,10 +131,10 @@ class Truth(Observer):
         if node not in self._booted:
             self.worked_at = self.now
 
-    def ended_life(self, node: str, resource: str) -> None:
+    def on_service_stopped(self, node: str, resource: str) -> None:
         self._falls(node, resource, is_promoted=False)
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         for service, _ in self._answers:
             self._has_answered(service[0], node)
         self._change(lambda: self._answers.difference_update({each for each in self._answers if each[1] == node}))
@@ -144,7 +148,7 @@ class Truth(Observer):
     def mended(self, node: str) -> None:
         self._change(lambda: self._unreachable.discard(node))
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         if report.code == "fenced":
             self.worked_at = max(self.worked_at, self.now)
 
@@ -171,14 +175,14 @@ class Play:
             node.make_manager = self.tapes.make
             node.boot()
         self.run(5)
-        while busy(cluster):
+        while busy_reason(cluster):
             self.run(1)
         self.truth = Truth(cluster)
         for name, node in cluster.nodes.items():
             for resource, life in node.machine.services.items():
-                self.truth._answers.add(((plain(resource), False), name))
+                self.truth._answers.add(((primitive_id(resource), False), name))
                 if life.is_promoted:
-                    self.truth._answers.add(((plain(resource), True), name))
+                    self.truth._answers.add(((primitive_id(resource), True), name))
         cluster.observers.append(self.truth)
         self.run(20 + self.luck.random() * MONITOR_S)
 
@@ -191,7 +195,7 @@ class Play:
         quiet = 0
         while quiet <= MONITOR_S + 1 and self.world.now < deadline:
             self.run(1)
-            quiet = 0 if busy(self.cluster) else quiet + 1
+            quiet = 0 if busy_reason(self.cluster) else quiet + 1
 
     def served_by(self, service: str) -> str:
         return self.cluster.owners(service)[0]
@@ -237,25 +241,25 @@ class Play:
 
     def dies(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
-        self.cluster.dies(self.served_by(service), service)
+        self.cluster.crash_service(self.served_by(service), service)
         return IncidentCause.SERVICE, service
 
     def dies_and_cannot_be_stopped(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing.add((node, service, "stop"))
-        self.cluster.dies(node, service)
+        self.cluster.crash_service(node, service)
         return IncidentCause.SERVICE, service
 
     def one_of_many_dies(self) -> tuple[IncidentCause, str]:
-        self.cluster.dies(self.luck.choice(NODES), "cache")
+        self.cluster.crash_service(self.luck.choice(NODES), "cache")
         return IncidentCause.SERVICE, "cache"
 
     def dies_and_cannot_start_there(self) -> tuple[IncidentCause, str]:
         service = self.a_service()
         node = self.served_by(service)
         self.cluster.agents.failing.add((node, service, "start"))
-        self.cluster.dies(node, service)
+        self.cluster.crash_service(node, service)
         return IncidentCause.SERVICE, service
 
     def promoted(self) -> str:
@@ -263,7 +267,7 @@ class Play:
         return next(name for name, found in lives.items() if any(life.is_promoted for life in found.values()))
 
     def promoted_dies(self) -> tuple[IncidentCause, str]:
-        self.cluster.dies(self.promoted(), "base")
+        self.cluster.crash_service(self.promoted(), "base")
         return IncidentCause.SERVICE, "base"
 
     def promoted_loses_power(self) -> tuple[IncidentCause, str]:

@@ -43,13 +43,13 @@ class Schedule(Observer):
             self.wait(6)
         assert self.owners == ["n1"]
 
-    def takes_power(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
         self.fenced.append(target)
 
-    def self_fenced(self, node: str, cause: str) -> None:
+    def on_self_fenced(self, node: str, cause: str) -> None:
         self.reset.append(node)
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         self.reports.add((node, report.code))
 
     @property
@@ -80,7 +80,7 @@ class Schedule(Observer):
         self.cut_from_arbiters(node)
 
     def heal(self) -> None:
-        Partition.of_all(self.cluster).mend(self.cluster)
+        Partition.of_all(self.cluster).repair(self.cluster)
         self.cut_from_arbiters()
 
     def switch_off_and_confirm(self, node: str, through: str) -> None:

@@ -8,32 +8,34 @@ from typing import Any
 
 from quorate.core import events as ev
 from quorate.core.executor import Executor, news
-from quorate.core.executor.queue import AgentJob, Recurring
+from quorate.core.executor.queue import AgentJob, RecurringMonitor
 from quorate.model.ids import SECOND
 
 
 def _event_is_the_judge(self: Executor, event: ev.ServiceNews, now: int) -> None:
     """No agent is asked."""
-    for instance in list(news.concerned(event, self._instances.values())):
+    for instance in list(news.affected_queues(event, self._queues.values())):
         for monitor in list(instance.recurring.values()):
             if instance.current is None and monitor.reported != (7, 0, ""):
                 monitor.reported = (7, 0, "")
                 self._calls += 1
-                self._finish(AgentJob(request=monitor.request, call_id=self._calls, queued_at=now), (7, 0, ""), now)
+                self._submit_result(
+                    AgentJob(request=monitor.request, call_id=self._calls, queued_at=now), (7, 0, ""), now
+                )
 
 
-def _counts_at_shutdown(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
+def _counts_at_shutdown(monitor: RecurringMonitor, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
     return _counts(monitor, has_failed, False, is_held)
 
 
-def _puts_off_the_next(monitor: Recurring, now: int) -> int:
+def _puts_off_the_next(monitor: RecurringMonitor, now: int) -> int:
     """The ordinary monitor comes an interval after one that an event has begun."""
     if monitor.heard is None:
         monitor.due = 0
     return _next_at(monitor, now)
 
 
-_counts, _next_at = news.counts, news.next_at
+_counts, _next_at = news.accept_result, news.next_run_time
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "event-is-the-judge": (Executor, "_heard", _event_is_the_judge),

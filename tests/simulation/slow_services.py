@@ -90,7 +90,7 @@ class Run:
         self._random = random.Random(seed)
         self._now = 1_000 * SECOND
         self._tells = self._random.random() < 0.8
-        self._executor = Executor(NODE, lambda resource: 20_000, only_tells=lambda resource: self._tells)
+        self._executor = Executor(NODE, lambda resource: 20_000, tolerates_timeout=lambda resource: self._tells)
         self._timer = ""
         self._old: list[str] = []  # keys of runs that have ended
         self._told_since = 0

@@ -13,21 +13,21 @@ from quorate.model.agents.waits import WaitSample
 from quorate.model.ids import SECOND
 
 
-def _first_look_counts(look: WaitSample, before: queue.Slow | None, after_ns: int) -> queue.Slow:
+def _first_look_counts(look: WaitSample, before: queue.SlowDiagnosis | None, after_ns: int) -> queue.SlowDiagnosis:
     return before or _judged(look, before, after_ns)
 
 
 def _looks_of_any_run(self: Executor, event: ev.AgentSlow, now: int) -> None:
-    for instance in self._instances.values():
+    for instance in self._queues.values():
         if instance.current is not None:
             instance.current.slow = _judged(event.look, instance.current.slow, now - instance.current.begun_at)
 
 
-_judged = queue.judged
+_judged = queue.diagnose
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "stopped-disk-is-slow": (slowness, "_STOPPED_STORAGE", frozenset()),
-    "silent-service-is-slow": (queue, "is_alive", lambda look, found: found.code in slowness._SLOW),
+    "silent-service-is-slow": (queue, "is_alive", lambda look, found: found.code in slowness._SLOW_CODES),
     "first-look-counts": (queue, "judged", _first_look_counts),
     "looks-of-any-run": (Executor, "_looked_at", _looks_of_any_run),
     "told-for-ever": (queue, "TOLD_NS", 1_000_000 * SECOND),

@@ -25,7 +25,7 @@ class Taped:
     def __init__(self, configuration: ManagerConfiguration, every: int) -> None:
         self._manager = Manager(configuration)
         self._every = every
-        self.pieces: list[tuple[bytes, list[moments.Heard]]] = []
+        self.pieces: list[tuple[bytes, list[moments.HandledEvent]]] = []
         self.began: list[int] = []
 
     def __getattr__(self, name: str) -> Any:
@@ -34,7 +34,7 @@ class Taped:
     def handle(self, event: ev.Outer, now: int) -> list[fx.Effect]:
         if not self.pieces or len(self.pieces[-1][1]) >= self._every:
             self.began.append(now)
-            self.pieces.append((checkpoint.taken(self._manager), []))
+            self.pieces.append((checkpoint.take_checkpoint(self._manager), []))
         effects = self._manager.handle(event, now)
         self.pieces[-1][1].append((now, event, effects))
         return effects
@@ -56,7 +56,7 @@ class Tapes:
         return [found for tape in self.all for piece in tape.pieces if (found := _first_difference(*piece))]
 
     def write(self, directory: Path, ahead_ns: Mapping[str, int] | None = None) -> None:
-        """As a report holds them: NODE/recording/*.rec. `ahead_ns`: by how much the clocks of nodes are wrong."""
+        """As a report holds them: NODE/recording/*.rec. `clock_offset_ns`: by how much the clocks of nodes are wrong."""
         number = 0
         for tape in self.all:
             node = tape.configuration.node
@@ -81,7 +81,7 @@ class Tapes:
         return sum(len(heard) for tape in self.all for _, heard in tape.pieces)
 
 
-def _first_difference(start: bytes, heard: list[moments.Heard]) -> str:
+def _first_difference(start: bytes, heard: list[moments.HandledEvent]) -> str:
     if untagged := _MODULE_NAME.search(start):
         return f"a class of {untagged[0].decode()} has no tag in core/recording/tags.py"
     manager = restoring.restore(start)

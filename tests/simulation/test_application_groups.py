@@ -116,15 +116,15 @@ def test_groups_agree_under_faults(seed: int) -> None:
 class Forgetful(GroupLayer):
     """Planted: what was void is not sent again."""
 
-    def _again(self, sent: machine._Sent) -> None:
+    def _requeue(self, submission: machine._Submission) -> None:
         pass
 
 
 class OutOfOrder(GroupLayer):
     """Planted: what was void goes behind what waits."""
 
-    def _again(self, sent: machine._Sent) -> None:
-        super()._again(msgspec.structs.replace(sent, number=1 << 60))
+    def _requeue(self, submission: machine._Submission) -> None:
+        super()._requeue(msgspec.structs.replace(submission, number=1 << 60))
 
 
 class Hasty(GroupLayer):
@@ -138,15 +138,15 @@ class Hasty(GroupLayer):
 class Silent(GroupLayer):
     """Planted: who comes to a settled view is not told who was there."""
 
-    def _view_changed(self, view: group.View) -> None:
+    def _on_view_changed(self, view: group.View) -> None:
         if self._settlement is not None:
             view = msgspec.structs.replace(view, transitional=view.members)
-        super()._view_changed(view)
+        super()._on_view_changed(view)
 
 
 @pytest.mark.parametrize(("layer", "shown_by"), [(Forgetful, 2), (OutOfOrder, 1), (Hasty, 0), (Silent, 1)])
 def test_the_checks_bite(layer: type[GroupLayer], shown_by: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`shown_by`: the seed that does as the code stands; another may after a change."""
+    """`run_seed`: the seed that does as the code stands; another may after a change."""
     names = {NodeId(n): f"n{n}" for n in range(1, 5)}
     monkeypatch.setattr(Station, "fresh", lambda self: layer(NodeId(self.node), names))
     assert any(notices(seed) for seed in (shown_by, *range(12))), layer.__doc__

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.analysis.proof.proof import prove
-from quorate.analysis.proof.verdicts import Word
+from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.analysis.shell import crm
 from quorate.simulation.campaigns.daily.campaign import hunt, run_seed
 from quorate.simulation.campaigns.daily.mutants import BUGS
@@ -31,10 +31,10 @@ def test_a_proof_plays_what_is_inside() -> None:
     box = f'<bundle id="box"><podman image="x"/><network control-port="3124"/>{service("web")}</bundle>'
     texts = ("db1 loses power", "db2 loses power", "box-0 hangs", "quorate remote on box-0 is killed", "web dies")
     configuration = cib(device("power", agent="fence_apc", pcmk_host_list="db1 db2"), box)
-    proof = prove(settings(), configuration, chosen=lambda fault: fault.text in texts, seeds=1)
+    proof = prove(settings(), configuration, select=lambda fault: fault.text in texts, seeds=1)
     assert proof.services == ("web",) and {each.text for each in proof.verdicts} == set(texts)
-    struck = [each for each in proof.verdicts if each.word is not Word.SURVIVES]
+    struck = [each for each in proof.verdicts if each.word is not FaultOutcome.SURVIVES]
     assert len(struck) == 4 and all(
-        each.word is Word.OUTAGE and each.worst.where["web"] == ("box-0",) for each in struck
+        each.word is FaultOutcome.OUTAGE and each.worst.where["web"] == ("box-0",) for each in struck
     ), struck
     assert not any(each.worst.fenced for each in struck if "power" not in each.text)

@@ -13,9 +13,10 @@ from quorate.simulation.world import World
 def test_the_change_waits_for_the_arbiters_word() -> None:
     cluster = AdministeredCluster(World(1), ["n1", "n2"], (LOCK,))
     assert cluster.wait(
-        lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND
+        lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")) and not idle.busy_reason(cluster),
+        60 * SECOND,
     )
-    present = cluster.agreed("n1")
+    present = cluster.agreed_settings("n1")
     assert present is not None
     cluster.nodes["n2"].ask_to_stop()
 
@@ -28,5 +29,5 @@ def test_the_change_waits_for_the_arbiters_word() -> None:
     while not is_thinking():
         assert cluster.world.now < end, "the arbiter was asked before"
         cluster.world.run_until(cluster.world.now + MILLISECOND)
-    told = cluster.ask_settings("n1", changes.node_renamed(present, "n2", "m2"))
+    told = cluster.ask_settings("n1", changes.rename_node(present, "n2", "m2"))
     assert told is not None and (told.rc, told.message) == (0, "")

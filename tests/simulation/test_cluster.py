@@ -8,10 +8,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.manager.signs import ATTRIBUTE, Sign, written
+from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.random_faults.campaign import hunt, plan_for, run_seed
+from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_seed
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
@@ -48,7 +48,7 @@ def test_no_violation(seed: int):
 
 @pytest.mark.parametrize("name", QUICK)
 def test_planted_bug_is_caught(name: str):
-    outcome = hunt(name, QUICK_SEEDS, (2, 3, 5), 1)
+    outcome = find_failing_seed(name, QUICK_SEEDS, (2, 3, 5), 1)
     assert outcome is not None, f"{name} escaped: {MUTANTS[name].text}"
 
 
@@ -117,7 +117,7 @@ def test_a_person_who_takes_a_living_node_for_off_makes_no_second_owner():
     cluster.network.send = lambda *_: None  # type: ignore[method-assign]
     cluster.excuse()
     cluster.world.run_until(cluster.world.now + 10 * SECOND)
-    cluster.set_attribute("n1", ATTRIBUTE, written([Sign(kind="answers", node="n2", link=LINKS[0])]), "n1")
+    cluster.set_attribute("n1", ATTRIBUTE, encode_signs([Sign(kind="answers", node="n2", link=LINKS[0])]), "n1")
     cluster.world.run_until(cluster.world.now + SECOND)
     cluster.confirm_off("n1", "n2")
     cluster.world.run_until(cluster.world.now + 30 * SECOND)

@@ -61,7 +61,7 @@ def _number_from_nothing(self: CorosyncGroup, ring: Any, agreed: Any) -> ViewId:
 def _lose_in_silence(self: Outgoing) -> list[int]:
     count = len(self._sent)
     self._sent.clear()
-    self.again()
+    self.requeue_in_flight()
     return [] if count else []
 
 

@@ -62,7 +62,7 @@ def test_a_killed_corosync_is_found_again_and_its_manager_joins_again() -> None:
     cluster.world.run_until(cluster.world.now + 10**9)
     assert node.manager.situation.view is None or node.manager.situation.view.id > view.id
     cluster.world.run_until(cluster.world.now + 15 * 10**9)
-    assert cluster.unsettled() == ""
+    assert cluster.unsettled_reason() == ""
     assert node.machine.boot == 1, "its manager came back within its grace: nobody fenced the node"
 
 

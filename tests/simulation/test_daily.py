@@ -127,16 +127,16 @@ def test_any_quorate_toml_and_cib_come_to_the_stage() -> None:
 @pytest.fixture
 def formed() -> Day:
     day = Day(1, crm)
-    day._form()
+    day._start_cluster()
     return day
 
 
 def test_commands_of_the_shell_change_what_runs(formed: Day) -> None:
     assert formed.crm("-F configure primitive probe ocf:simulated:Service op monitor interval=10s") == 0
-    assert formed.rests()
+    assert formed.wait_idle()
     assert len(formed.cluster.owners("probe")) == 1
     assert formed.crm("resource stop probe") == 0
-    assert formed.rests()
+    assert formed.wait_idle()
     assert formed.cluster.owners("probe") == []
 
 
@@ -150,7 +150,7 @@ def test_software_is_stopped_and_started_while_services_run(formed: Day) -> None
     assert node.departed and node.manager is None
     assert {resource: life.since for resource, life in node.machine.services.items()} == before, name
     node.start_software()
-    assert formed.rests()
+    assert formed.wait_idle()
     assert node.manager is not None
     assert {resource: life.since for resource, life in node.machine.services.items()} == before
 
@@ -165,7 +165,7 @@ def test_troubles_with_what_keeps_nodes_apart(act: str) -> None:
 def test_a_node_that_is_missing_when_the_whole_cluster_starts_anew_is_fenced() -> None:
     """It has left cleanly, but nobody remembers that. So this is no violation."""
     day = next(day for seed in range(1, 10) if len((day := Day(seed, crm)).names) == 3 and not day.cluster.remotes)
-    day._form()
+    day._start_cluster()
     *others, missing = day.cluster.nodes.values()
     boot = missing.machine.boot
     for node in day.cluster.nodes.values():

@@ -13,9 +13,9 @@ from quorate.analysis.shell import crm
 from quorate.core import effects as fx
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import SETTLED_NS, Frozen
+from quorate.simulation.campaigns.daily.checkers import SETTLED_NS, FreezePolicyChecker
 from quorate.simulation.campaigns.daily.configuration import Piece, blocking, database, document, plain, primitive, slow
-from quorate.simulation.campaigns.daily.defences import COPIED, INSISTING
+from quorate.simulation.campaigns.daily.defences import ACCEPT_RISK_OPTION, UNSAFE_OPTIONS
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.campaigns.daily.scenarios import cut_off
 from quorate.simulation.expected import returns_soon
@@ -24,8 +24,8 @@ from quorate.simulation.world import Violation
 
 
 def formed(*pieces: Piece, options: dict[str, str] | None = None) -> Day:
-    day = Day(4, crm, given=document(["n1", "n2", "n3"], pieces, options or {}, 100))
-    day._form()
+    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], pieces, options or {}, 100))
+    day._start_cluster()
     day.world.run_until(day.world.now + 20 * SECOND)
     return day
 
@@ -79,7 +79,7 @@ def power_off(target: str) -> fx.RunFenceAgent:
 def test_a_second_owner(one: Day) -> None:
     _, other = where(one, "one")
     one.cluster.nodes[other].machine.services["one"] = RunningService(since=0, agent="Service", parameters={})
-    assert violation(lambda: one.cluster.notify(lambda each: each.came_to_life(other, "one"))) == "two-owners"
+    assert violation(lambda: one.cluster.notify(lambda each: each.on_service_started(other, "one"))) == "two-owners"
 
 
 def test_a_second_promotion(replicated: Day) -> None:
@@ -87,14 +87,14 @@ def test_a_second_promotion(replicated: Day) -> None:
         name for name, node in replicated.cluster.nodes.items() if not node.machine.services["db"].is_promoted
     )
     replicated.cluster.nodes[replica].machine.services["db"].is_promoted = True
-    assert violation(lambda: replicated.cluster.notify(lambda each: each.promoted(replica, "db"))) == "two-promoted"
+    assert violation(lambda: replicated.cluster.notify(lambda each: each.on_promoted(replica, "db"))) == "two-promoted"
 
 
 def test_a_start_before_the_promotion_has_ended(replicated: Day) -> None:
     running = RunningAction(key="run-9", resource="db", operation="promote", began_at=0, manager_run=1)
     replicated.cluster.nodes["n2"].machine.agents["run-9"] = running
     assert (
-        violation(lambda: replicated.cluster.notify(lambda each: each.begins("n1", start_of("app"))))
+        violation(lambda: replicated.cluster.notify(lambda each: each.on_action_started("n1", start_of("app"))))
         == "begun-too-early"
     )
 
@@ -103,8 +103,8 @@ def test_two_sides_that_serve_on_the_operators_word_do_not_await_each_other() ->
     """One side has the store and may start the shop; the other has just begun to start a store of its own."""
     both = "".join(primitive(each, "Heavy", {"setting": "a"}) for each in ("store", "shop"))
     chain = Piece(id="store", xml=both, constraints='<rsc_order id="store-first" first="store" then="shop"/>')
-    day = formed(chain, options={INSISTING: "accepted", **COPIED})
-    day.owners.may_be_two = True
+    day = formed(chain, options={ACCEPT_RISK_OPTION: "accepted", **UNSAFE_OPTIONS})
+    day.owner_checker.may_be_two = True
     (holder,), (lost,) = day.cluster.owners("store"), day.cluster.owners("shop")
     assert holder != lost
     cut_off(day, lost)
@@ -125,8 +125,10 @@ def test_a_node_without_power_may_be_fenced_again(one: Day) -> None:
 
 def test_a_service_is_stopped_by_a_harmless_act(one: Day) -> None:
     owner, _ = where(one, "one")
-    one.calm.expected = "a restart"
-    assert violation(lambda: one.cluster.notify(lambda each: each.ended_life(owner, "one"))) == "stopped-in-vain"
+    one.stop_checker.expected = "a restart"
+    assert (
+        violation(lambda: one.cluster.notify(lambda each: each.on_service_stopped(owner, "one"))) == "stopped-in-vain"
+    )
 
 
 def test_transitions_without_end(one: Day) -> None:
@@ -135,8 +137,8 @@ def test_transitions_without_end(one: Day) -> None:
 
 
 def test_two_nodes_switch_each_other_off() -> None:
-    day = Day(4, crm, given=document(["n1", "n2"], [], {}, 0))
-    day._form()
+    day = Day(4, crm, fixed_cib=document(["n1", "n2"], [], {}, 0))
+    day._start_cluster()
     day.health.excuse()
     day.cluster.fence("n1", power_off("n2"), lambda rc: None)
     day.cluster.fence("n2", power_off("n1"), lambda rc: None)
@@ -144,10 +146,10 @@ def test_two_nodes_switch_each_other_off() -> None:
 
 
 def test_at_rest_something_does_not_run(one: Day) -> None:
-    assert idle.missing(one.cluster) == ""
+    assert idle.missing_service(one.cluster) == ""
     owner, _ = where(one, "one")
     del one.cluster.nodes[owner].machine.services["one"]
-    assert "one is active on no node" in idle.missing(one.cluster)
+    assert "one is active on no node" in idle.missing_service(one.cluster)
 
 
 def test_at_rest_the_cluster_has_forgotten_what_runs(one: Day) -> None:
@@ -182,25 +184,25 @@ def test_a_frozen_node_stops_a_service() -> None:
     for name in day.names:
         if name != owner:
             day.cluster.nodes[name].power_off()
-    day.cluster.observers = [Frozen(day.cluster)]
+    day.cluster.observers = [FreezePolicyChecker(day.cluster)]
     while manager.situation.rights.quorate or not manager.situation.synced:
         day.world.run_until(day.world.now + SECOND // 10)
     stop = msgspec.structs.replace(start_of("one"), operation="stop")
-    assert violation(lambda: day.cluster.notify(lambda each: each.begins(owner, stop))) == "not-frozen"
+    assert violation(lambda: day.cluster.notify(lambda each: each.on_action_started(owner, stop))) == "not-frozen"
 
 
 def test_nothing_is_expected_of_a_cluster_in_maintenance(one: Day) -> None:
-    assert one.is_well()
+    assert one.wait_healthy()
     assert one.crm("node maintenance n2") == 0
-    assert not one.is_well()
+    assert not one.wait_healthy()
 
 
 def test_a_trouble_that_nobody_has_noticed_yet_still_counts(one: Day) -> None:
-    assert one.is_whole()
+    assert one.is_healthy()
     one.health.excuse("n2")
-    assert not one.is_whole()
+    assert not one.is_healthy()
     one.world.run_until(one.world.now + SETTLED_NS)
-    assert one.is_whole()
+    assert one.is_healthy()
 
 
 @pytest.mark.parametrize("make", [blocking, slow])

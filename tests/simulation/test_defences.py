@@ -8,17 +8,17 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lines import ArbiterLine
+from quorate.core.arbitration.lines import ArbiterState
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.random_faults.campaign import hunt, plan_for, play
+from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, play
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.random_faults.pairs import Script, run_script, scripts
 from quorate.simulation.campaigns.random_faults.plan import RECIPES, Recipe, SeedPlan, one_service
 from quorate.simulation.campaigns.random_faults.scenarios import ARBITER_FAULTS
-from quorate.simulation.campaigns.random_faults.who_serves import cell
+from quorate.simulation.campaigns.random_faults.who_serves import format_cell
 
 from .schedules import Schedule
 
@@ -48,7 +48,7 @@ def test_no_violation(name: str) -> None:
 
 @pytest.mark.parametrize("name", QUICK)
 def test_planted_bug_is_caught(name: str) -> None:
-    run = hunt(name, range(1, 9), MUTANTS[name].sizes, 1)
+    run = find_failing_seed(name, range(1, 9), MUTANTS[name].sizes, 1)
     assert run is not None, f"{name} escaped: {MUTANTS[name].text}"
 
 
@@ -81,7 +81,7 @@ def test_a_few_of_all_pairs(script: Script) -> None:
     ],
 )
 def test_who_serves_is_as_the_page_says(recipe: str, situation: str, expected: str) -> None:
-    assert cell(recipe, situation) == expected
+    assert format_cell(recipe, situation) == expected
     page = (Path(__file__).parents[2] / "docs" / "split-brain.md").read_text()
     head, row = (
         next(line for line in page.splitlines() if line.startswith(start))
@@ -146,7 +146,7 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
     schedule = Schedule("lock-held", 2)
     cluster, withdraw = schedule.cluster, Arbitration._withdraw
 
-    def cut_and_withdraw(arbitration: Arbitration, line: ArbiterLine) -> None:
+    def cut_and_withdraw(arbitration: Arbitration, line: ArbiterState) -> None:
         schedule.cut_heartbeats("n1")
         withdraw(arbitration, line)
 
@@ -159,7 +159,7 @@ def test_a_grant_is_given_away_only_when_nobody_counts_it_any_more(
     for _ in range(100):
         schedule.wait(0.05)
         now, manager = cluster.world.now, cluster.nodes["n2"].manager
-        is_counted = manager is not None and manager.arbitration_inputs.standing(now).granted > 0
+        is_counted = manager is not None and manager.arbitration_inputs.arbiter_verdicts(now).granted > 0
         counted_though_free |= is_counted and not model.holds(model.holder, now)
     assert cluster.network.has_cuts()
     assert counted_though_free is is_mutated
@@ -187,7 +187,7 @@ def test_a_node_that_was_isolated_starts_nothing_while_the_other_still_stops(mon
     cluster.network.partition([ids[lonely]], [ids[name], ids[third]])
     cluster.world.run_until(cluster.world.now + 100 * SECOND)
     for a, b in ((lonely, third), (third, lonely)):
-        cluster.network.mend(ids[a], ids[b])
+        cluster.network.restore(ids[a], ids[b])
     cluster.world.run_until(cluster.world.now + SECOND)
     for a, b in ((name, third), (third, name)):
         cluster.network.cut(ids[a], ids[b])
@@ -203,7 +203,7 @@ def test_a_dead_cable_to_the_router_does_not_stop_the_two_that_are_left(monkeypa
         1, SeedPlan(size=3, trouble_ns=0, kinds=("partition",), two_node=False, policy="stop", recipe="three")
     )
     cluster.form()
-    cluster.in_trouble = True
+    cluster.in_fault_phase = True
     manager = cluster.nodes["n1"].manager
     assert manager is not None
     dc = manager.situation.dc or ""

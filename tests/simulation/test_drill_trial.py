@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from quorate.analysis.drill import trial
-from quorate.analysis.drill.services import DrilledService, objections, services
+from quorate.analysis.drill.services import DrilledService, find_services, objections
 from quorate.analysis.drill.trial import DrillPlan, Trial
 from quorate.analysis.shell import SimulatedWire, crm
 from quorate.core.effects import RunFenceAgent
@@ -16,7 +16,7 @@ from quorate.model.ids import SECOND
 from quorate.model.state.drills import Drill
 from quorate.simulation import cluster
 from quorate.simulation.campaigns.daily.run import Day
-from quorate.simulation.campaigns.daily.strangers import _alone
+from quorate.simulation.campaigns.daily.strangers import _movable_resources
 from quorate.tools.backends.live import LiveBackend
 from quorate.tools.failure import CommandFailed
 
@@ -26,10 +26,10 @@ class Site:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.day = Day(3, crm, (), ("plain",))
-        self.day._form()
-        assert self.day.is_well()
+        self.day._start_cluster()
+        assert self.day.wait_healthy()
         self.cluster, self.world = self.day.cluster, self.day.world
-        self.name = _alone(self.day)[0]
+        self.name = _movable_resources(self.day)[0]
         (self.home,) = self.cluster.owners(self.name)
         self.target = next(name for name in self.day.names if name != self.home)
         self.backend = LiveBackend("", client="quorate", wire=SimulatedWire(self.cluster, self.target))
@@ -44,7 +44,7 @@ class Site:
 
     @property
     def service(self) -> DrilledService:
-        (found,) = services(self.backend.cib(), self.cluster.nodes[self.target].wall, (self.name,))
+        (found,) = find_services(self.backend.cib(), self.cluster.nodes[self.target].wall, (self.name,))
         return found
 
     def drilled(self, *, is_hard: bool = False, limit_s: int = 120) -> Drill:
@@ -81,7 +81,7 @@ def test_a_service_goes_there_and_back(site: Site, is_hard: bool) -> None:
 
 def test_a_takeover_that_was_over_between_two_looks_has_been_one(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """A home that boots at once may have its service back before anybody has looked."""
-    monkeypatch.setattr(trial, "LOOK_SECONDS", 130.0)
+    monkeypatch.setattr(trial, "POLL_SECONDS", 130.0)
     done = site.drilled(is_hard=True)
     assert done.outcome == "done" and done.steps[0].target != site.home
 
@@ -148,9 +148,9 @@ def test_a_drill_that_is_stopped_in_any_step_leaves_the_service_running(
 
     monkeypatch.setattr(Trial, step, stopped)
     with pytest.raises(KilledError) if how is KilledError else contextlib.nullcontext():
-        assert site.drilled(is_hard=is_hard, limit_s=30).outcome == trial.BY_HAND
+        assert site.drilled(is_hard=is_hard, limit_s=30).outcome == trial.STOPPED_BY_USER
     site.world.run_until(site.world.now + 40 * SECOND)
-    assert site.day.is_well() and site.cluster.owners(site.name) == [site.home]
+    assert site.day.wait_healthy() and site.cluster.owners(site.name) == [site.home]
 
 
 def test_a_start_that_fails_ends_the_drill_early(site: Site) -> None:

@@ -8,7 +8,7 @@ from quorate.analysis.shell import crm
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
 from quorate.simulation.campaigns.daily.run import Day
-from quorate.simulation.campaigns.daily.scenarios import returns
+from quorate.simulation.campaigns.daily.scenarios import check_recovers
 from quorate.simulation.node import SimulatedNode
 
 WAYS = {
@@ -21,11 +21,11 @@ WAYS = {
 def upgraded(way: str, names: list[str]) -> tuple[Day, SimulatedNode]:
     """The software of the node that has the service is stopped, the service runs on."""
     pieces = [Piece(id=name, xml=primitive(name, "Service")) for name in ("web", "one", "two")]
-    day = Day(1, crm, given=document(names, pieces, {"stonith-enabled": "true"}, 100))
-    day._form()
+    day = Day(1, crm, fixed_cib=document(names, pieces, {"stonith-enabled": "true"}, 100))
+    day._start_cluster()
     (owner,) = day.cluster.owners("web")
     assert day.crm(WAYS[way][0].format(node=owner)) == 0
-    assert day.rests()
+    assert day.wait_idle()
     node = day.cluster.nodes[owner]
     node.ask_to_stop()
     day.world.run_until(day.world.now + 5 * SECOND)
@@ -46,7 +46,7 @@ def test_a_node_on_its_way_back_is_not_fenced(way: str, after_ms: int) -> None:
     day.world.run_until(day.world.now + max(0, after_ms) * MILLISECOND)
     assert day.crm(WAYS[way][1].format(node=node.name)) == 0
     day.world.run_until(day.world.now + 5 * SECOND)
-    assert day.rests()
+    assert day.wait_idle()
     assert day.cluster.owners("web") == [node.name]
     assert (node.machine.boot, node.machine.services["web"].since) == (boot, since)
 
@@ -56,9 +56,9 @@ def test_a_node_that_stays_away_is_fenced_and_its_service_starts_elsewhere() -> 
     day.health.excuse(node.name)
     boot = node.machine.boot
     assert day.crm(f"node ready {node.name}") == 0
-    returns(day, "one", 0, "runs beside it")
-    day.cluster.dies(day.cluster.owners("one")[0], "one")
-    returns(day, "one", 15, "died meanwhile")
+    check_recovers(day, "one", 0, "runs beside it")
+    day.cluster.crash_service(day.cluster.owners("one")[0], "one")
+    check_recovers(day, "one", 15, "died meanwhile")
     assert node.machine.boot == boot, "this waits for nothing"
     day.world.run_until(day.world.now + 30 * SECOND)
     assert node.machine.boot > boot

@@ -10,8 +10,8 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.simulation import faults, idle
-from quorate.simulation.campaigns.daily.checkers import Owners
-from quorate.simulation.campaigns.life.cluster import cib_of, first_settings
+from quorate.simulation.campaigns.daily.checkers import OwnerChecker
+from quorate.simulation.campaigns.life.cluster import first_settings, initial_cib
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.cluster import SimulatedCluster
@@ -53,8 +53,8 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
     fault = row.fault.draw(cluster, random.Random(1))
     assert fault is not None and fault.text()
     fault.inject(cluster)
-    assert set(fault.hits(cluster)) <= set(cluster.nodes)
-    fault.mend(cluster)
+    assert set(fault.fenceable_nodes(cluster)) <= set(cluster.nodes)
+    fault.repair(cluster)
 
 
 @pytest.mark.parametrize(
@@ -62,12 +62,12 @@ def test_a_fault_that_campaigns_draw_begins_and_ends_and_has_a_text(name: str) -
 )
 def test_a_service_is_taken_over_after_a_power_cut_on_every_engine(engine: MakeEngine) -> None:
     world = World(1)
-    cluster = SimulatedCluster.of(world, first_settings(["n1", "n2", "n3"]), cib_of(), engine)
-    cluster.observers.append(Owners(cluster))
+    cluster = SimulatedCluster.of(world, first_settings(["n1", "n2", "n3"]), initial_cib(), engine)
+    cluster.observers.append(OwnerChecker(cluster))
     for node in cluster.nodes.values():
         node.boot()
     world.run_until(15 * SECOND)
-    assert idle.busy(cluster) == idle.missing(cluster) == ""
+    assert idle.busy_reason(cluster) == idle.missing_service(cluster) == ""
     (owner,) = cluster.owners("vip")
     PowerCut(node=owner, is_cord_out=True).inject(cluster)
     world.run_until(world.now + 10 * SECOND)

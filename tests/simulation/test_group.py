@@ -10,7 +10,7 @@ import pytest
 from quorate.core.messaging.interface import PacketReceived, SendPacket
 from quorate.model.engine import group, wire
 from quorate.model.ids import SECOND, NodeId
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from quorate.simulation.campaigns.group.cluster import GroupCluster
 from quorate.simulation.campaigns.group.mutants import MUTANTS, GroupMutant
 from quorate.simulation.campaigns.group.run import run_group
@@ -54,8 +54,8 @@ SHOWN_BY = {
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_planted_bug_is_caught(mutant: GroupMutant) -> None:
     first, nodes = SHOWN_BY[mutant.name]
-    with mutant.planted():
-        is_caught = any(mutant.shown_by(seed, nodes).violation for seed in range(first, first + 4))
+    with mutant.patch():
+        is_caught = any(mutant.run_seed(seed, nodes).violation for seed in range(first, first + 4))
     found_by = f"`quorate simulate --mutant {mutant.name} --seeds 60` names a seed and a number of nodes for SHOWN_BY"
     assert is_caught, f"{mutant.name}: {mutant.bug}: no checker bites. The group layer may have changed: {found_by}"
 
@@ -173,14 +173,14 @@ def test_nobody_is_given_up_when_the_network_is_back_beside_a_busy_serial_line()
     cluster = together(2, links=("lan", "serial0"))
     engine = cluster.nodes[1].engine
     assert engine is not None
-    conversation, now, token = engine._conversation, cluster.world.now, cluster.token_ns
+    conversation, now, token = engine._delivery, cluster.world.now, cluster.token_ns
     assert conversation.sequencer is not None
     conversation.sequencer.acked[2] -= 1  # it lacks one block
     conversation.is_narrow = True
-    assert conversation.deaf(now) == conversation.deaf(now + 5 * token) == ()
+    assert conversation.check_unresponsive(now) == conversation.check_unresponsive(now + 5 * token) == ()
     conversation.is_narrow = False
-    assert conversation.deaf(now + 5 * token) == conversation.deaf(now + 6 * token) == ()
-    assert conversation.deaf(now + 7 * token) == (2,)
+    assert conversation.check_unresponsive(now + 5 * token) == conversation.check_unresponsive(now + 6 * token) == ()
+    assert conversation.check_unresponsive(now + 7 * token) == (2,)
 
 
 def test_the_largest_message_goes_through() -> None:
@@ -200,7 +200,7 @@ def test_nothing_is_sent_again_while_nothing_is_lost() -> None:
         cluster.managers[node].submit(200_000)
         cluster.run(1)
         assert cluster.is_converged()
-    facts = [node.engine._conversation.facts() for node in cluster.nodes.values() if node.engine is not None]
+    facts = [node.engine._delivery.status_counters() for node in cluster.nodes.values() if node.engine is not None]
     assert [(each["delivered"], each["repaired"], each["resent"]) for each in facts] == [(2, 0, 0)] * 3
 
 
@@ -286,7 +286,7 @@ def test_one_way_loss_is_diagnosed_and_ends_in_two_views() -> None:
     cluster.network.cut(2, 1)
     cluster.run(6)
     assert diagnoses(told) == [("one-way", 1, "lan")]
-    assert "nodes=(1,)" in cluster.checker.divergence() and "nodes=(2,)" in cluster.checker.divergence()
+    assert "nodes=(1,)" in cluster.checker.format_divergence() and "nodes=(2,)" in cluster.checker.format_divergence()
 
 
 @pytest.mark.parametrize("nodes, crossed", [(2, 1), (2, 2), (3, 1), (3, 3)])
@@ -418,7 +418,7 @@ def test_newcomers_that_a_member_cannot_hear_take_nobodys_place() -> None:
         cluster.network.cut(newcomer, 1)
     cluster.start(4, 5)
     cluster.run(5)
-    shown = cluster.checker.divergence()
+    shown = cluster.checker.format_divergence()
     assert shown.count("nodes=(1, 2, 3)") == 3 and shown.count("nodes=(4, 5)") == 2
     cluster.network.heal()
     assert settle_ms(cluster) < 1500
@@ -461,7 +461,7 @@ def test_a_node_that_shares_no_version_is_refused_in_words_on_both_sides() -> No
     cluster = speaking((1, 1), (1, 2), (3, 4))
     told = {node: listened(cluster, node) for node in (1, 2, 3)}
     cluster.run(5)
-    shown = cluster.checker.divergence()
+    shown = cluster.checker.format_divergence()
     assert shown.count("nodes=(1, 2)") == 2 and shown.count("nodes=(3,)") == 1
     fields = {
         node: [(event.code, event.peer, event.fields) for event in events if isinstance(event, group.Diagnosis)]
@@ -475,7 +475,7 @@ def test_a_node_that_shares_no_version_is_refused_in_words_on_both_sides() -> No
             ("version", 2, {"theirs": "1", "ours": "3 to 4", "behind": "that node"}),
         ],
     }
-    assert sentence("wire-version", {"peer": "node3", "link": "lan", **fields[2][0][2]}) == (
+    assert format_report("wire-version", {"peer": "node3", "link": "lan", **fields[2][0][2]}) == (
         "node3 speaks protocol version 3 and later, this node 1 to 2: they share none and cannot be in one group; "
         "upgrade this node, through a release that speaks both (link=lan)"
     )
@@ -484,7 +484,7 @@ def test_a_node_that_shares_no_version_is_refused_in_words_on_both_sides() -> No
 def test_who_shares_a_version_with_each_of_two_strangers_stays_where_it_is() -> None:
     cluster = speaking((1, 1), (1, 2), (2, 3))
     cluster.run(10)
-    shown = cluster.checker.divergence()
+    shown = cluster.checker.format_divergence()
     assert shown.count("nodes=(1, 2)") == 2 and shown.count("nodes=(3,)") == 1
     cluster.stop(1)
     cluster.nodes[1].install((1, 2))

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from quorate.model.ids import SECOND
-from quorate.simulation.campaigns.group.changes import ChangingCluster, agreed, run_changes
+from quorate.simulation.campaigns.group.changes import ChangingCluster, make_settings, run_changes
 
 SEEDS = int(os.environ.get("QUORATE_GROUP_SEEDS", "1"))
 
@@ -21,33 +21,33 @@ def test_nobody_who_stays_is_lost(seed: int) -> None:
 
 def test_a_node_that_missed_a_change_of_the_token_comes_back() -> None:
     """It still counts by the former one: the others keep to its pace until it has been told."""
-    cluster = ChangingCluster("missed", agreed((1, 2, 3), {0: "blue"}, 300))
-    cluster.run_until_together(5)
+    cluster = ChangingCluster("missed", make_settings((1, 2, 3), {0: "blue"}, 300))
+    cluster.run_until_common_view(5)
     cluster.stop(3)
-    cluster.run_until_together(5)
-    former, cluster.agreed = cluster.agreed, agreed((1, 2, 3), {0: "blue"}, 10_000, 2)
+    cluster.run_until_common_view(5)
+    former, cluster.agreed = cluster.agreed, make_settings((1, 2, 3), {0: "blue"}, 10_000, 2)
     cluster.change(cluster.agreed, {})
     cluster.run(15)
-    assert cluster.settled()
+    assert cluster.is_settled()
     newest, cluster.agreed = cluster.agreed, former
     cluster.start(3)
-    cluster.run_until_together(20)
+    cluster.run_until_common_view(20)
     cluster.run(5)
-    assert cluster.are_together()
+    assert cluster.has_common_view()
     cluster.change(newest, {})
     cluster.run(15)
-    assert cluster.settled() and cluster.are_together()
+    assert cluster.is_settled() and cluster.has_common_view()
     assert all(
         node.engine is not None and node.engine.configuration.beat_ns == SECOND for node in cluster.nodes.values()
     )
 
 
 def test_who_has_not_got_the_settings_holds_them_up_and_is_named() -> None:
-    cluster = ChangingCluster("late", agreed((1, 2, 3), {0: "blue"}, 500))
-    cluster.run_until_together(5)
-    cluster.change(agreed((1, 2, 3), {0: "green"}, 500, 2), {3: 30 * SECOND})
+    cluster = ChangingCluster("late", make_settings((1, 2, 3), {0: "blue"}, 500))
+    cluster.run_until_common_view(5)
+    cluster.change(make_settings((1, 2, 3), {0: "green"}, 500, 2), {3: 30 * SECOND})
     cluster.run(20)
-    assert cluster.are_together() and not cluster.settled()
+    assert cluster.has_common_view() and not cluster.is_settled()
     assert cluster.nodes[1].reports["settings-late"] == 1
     cluster.run(15)
-    assert cluster.are_together() and cluster.settled()
+    assert cluster.has_common_view() and cluster.is_settled()

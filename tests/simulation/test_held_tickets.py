@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import crm
-from quorate.core.replication.stored import carry_out
+from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.held_tickets import ATTRIBUTE
@@ -22,11 +22,11 @@ def in_maintenance(size: int, owner: str, expires_s: int = 600) -> Day:
     needs = '<rsc_ticket id="needs" rsc="branch" ticket="site" loss-policy="stop"/>'
     home = f'<rsc_location id="home" rsc="branch" node="{owner}" score="100"/>'
     piece = Piece(id="branch", xml=primitive("branch", "Service"), constraints=needs + home)
-    day = Day(1, crm, given=document([f"n{number + 1}" for number in range(size)], [piece], {}, 100))
-    day._form()
-    assert day.crm(f"-t site -g --force -S expires -v{WALL + expires_s}", "crm_ticket") == 0 and day.rests()
+    day = Day(1, crm, fixed_cib=document([f"n{number + 1}" for number in range(size)], [piece], {}, 100))
+    day._start_cluster()
+    assert day.crm(f"-t site -g --force -S expires -v{WALL + expires_s}", "crm_ticket") == 0 and day.wait_idle()
     assert day.cluster.owners("branch") == [owner]
-    assert day.crm("-F configure property maintenance-mode=true") == 0 and day.rests()
+    assert day.crm("-F configure property maintenance-mode=true") == 0 and day.wait_idle()
     return day
 
 
@@ -46,7 +46,7 @@ def start_and_manage(day: Day, *names: str) -> None:
     for name in names:
         day.cluster.nodes[name].start_software()
         pass_time(day, 3)
-    assert day.rests() and day.crm("-F configure property maintenance-mode=false") == 0 and day.rests()
+    assert day.wait_idle() and day.crm("-F configure property maintenance-mode=false") == 0 and day.wait_idle()
 
 
 @pytest.mark.parametrize("pause_s", [0, 5], ids=["together", "in turn"])
@@ -92,7 +92,7 @@ def test_a_revocation_that_overtakes_the_restoring_entry_wins() -> None:
         change = entries.Change(
             request=granted, origin="n1", client="", user="", kind="create", section="status", xml=xml
         )
-        assert bool(carry_out(state, change)) is is_refused
+        assert bool(apply_stored_change(state, change)) is is_refused
     assert [ticket.get("granted") for ticket in state.status.iter("ticket_state")] == ["false"]
 
 

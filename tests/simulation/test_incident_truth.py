@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.incidents.facts import FactReader
-from quorate.analysis.replay.sources import find
-from quorate.cli.explain import of_incident
+from quorate.analysis.replay.sources import find_recordings
+from quorate.cli.explain import format_incident
 from quorate.model.ids import SECOND
 from quorate.tools.history.incidents.account import Incident, IncidentCause, incidents
 
@@ -24,7 +24,7 @@ NEAR_NS = SECOND // 5
 
 def account_of(directory: Path, teller: str) -> list[Incident]:
     reader = FactReader()
-    return incidents(fact for film in find(directory).films[teller] for fact in reader.facts(film))
+    return incidents(fact for film in find_recordings(directory).films[teller] for fact in reader.facts(film))
 
 
 def is_near(one: int | None, other: int | None) -> bool:
@@ -69,7 +69,7 @@ def test_the_account_agrees_with_the_truth(seed: int, tmp_path: Path) -> None:
 def test_two_failures_are_two_incidents_and_a_restart_of_quorate_is_none(tmp_path: Path) -> None:
     play = Play(1)
     for _ in range(2):
-        play.cluster.dies(play.served_by("mail"), "mail")
+        play.cluster.crash_service(play.served_by("mail"), "mail")
         play.run(40)
     play.cluster.nodes["n3"].replace_manager()
     play.run(10)
@@ -87,5 +87,5 @@ def test_a_node_that_was_off_says_so_and_a_report_lets_another_one_tell(tmp_path
     play.tapes.write(tmp_path)
     (own,) = account_of(tmp_path, node)
     assert own.cause is IncidentCause.UNRECORDED and set(own.first.by.split(", ")) == {"n1", "n2", "n3"} - {node}
-    told = "\n".join(of_incident(tmp_path, "last", None, None))
+    told = "\n".join(format_incident(tmp_path, "last", None, None))
     assert f"{node} IS LOST" in told and "Not served: mail for" in told

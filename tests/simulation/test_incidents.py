@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.analysis.replay.terminal import day
-from quorate.cli.explain import of_incident
+from quorate.analysis.replay.terminal import format_date_time
+from quorate.cli.explain import format_incident
 from quorate.cli.main import quorate
 from quorate.core.events import ServiceNews
 from quorate.model.ids import SECOND
@@ -33,7 +33,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
     cluster.agent_faults.fail = 1.0
-    cluster.dies(node.name, "service1")
+    cluster.crash_service(node.name, "service1")
     while node.machine.is_on:
         assert cluster.world.now < 100 * SECOND
         cluster.world.run_until(cluster.world.now + SECOND // 10)
@@ -49,7 +49,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(report: Path):
-    told = "\n".join(of_incident(report, day((WALL_EPOCH + 50) * SECOND), "service1", None))
+    told = "\n".join(format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), "service1", None))
     steps = [
         "monitor of service1 on",
         "FAILED after 0.1 s: not running",
@@ -67,13 +67,13 @@ def test_the_chain_begins_with_the_first_cause_and_ends_with_what_was_done(repor
 
 
 def test_without_a_time_it_is_the_last_one(report: Path):
-    told = "\n".join(of_incident(report, "last", None, None))
+    told = "\n".join(format_incident(report, "last", None, None))
     assert "IS LOST" in told and "was heard for the last time" in told and "monitor of service1" not in told
 
 
 def test_another_member_tells_the_same(report: Path):
     survivors = [
-        node for node in ("n1", "n2", "n3") if "IS FENCED" in "\n".join(of_incident(report, "last", None, node))
+        node for node in ("n1", "n2", "n3") if "IS FENCED" in "\n".join(format_incident(report, "last", None, node))
     ]
     assert len(survivors) >= 2
 
@@ -96,7 +96,9 @@ def test_a_mistake_gets_one_sentence(report: Path, arguments: list[str], said: s
 
 def test_a_node_that_has_booted_says_how_long_it_was_away(report: Path):
     told = "\n".join(
-        line for node in ("n1", "n2", "n3") for line in of_incident(report, day((WALL_EPOCH + 50) * SECOND), None, node)
+        line
+        for node in ("n1", "n2", "n3")
+        for line in format_incident(report, format_date_time((WALL_EPOCH + 50) * SECOND), None, node)
     )
     (seconds,) = re.findall(r"has no record of the last ([\d.]+) s", told)
     assert float(seconds) > 1
@@ -116,7 +118,7 @@ def test_a_node_that_ran_on_is_not_called_fenced(tmp_path: Path):
     cluster.network.heal()
     cluster.world.run_until(100 * SECOND)
     tapes.write(tmp_path)
-    told = "\n".join(of_incident(tmp_path, day((WALL_EPOCH + 42) * SECOND), None, "n1"))
+    told = "\n".join(format_incident(tmp_path, format_date_time((WALL_EPOCH + 42) * SECOND), None, "n1"))
     assert "SAID THAT n3 IS OFF, AND n3 RAN ON" in told and "said that n3 was off, but it ran on" in told, told
     assert "IS FENCED" not in told and "was fenced" not in told, told
 
@@ -130,15 +132,15 @@ def test_every_node_begins_with_the_event_that_was_true(tmp_path: Path):
     cluster.world.run_until(40 * SECOND)
     node = next(node for node in cluster.nodes.values() if "service1" in node.machine.services)
     news = ServiceNews(about="service", name="service1")
-    node.learns(news)  # The service runs on.
+    node.deliver(news)  # The service runs on.
     cluster.world.run_until(43 * SECOND)
-    cluster.dies(node.name, "service1")
-    node.learns(news)
+    cluster.crash_service(node.name, "service1")
+    node.deliver(news)
     cluster.world.run_until(80 * SECOND)
     tapes.write(tmp_path)
     for teller in cluster.nodes:
-        lines = list(of_incident(tmp_path, "last", None, teller))
-        assert day((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(
+        lines = list(format_incident(tmp_path, "last", None, teller))
+        assert format_date_time((WALL_EPOCH + 43) * SECOND) in lines[0] and lines[2].endswith(
             f"a process of service1 ended on {node.name}"
         ), lines
         assert not any("Two times" in line for line in lines), lines

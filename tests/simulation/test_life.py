@@ -7,14 +7,14 @@ import pytest
 
 from quorate.model.ids import SECOND
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import arbiter_removed, node_added, options_set
+from quorate.model.settings.changes import add_node, options_set, remove_arbiter
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life import away_scenarios
-from quorate.simulation.campaigns.life.campaign import life_of, run_seed
-from quorate.simulation.campaigns.life.cluster import LOOK_NS, AdministeredCluster, address, first_settings
+from quorate.simulation.campaigns.life.campaign import make_life, run_seed
+from quorate.simulation.campaigns.life.cluster import FILE_POLL_NS, AdministeredCluster, address, first_settings
 from quorate.simulation.campaigns.life.mutants import BUGS
-from quorate.simulation.campaigns.life.run import LOCK, worst_sides
-from quorate.simulation.campaigns.life.scenarios import ACTS
+from quorate.simulation.campaigns.life.run import LOCK, worst_partitions
+from quorate.simulation.campaigns.life.scenarios import SCENARIOS
 from quorate.simulation.campaigns.runner import first_caught
 from quorate.simulation.world import World
 
@@ -37,7 +37,7 @@ def test_a_life_without_a_violation(seed: int) -> None:
 
 def test_a_manager_that_is_killed_just_before_all_change_their_engine() -> None:
     """This seed has it with these acts."""
-    assert run_seed(60680, tuple(each for each in ACTS if each != "engine-and-power")).violation == ""
+    assert run_seed(60680, tuple(each for each in SCENARIOS if each != "engine-and-power")).violation == ""
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -45,10 +45,10 @@ def test_who_loses_power_while_all_change_their_engine_finds_the_others(seed: in
     assert run_seed(seed, ("engine-and-power",)).violation == ""
 
 
-@pytest.mark.parametrize("change", away_scenarios.ACTS)
+@pytest.mark.parametrize("change", away_scenarios.SCENARIOS)
 def test_changes_while_a_node_is_away_leave_the_others_their_quorum(change: str) -> None:
     """In these lives there is an arbiter."""
-    seed = next(seed for seed in range(8, 99) if life_of(seed, (change,)).cluster.arbiters.models)
+    seed = next(seed for seed in range(8, 99) if make_life(seed, (change,)).cluster.arbiters.models)
     assert run_seed(seed, (change,)).violation == ""
 
 
@@ -61,7 +61,7 @@ def test_a_node_that_missed_the_removal_of_its_arbiter_gets_no_quorum() -> None:
     boot = serving.machine.boot
     away.ask_to_stop()
     world.run_until(100 * SECOND)
-    answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    answer = cluster.ask_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK.name))
     assert answer is not None and answer.rc == 0
     world.run_until(130 * SECOND)
     cluster.network.partition((1,), (2,))
@@ -81,13 +81,13 @@ def test_a_lone_node_can_remove_a_dead_arbiter_only_when_that_has_recorded_it() 
     world.run_until(100 * SECOND)
     cluster.arbiters.models[LOCK.name].is_down = True
     world.run_until(101 * SECOND)
-    answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    answer = cluster.ask_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK.name))
     assert answer is not None and answer.rc == 112
     world.run_until(160 * SECOND)
-    assert cluster.agreed("n1").former is not None and not cluster.nodes["n1"].manager.situation.rights.quorate
+    assert cluster.agreed_settings("n1").former is not None and not cluster.nodes["n1"].manager.situation.rights.quorate
     cluster.arbiters.models[LOCK.name].restart(world.now)
     world.run_until(220 * SECOND)
-    assert cluster.agreed("n1").former is None and cluster.nodes["n1"].manager.situation.rights.quorate
+    assert cluster.agreed_settings("n1").former is None and cluster.nodes["n1"].manager.situation.rights.quorate
 
 
 def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
@@ -100,7 +100,7 @@ def test_a_lone_node_is_not_reset_after_its_arbiter_was_removed() -> None:
     assert cluster.set_option("n1", "stonith-enabled", "false")
     world.run_until(35 * SECOND)
     assert serving.manager.promises.owed.off_ms > 0
-    answer = cluster.ask_settings("n1", arbiter_removed(cluster.present("n1"), LOCK.name))
+    answer = cluster.ask_settings("n1", remove_arbiter(cluster.query_settings("n1"), LOCK.name))
     assert answer is not None and answer.rc == 0
     cluster.arbiters.models[LOCK.name].is_down = True
     world.run_until(200 * SECOND)
@@ -135,7 +135,7 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 def agreed(*votes: int) -> Agreed:
     names = [f"n{i + 1}" for i in range(len(votes))]
-    present = msgspec.structs.replace(Agreed.of(first_settings(names)), identity="a", epoch=1)
+    present = msgspec.structs.replace(Agreed.from_settings(first_settings(names)), identity="a", epoch=1)
     return options_set(present, {f"votes.{name}": str(count) for name, count in zip(names, votes, strict=True)})
 
 
@@ -152,21 +152,22 @@ def agreed(*votes: int) -> Agreed:
 def test_the_worst_sides_of_a_change(
     present: tuple[int, ...], following: tuple[int, ...], sides: list[tuple[str, ...]]
 ) -> None:
-    assert worst_sides(agreed(*present), agreed(*following), "n1") == sides
+    assert worst_partitions(agreed(*present), agreed(*following), "n1") == sides
 
 
 def test_a_node_that_is_only_added_changes_no_majority() -> None:
     present = agreed(1, 1, 1)
-    assert worst_sides(present, node_added(present, "n4", [address("n4")], votes=9), "n1") == []
+    assert worst_partitions(present, add_node(present, "n4", [address("n4")], votes=9), "n1") == []
 
 
 def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
     """Else it would go on as a wish, and with another file that is edited later it would remove a node."""
     cluster = AdministeredCluster(World(1), ["n1", "n2"])
     assert cluster.wait(
-        lambda: all(cluster.agreed(name) for name in ("n1", "n2")) and not idle.busy(cluster), 60 * SECOND
+        lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")) and not idle.busy_reason(cluster),
+        60 * SECOND,
     )
-    right = cluster.agreed("n1")
+    right = cluster.agreed_settings("n1")
     assert right is not None
 
     def files() -> list[Agreed | None]:
@@ -177,15 +178,15 @@ def test_a_file_that_was_put_right_is_read_while_the_manager_runs() -> None:
     edited = msgspec.structs.replace(right.bare, token_ms=5_000)
     for file, seen in ((edited, [None, edited]), (right, [None, None])):
         cluster.edit("n2", file)
-        cluster.world.run_until(cluster.world.now + LOOK_NS + SECOND)
+        cluster.world.run_until(cluster.world.now + FILE_POLL_NS + SECOND)
         assert files() == seen
 
 
 def test_another_machine_of_the_same_name_is_in_another_boot() -> None:
     """Else the keys of its transitions are those of the former one, and the other nodes take a new action for one that they know."""
     cluster = AdministeredCluster(World(1), ["n1", "n2"])
-    assert cluster.wait(lambda: all(cluster.agreed(name) for name in ("n1", "n2")), 60 * SECOND)
-    former, present = cluster.nodes["n1"], cluster.agreed("n1")
+    assert cluster.wait(lambda: all(cluster.agreed_settings(name) for name in ("n1", "n2")), 60 * SECOND)
+    former, present = cluster.nodes["n1"], cluster.agreed_settings("n1")
     assert present is not None
     former.power_off()
     new = cluster.add_machine("n1", present.bare)

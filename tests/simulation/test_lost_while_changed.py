@@ -17,7 +17,9 @@ NODES = ("n1", "n2")
 @pytest.fixture
 def cluster() -> AdministeredCluster:
     made = AdministeredCluster(World(1), NODES)
-    assert made.wait(lambda: all(made.agreed(name) for name in NODES) and not idle.busy(made), 60 * SECOND)
+    assert made.wait(
+        lambda: all(made.agreed_settings(name) for name in NODES) and not idle.busy_reason(made), 60 * SECOND
+    )
     return made
 
 
@@ -29,24 +31,24 @@ def device(name: str) -> dict[str, str]:
 @pytest.mark.parametrize("lost", NODES)
 def test_the_other_node_has_its_quorum(cluster: AdministeredCluster, change: str, lost: str) -> None:
     (other,) = set(NODES) - {lost}
-    present = cluster.agreed("n1")
+    present = cluster.agreed_settings("n1")
     assert present is not None
-    following = changes.arbiter_added(present, "disk", "disk", device("a"))
+    following = changes.add_arbiter(present, "disk", "disk", device("a"))
     if change == "weighed":  # nodes need more votes than their arbiter
         following = msgspec.structs.replace(
             following, nodes=tuple(msgspec.structs.replace(each, votes=2) for each in following.nodes)
         )
     cluster.arbiters.build(following.arbiters)
     if change != "added":
-        assert cluster.ask_settings("n1", following) is not None and cluster.rests()
-        moved_from = cluster.agreed("n1")
+        assert cluster.ask_settings("n1", following) is not None and cluster.wait_until_idle()
+        moved_from = cluster.agreed_settings("n1")
         assert moved_from is not None and moved_from.arbiters
         more = {"votes": "2"} if change == "weighed" else device("b")
-        following = changes.arbiter_changed(moved_from, "disk", more)
+        following = changes.change_arbiter(moved_from, "disk", more)
     cluster.ask_later("n1", following)
 
     def is_open() -> bool:
-        agreed = cluster.agreed(other)
+        agreed = cluster.agreed_settings(other)
         return agreed is not None and agreed.former is not None
 
     end = cluster.world.now + 5 * SECOND

@@ -18,7 +18,7 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
     cluster = PlannedCluster(1, plan_of(("fencing", ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
     cluster.form()
-    cluster.in_trouble = True
+    cluster.in_fault_phase = True
     cluster.power_switch.ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
     monkeypatch.setattr(cluster, "between", lambda low, high: high)
     (serving,) = cluster.owners("service1")
@@ -37,7 +37,7 @@ def test_the_one_that_is_switched_off_is_fenced_once(monkeypatch: pytest.MonkeyP
         cluster.world.run_until(cluster.world.now + SECOND)
     assert cluster.outcome.fencings == 1
     assert {name: node.machine.boot - boots[name] for name, node in cluster.nodes.items()} == {serving: 0, other: 1}
-    assert not cluster.unsettled()
+    assert not cluster.unsettled_reason()
 
 
 def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_again_and_again(
@@ -47,7 +47,7 @@ def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_agai
     cluster = PlannedCluster(1, plan_of(("fencing", ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=True)
     cluster.form()
-    cluster.in_trouble = True
+    cluster.in_fault_phase = True
     cluster.power_switch.ns = (50 * MILLISECOND, SWITCH_MS * MILLISECOND)
     monkeypatch.setattr(cluster, "between", lambda low, high: high if high == SWITCH_MS else low)
     (serving,) = cluster.owners("service1")
@@ -59,4 +59,4 @@ def test_a_node_that_boots_faster_than_its_power_switch_works_is_not_fenced_agai
         cluster.excuse()
         cluster.world.run_until(cluster.world.now + SECOND)
     assert cluster.outcome.fencings == 1
-    assert not cluster.unsettled()
+    assert not cluster.unsettled_reason()

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from quorate.core.membership.path_mtu import SMALLER_SIZES
-from quorate.core.messaging.mtu_probes import _probe
+from quorate.core.messaging.mtu_probes import _build_probe
 from quorate.model.engine import group, wire
 from quorate.model.ids import NodeId
 from quorate.simulation.campaigns.group.cluster import GroupCluster
@@ -28,7 +28,7 @@ def test_a_small_mtu_costs_no_node_and_is_reported_until_it_heals(seed: int) -> 
 @pytest.mark.parametrize("search", [1, 70_000])
 def test_a_probe_has_exactly_the_size_that_it_tests(search: int) -> None:
     for size in (1400, *SMALLER_SIZES):
-        assert wire.sealed_bytes(_probe(search, size)) == size
+        assert wire.sealed_bytes(_build_probe(search, size)) == size
 
 
 def test_a_second_drop_of_the_mtu_is_followed_at_once() -> None:

@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import crm
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation import idle
 from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
@@ -19,8 +19,8 @@ CLUSTER = ("-F configure property maintenance-mode=true", "-F configure property
 
 def formed(service: str) -> tuple[Day, str]:
     """The day, and the node that has the service."""
-    day = Day(1, crm, given=document(NAMES, [Piece(id="web", xml=service)], {"stonith-enabled": "true"}, 100))
-    day._form()
+    day = Day(1, crm, fixed_cib=document(NAMES, [Piece(id="web", xml=service)], {"stonith-enabled": "true"}, 100))
+    day._start_cluster()
     return day, day.cluster.owners("web")[0]
 
 
@@ -31,12 +31,12 @@ def test_a_refresh_looks_for_what_is_no_longer_configured(begins: str, ends: str
     day, node = formed(primitive("web", "Address", {"ip": "10.0.0.1"}))
     for command in (begins.format(node=node), f"-F configure {change}", f"resource {asked.format(node=node)}"):
         assert day.crm(command) == 0
-        assert day.rests()
+        assert day.wait_idle()
     assert day.cluster.owners("web") == [node]
     idle.check_known(day.cluster)
     assert day.crm(ends.format(node=node)) == 0
     day.world.run_until(day.world.now + SECOND)
-    assert day.rests()
+    assert day.wait_idle()
     assert day.cluster.owners("web") == []
 
 
@@ -44,12 +44,12 @@ def test_a_refresh_forgets_what_has_ended_by_itself() -> None:
     day, node = formed(primitive("web", "Service"))
     for command in (f"node maintenance {node}", "-F configure delete web"):
         assert day.crm(command) == 0
-        assert day.rests()
-    day.cluster.dies(node, "web")
+        assert day.wait_idle()
+    day.cluster.crash_service(node, "web")
     assert day.crm("resource refresh") == 0
-    assert day.rests()
+    assert day.wait_idle()
     dc = idle.dc_of(day.cluster)
-    assert dc is not None and held(dc.state.cib, node) == ()
+    assert dc is not None and possibly_active(dc.state.cib, node) == ()
 
 
 def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None:
@@ -62,9 +62,9 @@ def test_a_probe_in_the_midst_of_a_live_migration_is_not_the_last_word() -> None
     for command in (CLUSTER[0], *["resource refresh"] * 3):
         assert day.crm(command) == 0
         day.world.run_until(day.world.now + 600 * MILLISECOND)
-    assert day.rests()
+    assert day.wait_idle()
     assert day.cluster.owners("web") == [target]
     idle.check_known(day.cluster)
     assert day.crm(CLUSTER[1]) == 0
-    assert day.rests()
+    assert day.wait_idle()
     assert day.cluster.owners("web") == [target]

@@ -12,8 +12,8 @@ from quorate.core.manager.clients.status_page import StatusPage
 from quorate.core.manager.updating import Updating
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily.checkers import Owners
-from quorate.simulation.campaigns.life.cluster import cib_of, first_settings
+from quorate.simulation.campaigns.daily.checkers import OwnerChecker
+from quorate.simulation.campaigns.life.cluster import first_settings, initial_cib
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.views_node import ViewsEngines
 from quorate.simulation.faults.nodes import PowerCut
@@ -32,9 +32,9 @@ ENTRIES = [
 class Cluster(Observer):
     def __init__(self):
         self.world = World(1)
-        cib = cib_of().replace(b"</configuration>", ALERT)
+        cib = initial_cib().replace(b"</configuration>", ALERT)
         self.cluster = SimulatedCluster.of(self.world, first_settings(["n1", "n2", "n3"]), cib, ViewsEngines)
-        self.cluster.observers += [Owners(self.cluster), self]
+        self.cluster.observers += [OwnerChecker(self.cluster), self]
         self.codes, self.alerts = [], []
         observe = self.cluster.observe
         self.cluster.observe = lambda node, effect: (self._note_alert(node, effect), observe(node, effect))
@@ -46,7 +46,7 @@ class Cluster(Observer):
         if isinstance(effect, fx.RunAlert) and effect.event.values.get("task") == "part-disabled":
             self.alerts.append((node, effect.event.values["node"], effect.event.fields["part"]))
 
-    def reported(self, node, report):
+    def on_report(self, node, report):
         self.codes.append(report.code)
 
     def wait(self, seconds):
@@ -73,7 +73,7 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
     for name, node in cluster.nodes.items():
         play.ask(name, protocol.StatusQuery)
         for resource in ("vip", "db"):
-            node.learns_later(0, ev.ServiceNews(about="service", name=resource))
+            node.deliver_later(0, ev.ServiceNews(about="service", name=resource))
     play.wait(5)
     assert cluster.owners("vip") == [owner]
 
@@ -81,7 +81,7 @@ def test_services_keep_running_and_a_lost_node_is_fenced(part, kind, method, mon
     play.wait(10)
     assert "fenced" in play.codes and cluster.owners("vip") not in ([], [owner])
     (heir,) = cluster.owners("vip")
-    cluster.nodes[heir].learns_later(0, ev.ServiceNews(about="service", name="vip"))
+    cluster.nodes[heir].deliver_later(0, ev.ServiceNews(about="service", name="vip"))
     play.wait(1)
     banners = " ".join(play.ask(heir, protocol.StatusQuery).banners)
     assert f'The part "{part}" of {heir} is disabled' in banners and "secret" not in banners
@@ -107,7 +107,7 @@ def test_requests_to_a_disabled_part_are_refused_but_an_update_can_be_abandoned(
     play = Cluster()
     play.cluster.broken_parts |= {"updates", "alerts"}
     monkeypatch.setattr(Updating, "updates", property(fail))
-    monkeypatch.setattr(Alerts, "raised", fail)
+    monkeypatch.setattr(Alerts, "on_alert_raised", fail)
     for answer in (
         play.ask("n1", protocol.UpdateChange, request="a", verb="plan"),
         play.ask("n1", protocol.AlertRaised),

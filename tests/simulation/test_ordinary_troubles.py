@@ -43,15 +43,17 @@ def test_without_it_nothing_is_found(act: str) -> None:
 
 @pytest.fixture
 def one() -> Day:
-    day = Day(4, crm, given=document(["n1", "n2", "n3"], [Piece(id="one", xml=primitive("one", "Service"))], {}, 100))
-    day._form()
-    day.rests()
+    day = Day(
+        4, crm, fixed_cib=document(["n1", "n2", "n3"], [Piece(id="one", xml=primitive("one", "Service"))], {}, 100)
+    )
+    day._start_cluster()
+    day.wait_idle()
     return day
 
 
 def test_a_member_to_whom_nothing_can_be_said(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
     """The members stay together, though no message gets through, as with links that work in one direction each."""
-    monkeypatch.setattr(Views, "_look", lambda self: None)
+    monkeypatch.setattr(Views, "_update_views", lambda self: None)
     one.cluster.network.partition([1], [2], [3])
     for name in one.names:
         serial, request = one.cluster.new_request("test")
@@ -62,9 +64,9 @@ def test_a_member_to_whom_nothing_can_be_said(one: Day, monkeypatch: pytest.Monk
 
 def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
     one.crm("resource unmanage one")
-    one.cluster.dies(one.cluster.owners("one")[0], "one")
+    one.cluster.crash_service(one.cluster.owners("one")[0], "one")
     one.world.run_until(one.world.now + 3 * untold.LONG_NS)  # whoever asks is told that it is not managed
-    told = json.loads(one._explained("one"))
+    told = json.loads(one._explain("one"))
     monkeypatch.setattr(untold, "CAUSES", ("not_running",))
     assert not told["primitives"][0]["not_running"] and not told["waiting"]
     with pytest.raises(Violation, match="down-untold"):
@@ -74,8 +76,8 @@ def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: py
 def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: Day) -> None:
     """The plan that starts it is a moment away."""
     one.crm("resource unmanage one")
-    one.cluster.dies(one.cluster.owners("one")[0], "one")
-    explained, said = untold.Untold(one.cluster, lambda resource: next(answers)), one._explained("one")
+    one.cluster.crash_service(one.cluster.owners("one")[0], "one")
+    explained, said = untold.UnexplainedOutageChecker(one.cluster, lambda resource: next(answers)), one._explain("one")
     answers = iter(
         [json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said]
     )

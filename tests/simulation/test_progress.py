@@ -38,7 +38,7 @@ def test_a_terminal_has_one_line_that_changes(monkeypatch: pytest.MonkeyPatch) -
 
 
 def test_a_part_of_the_pairs_tries_all_defences() -> None:
-    everything = pairs.in_turn(list(pairs.scripts()))
+    everything = pairs.interleave(list(pairs.scripts()))
     assert sorted(everything) == sorted(pairs.scripts())
     names = {name for name, _ in everything}
     assert {name for name, _ in everything[: len(names)]} == names

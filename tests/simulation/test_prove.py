@@ -10,11 +10,11 @@ import pytest
 from quorate.analysis.incidents.facts import EntryKind, Fact
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
-from quorate.analysis.proof.remedies import remedies
+from quorate.analysis.proof.remedies import find_remedies
 from quorate.analysis.proof.runs import CaseRun
-from quorate.analysis.proof.text import differences, lines
+from quorate.analysis.proof.text import differences, format_proof
 from quorate.analysis.proof.times import longest_times
-from quorate.analysis.proof.verdicts import ELECTION_MS, Word, judged, worst_store_effects
+from quorate.analysis.proof.verdicts import ELECTION_MS, FaultOutcome, build_verdict, worst_store_effects
 from quorate.cli.prove import as_json
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
@@ -57,56 +57,56 @@ ONE_SWITCH = msgspec.structs.replace(
 
 
 def played(inputs: Inputs, *texts: str) -> Proof:
-    return prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.text in texts)
+    return prove(inputs.settings, inputs.cib, select=lambda fault: fault.text in texts)
 
 
 MISTAKES = {
     "two nodes that shoot each other, and no delay": (
         given(cib(devices(), WEB, priority_fencing_delay="0")),
         "every heartbeat link fails",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("crm configure property priority-fencing-delay=10s",),
     ),
     "a fence device that its own target alone may run": (
         given(cib(devices(), WEB, constraints=location("fence-db1", "db2"))),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure delete fence-db1-db2",),
     ),
     "a stop that needs longer than it may": (
         given(cib(devices(), service("web", stop="20s"), status=took("db1", "web", stop=40_000))),
         "db1 is put into standby",
-        Word.OUTAGE,
+        FaultOutcome.OUTAGE,
         ("crm configure set web.stop.timeout 60s",),
     ),
     "arbiters behind the switch of the only link": (
         given(cib(devices(), WEB), settings(two_node=False, links=1, more=LOCK + GATE)),
         "net0 (with office gate) fails",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("put office (10.0.0.9) and gate (10.0.0.254) behind another switch, in a network without heartbeats",),
     ),
     "a host list without a node": (
         given(cib(device("power", "fence_apc", pcmk_host_list="db1"), WEB)),
         "db2 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm resource param power set pcmk_host_list 'db1 db2'",),
     ),
     "a controller of one machine that is used for all": (
         given(cib(device("fence-db1", ip="10.9.0.1"), device("fence-db2", ip="10.9.0.2"), WEB)),
         "db2 loses power",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("crm resource param fence-db1 set pcmk_host_list db1", "crm resource param fence-db2 set pcmk_host_list db2"),
     ),
     "a location that forbids the only other node": (
         given(cib(devices(), WEB, constraints=location("web", "db2"))),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure delete web-db2  # ask first why it was set",),
     ),
     "one failure is too many, and one node is left": (
         given(cib(devices(), service("web", migration_threshold="1"))),
         "db2 loses power, then web dies",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm resource meta web set failure-timeout 60s",),
     ),
     "services that must be apart, and one node": (
@@ -119,37 +119,37 @@ MISTAKES = {
             )
         ),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure delete no", "crm configure colocation no -1000: app web"),
     ),
     "an asymmetric cluster in which one node is allowed": (
         given(cib(devices(), WEB, constraints=location("web", "db1", "100"), symmetric_cluster="false")),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure location web-on-db2 web 0: db2",),
     ),
     "no monitor": (
         given(cib(devices(), service("web", monitor=""))),
         "web dies",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure monitor web 10s:30s",),
     ),
     "a service that does not wait for fencing": (
         given(cib(devices(), service("web", requires="nothing"))),
         "db1 hangs",
-        Word.UNSAFE,
+        FaultOutcome.UNSAFE,
         ("crm resource meta web delete requires",),
     ),
     "a ticket that nobody has granted": (
         given(cib(devices(), WEB, constraints='<rsc_ticket id="t" rsc="web" ticket="site"/>')),
         NO_FAULT,
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm site ticket grant site  # only if no other site has it",),
     ),
     "a policy by which both sides go on": (
         given(cib(devices(3), WEB, count=3, no_quorum_policy="ignore"), settings(3)),
         "db1 and db3 do not hear each other",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("crm configure property no-quorum-policy=stop",),
     ),
     "a clone that waits for all instances of another one": (
@@ -162,7 +162,7 @@ MISTAKES = {
             )
         ),
         "disk dies",
-        Word.OUTAGE,
+        FaultOutcome.OUTAGE,
         ("crm resource meta apps set interleave true",),
     ),
     "too little room on the node that is left": (
@@ -175,85 +175,85 @@ MISTAKES = {
             )
         ),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm node utilization db2 set memory 6",),
     ),
     "a device that may not take as long as it needs": (
         given(cib(devices(), WEB, stonith_timeout="2s")),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure property stonith-timeout=60s",),
     ),
     "a fencing level with a device that is not there": (
         given(cib(device("power", "fence_apc", pcmk_host_list="db1 db2"), WEB, levels=LEVELS.format("other"))),
         "db1 hangs",
-        Word.AT_RISK,
+        FaultOutcome.AT_RISK,
         ("crm configure delete fencing_topology",),
     ),
     "a failure on the other node that nobody has cleaned up": (
         given(cib(devices(), WEB, status=failed("db2", "web"))),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm resource cleanup web  # first find out why it failed",),
     ),
     "no monitor of the promoted instance": (
         given(cib(devices(), clone("dbs", service("db"), promotable="true"))),
         "db dies",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure monitor db:Promoted 11s:30s",),
     ),
     "a failure that waits for a person": (
         given(cib(devices(), WEB.replace('name="monitor"', 'name="monitor" on-fail="block"'))),
         "web dies",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure set web.monitor.10s.on-fail restart",),
     ),
     "a failed service takes its node along": (
         given(cib(devices(), WEB.replace('name="monitor"', 'name="monitor" on-fail="fence"'))),
         "web dies",
-        Word.OUTAGE,
+        FaultOutcome.OUTAGE,
         ("crm configure set web.monitor.10s.on-fail restart",),
     ),
     "all services depend on one gateway": (
         given(cib(devices(), WEB, clone("pings", PING), constraints=REACHABLE)),
         "10.0.0.254 does not answer",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm configure delete gateway  # ask first why it was set",),
     ),
     "three nodes and one link": (
         given(cib(devices(3), WEB, count=3), settings(3, links=1)),
         "net0 fails",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("quorate link add net1 db1=ADDRESS db2=ADDRESS db3=ADDRESS",),
     ),
     "two links over one switch": (
         given(cib(devices(3), WEB, count=3), ONE_SWITCH),
         "net0 and net1 fail",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("put the link net1 on another switch, in a network of its own",),
     ),
     "each device is kept from the only other node": (
         given(cib(devices(), WEB, constraints=location("fence-db2", "db1"))),
         "db2 hangs",
-        Word.AT_RISK,
+        FaultOutcome.AT_RISK,
         ("crm configure delete fence-db2-db1",),
     ),
     "two nodes of which neither has quorum alone": (
         given(cib(devices(), WEB), settings(two_node=False)),
         "db1 loses power",
-        Word.ALL_DOWN,
+        FaultOutcome.ALL_DOWN,
         ("quorate set two_node=true",),
     ),
     "services that move home": (
         given(cib(devices(), service("web", resource_stickiness="0"), constraints=location("web", "db1", "50"))),
         "db1 hangs",
-        Word.OUTAGE,
+        FaultOutcome.OUTAGE,
         ("crm resource meta web set resource-stickiness 1000",),
     ),
     "a node that was left in standby": (
         given(cib(devices(), WEB, nodes={"db2": STANDBY})),
         "db1 loses power",
-        Word.STAYS_DOWN,
+        FaultOutcome.STAYS_DOWN,
         ("crm node online db2",),
     ),
 }
@@ -266,7 +266,7 @@ def test_a_planted_mistake_is_found_with_its_remedy(name: str) -> None:
     verdict = proof.find(text)
     assert verdict is not None and not verdict.problem
     assert verdict.word is word
-    found = remedies(inputs, proof)
+    found = find_remedies(inputs, proof)
     assert found[verdict.id].lines == lines
 
 
@@ -296,8 +296,8 @@ SAFEGUARDS = {
 def test_no_remedy_takes_away_a_safeguard(name: str) -> None:
     proof = played(SAFEGUARDS[name], "db1 loses power")
     (verdict,) = proof.verdicts
-    assert verdict.word is Word.STAYS_DOWN
-    lines = [line for each in remedies(SAFEGUARDS[name], proof).values() for line in each.lines]
+    assert verdict.word is FaultOutcome.STAYS_DOWN
+    lines = [line for each in find_remedies(SAFEGUARDS[name], proof).values() for line in each.lines]
     assert not [line for line in lines if "fencing_topology" in line or "together" in line]
 
 
@@ -307,7 +307,7 @@ def test_no_remedy_has_a_shell_run_what_a_strangers_id_says(name: str) -> None:
     configuration = cib(devices(), service(name, monitor=""))
     configuration.root.set("validate-with", "none")
     proof = played(given(configuration), f"{name} dies")
-    lines = [line for each in remedies(given(configuration), proof).values() for line in each.lines]
+    lines = [line for each in find_remedies(given(configuration), proof).values() for line in each.lines]
     assert lines == (["crm configure monitor web 10s:30s"] if name == "web" else [])
 
 
@@ -318,7 +318,7 @@ def test_nothing_runs_that_a_strangers_configuration_names(tmp_path: Path) -> No
     (tmp_path / "probe").chmod(0o755)
     probe = f"{'../' * 8}{tmp_path}/probe".replace("//", "/")
     inputs = given(cib(device("fence", probe), service("web", agent=probe, monitor="")))
-    assert remedies(inputs, played(inputs, "web dies"))
+    assert find_remedies(inputs, played(inputs, "web dies"))
     assert not ran.exists()
 
 
@@ -327,7 +327,7 @@ def test_a_start_that_takes_minutes_is_waited_for() -> None:
         "</operations>", '<op id="db-b" name="start" interval="0" timeout="900s"/></operations>'
     )
     proof = played(given(cib(devices(), slow, status=took("db1", "db", start=400_000))), "db1 loses power")
-    assert [(each.text, each.word) for each in proof.verdicts] == [("db1 loses power", Word.OUTAGE)]
+    assert [(each.text, each.word) for each in proof.verdicts] == [("db1 loses power", FaultOutcome.OUTAGE)]
     assert proof.verdicts[0].seconds > 400
 
 
@@ -340,11 +340,11 @@ def test_only_a_running_service_makes_its_stop_hang() -> None:
 
 def test_a_fault_that_cannot_be_played_is_not_survived() -> None:
     hangs = {"id": "c1", "said": say("proving.hangs", node="db1"), "key": "db1 hangs", "kind": "node", "service": ""}
-    unknown = judged([CaseRun(seed=1, problem="a mistake")], (), count=1, **hangs)
-    known = judged([CaseRun(seed=1, down=("web",))], ("web",), count=1, **hangs)
+    unknown = build_verdict([CaseRun(seed=1, problem="a mistake")], (), count=1, **hangs)
+    known = build_verdict([CaseRun(seed=1, down=("web",))], ("web",), count=1, **hangs)
     proofs = [Proof(verdicts=[each], services=("web",)) for each in (known, unknown)]
     inputs = given(cib(devices(), WEB))
-    assert "0 faults survived" in "\n".join(lines(inputs, proofs[1], {}))
+    assert "0 faults survived" in "\n".join(format_proof(inputs, proofs[1], {}))
     assert '"verdict": "not-played"' in as_json(inputs, proofs[1], {}, 3)
     assert differences(*proofs) == differences(*proofs[::-1]) == ([], [])
 
@@ -354,15 +354,15 @@ def test_without_any_fencing_the_cluster_does_not_start_and_devices_help() -> No
     proof = played(inputs)
     verdict = proof.find(NO_FAULT)
     assert verdict is not None and verdict.services == ("web",)
-    first, _ = remedies(inputs, proof)[verdict.id].lines
+    first, _ = find_remedies(inputs, proof)[verdict.id].lines
     assert first.startswith("crm configure primitive fence-db1 stonith:")
 
 
 def test_switched_off_fencing_lets_a_service_run_twice() -> None:
     inputs = given(cib(devices(3), WEB, count=3, stonith_enabled="false"), settings(3))
     proof = played(inputs, "db1 hangs")
-    assert [each.word for each in proof.verdicts] == [Word.UNSAFE]
-    assert remedies(inputs, proof)["c4"].lines == ("crm configure property stonith-enabled=true",)
+    assert [each.word for each in proof.verdicts] == [FaultOutcome.UNSAFE]
+    assert find_remedies(inputs, proof)["c4"].lines == ("crm configure property stonith-enabled=true",)
 
 
 def test_a_sound_cluster_survives_or_takes_over() -> None:
@@ -376,13 +376,13 @@ def test_a_sound_cluster_survives_or_takes_over() -> None:
     texts = (*texts, "db1 is cut from every network", "db2 is cut from every network")
     proof = played(given(cib(devices(), WEB)), *texts)
     assert {each.text: each.word for each in proof.verdicts} == {
-        "db1 loses power": Word.OUTAGE,
-        "db1 hangs": Word.OUTAGE,
-        "every heartbeat link fails": Word.SURVIVES,
-        "db2 does not hear db1": Word.SURVIVES,
-        "web dies, its stop fails": Word.OUTAGE,
-        "db1 is cut from every network": Word.OUTAGE,
-        "db2 is cut from every network": Word.SURVIVES,
+        "db1 loses power": FaultOutcome.OUTAGE,
+        "db1 hangs": FaultOutcome.OUTAGE,
+        "every heartbeat link fails": FaultOutcome.SURVIVES,
+        "db2 does not hear db1": FaultOutcome.SURVIVES,
+        "web dies, its stop fails": FaultOutcome.OUTAGE,
+        "db1 is cut from every network": FaultOutcome.OUTAGE,
+        "db2 is cut from every network": FaultOutcome.SURVIVES,
     }
 
 
@@ -402,8 +402,8 @@ def test_the_same_seed_gives_the_same_run_under_any_hash_seed() -> None:
 def test_two_faults_in_order() -> None:
     inputs = given(cib(devices(), WEB))
     text = "fence-db1 fails, then db1 loses power"
-    proof = prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.text == text, in_pairs=True)
-    assert [(each.word, each.services) for each in proof.verdicts] == [(Word.STAYS_DOWN, ("web",))]
+    proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.text == text, in_pairs=True)
+    assert [(each.word, each.services) for each in proof.verdicts] == [(FaultOutcome.STAYS_DOWN, ("web",))]
 
 
 def test_times_of_a_recording() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.analysis.proof.proof import prove
-from quorate.analysis.proof.verdicts import Word
+from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.core.arbitration import disk_timing
 
 from .proved import cib, device, service, settings
@@ -24,9 +24,9 @@ EVICT = device("evict", agent="fence_quorate_disk", pcmk_host_list="db1 db2")
 def test_a_lost_node_is_waited_for_until_its_watchdog_has_struck() -> None:
     chosen = settings(more=WATCHDOG + DISK, two_node=False)
     texts = ("db1 loses power", "db2 loses power", "db1 loses power and qd fails")
-    proof = prove(chosen, cib(EVICT, service("web")), chosen=lambda fault: fault.text in texts, seeds=1)
+    proof = prove(chosen, cib(EVICT, service("web")), select=lambda fault: fault.text in texts, seeds=1)
     times = disk_timing.times_of(chosen, chosen.arbiters[0])
-    (taken_over,) = (each for each in proof.verdicts if each.word is Word.OUTAGE)
+    (taken_over,) = (each for each in proof.verdicts if each.word is FaultOutcome.OUTAGE)
     assert taken_over.seconds * 1000 > disk_timing.death_ms(times)
     alone = proof.find("db1 loses power and qd fails")
     assert alone is not None and alone.worst.struck == ("db2",) and alone.worst.where["web"] == ()
@@ -37,7 +37,7 @@ def test_without_a_watchdog_the_silence_of_a_lost_node_proves_nothing() -> None:
     proof = prove(
         settings(more=DISK, two_node=False),
         cib(EVICT, service("web")),
-        chosen=lambda fault: fault.text in texts,
+        select=lambda fault: fault.text in texts,
         seeds=1,
     )
-    assert {each.word for each in proof.verdicts} == {Word.STAYS_DOWN, Word.AT_RISK}
+    assert {each.word for each in proof.verdicts} == {FaultOutcome.STAYS_DOWN, FaultOutcome.AT_RISK}

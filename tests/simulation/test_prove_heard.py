@@ -20,7 +20,7 @@ from .proved import cib, devices, given, service
 )
 def test_how_long_a_dead_service_is_away(agent: str, most: int, told: str) -> None:
     inputs = given(cib(devices(), service("web", monitor="60s", agent=agent)))
-    proof = prove(inputs.settings, inputs.cib, jobs=1, seeds=1, chosen=lambda fault: fault.text == "web dies")
+    proof = prove(inputs.settings, inputs.cib, jobs=1, seeds=1, select=lambda fault: fault.text == "web dies")
     found = proof.find("web dies")
     assert found is not None and 0 < found.seconds < most
     assert (found.seconds > 50) is (agent == "Dummy")

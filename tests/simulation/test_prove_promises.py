@@ -7,9 +7,9 @@ import json
 import pytest
 
 from quorate.analysis.proof.proof import prove
-from quorate.analysis.proof.remedies import remedies
-from quorate.analysis.proof.text import lines
-from quorate.analysis.proof.verdicts import Word
+from quorate.analysis.proof.remedies import find_remedies
+from quorate.analysis.proof.text import format_proof
+from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.cli.prove import as_json
 
 from .proved import NODES, cib, devices, given, service, settings
@@ -22,10 +22,10 @@ ON_DB1 = '<rsc_location id="home" rsc="web" node="db1" score="50"/>'
 def test_the_outage_is_the_failover_time(time: str, seconds: int) -> None:
     configuration = cib(service("web"), count=3, constraints=ON_DB1, stonith_enabled="false", failover_time=time)
     inputs = given(configuration, settings(3, more=WATCHDOG))
-    proof = prove(inputs.settings, configuration, chosen=lambda fault: fault.text == "db1 loses power", seeds=1)
+    proof = prove(inputs.settings, configuration, select=lambda fault: fault.text == "db1 loses power", seeds=1)
     (verdict,) = proof.verdicts
-    assert verdict.word is Word.OUTAGE and abs(verdict.seconds - seconds) < 2
-    (line,) = (line for line in lines(inputs, proof, {}) if line.startswith("PROMISE"))
+    assert verdict.word is FaultOutcome.OUTAGE and abs(verdict.seconds - seconds) < 2
+    (line,) = (line for line in format_proof(inputs, proof, {}) if line.startswith("PROMISE"))
     assert "each node is reset by its watchdog" in line and "paused virtual machine" in line
     assert [entry["node"] for entry in json.loads(as_json(inputs, proof, {}, 0))["promises"]] == list(NODES)
 
@@ -33,17 +33,17 @@ def test_the_outage_is_the_failover_time(time: str, seconds: int) -> None:
 def test_a_node_that_hangs_is_reset_by_its_watchdog() -> None:
     configuration = cib(service("web"), count=3, constraints=ON_DB1, stonith_enabled="false", failover_time="auto")
     inputs = given(configuration, settings(3, more=WATCHDOG))
-    proof = prove(inputs.settings, configuration, chosen=lambda fault: fault.text.startswith("db1 hangs"), seeds=1)
+    proof = prove(inputs.settings, configuration, select=lambda fault: fault.text.startswith("db1 hangs"), seeds=1)
     (verdict,) = proof.verdicts
-    assert verdict.word is Word.OUTAGE and verdict.worst.struck == ("db1",)
-    assert any("db1 self-fences" in line for line in lines(inputs, proof, {}))
+    assert verdict.word is FaultOutcome.OUTAGE and verdict.worst.struck == ("db1",)
+    assert any("db1 self-fences" in line for line in format_proof(inputs, proof, {}))
 
 
 def test_a_watchdog_is_proposed_where_the_bmc_loses_power_with_its_node() -> None:
     inputs = given(cib(devices(3), service("web"), count=3, constraints=ON_DB1), settings(3))
     proof = prove(
-        inputs.settings, inputs.cib, chosen=lambda fault: fault.text == "db1 and fence-db1 lose power", seeds=1
+        inputs.settings, inputs.cib, select=lambda fault: fault.text == "db1 and fence-db1 lose power", seeds=1
     )
     (verdict,) = proof.verdicts
-    assert verdict.word is Word.STAYS_DOWN
-    assert "[watchdog]" in remedies(inputs, proof)[verdict.id].lines[0]
+    assert verdict.word is FaultOutcome.STAYS_DOWN
+    assert "[watchdog]" in find_remedies(inputs, proof)[verdict.id].lines[0]

@@ -7,9 +7,9 @@ import pytest
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.inputs import given as read
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
-from quorate.analysis.proof.remedies import remedies
-from quorate.analysis.proof.text import lines, remark
-from quorate.analysis.proof.verdicts import Verdict, Word
+from quorate.analysis.proof.remedies import find_remedies
+from quorate.analysis.proof.text import format_proof, remark
+from quorate.analysis.proof.verdicts import FaultOutcome, Verdict
 from quorate.model.cib import Cib
 from quorate.model.words import in_words
 
@@ -20,7 +20,7 @@ NODES = ("db1", "db2", "db3")
 
 
 def played(inputs: Inputs, *texts: str) -> Proof:
-    return prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.text in texts)
+    return prove(inputs.settings, inputs.cib, select=lambda fault: fault.text in texts)
 
 
 def only(proof: Proof, text: str) -> Verdict:
@@ -36,7 +36,7 @@ def lost(inputs: Inputs) -> tuple[Proof, str]:
 
 
 def remedy(inputs: Inputs, proof: Proof, text: str) -> tuple[str, ...]:
-    found = remedies(inputs, proof).get(only(proof, text).id)
+    found = find_remedies(inputs, proof).get(only(proof, text).id)
     return found.lines if found is not None else ()
 
 
@@ -44,7 +44,7 @@ def remedy(inputs: Inputs, proof: Proof, text: str) -> tuple[str, ...]:
 def test_letters_that_nobody_reads_fence_nobody_and_the_disk_can_be_used_otherwise(agent: str) -> None:
     inputs = given(cib(device("sbd", agent), WEB))
     proof, text = lost(inputs)
-    assert only(proof, text).word is Word.STAYS_DOWN
+    assert only(proof, text).word is FaultOutcome.STAYS_DOWN
     assert [line for line in remedy(inputs, proof, text) if "fence_quorate_disk" in line]
 
 
@@ -79,9 +79,9 @@ def test_a_device_that_cannot_work_is_named_first_and_fences_nobody(name: str) -
     configuration, said, helps = POWERLESS[name]
     inputs = read(settings(), configuration, "cib.xml")
     proof, text = lost(inputs)
-    assert only(proof, text).word is Word.STAYS_DOWN
+    assert only(proof, text).word is FaultOutcome.STAYS_DOWN
     assert remedy(inputs, proof, text) == (helps,)
-    assert lines(inputs, proof, {})[1] == f"FENCING     {said}"
+    assert format_proof(inputs, proof, {})[1] == f"FENCING     {said}"
 
 
 def test_a_device_whose_package_is_elsewhere_or_that_runs_somewhere_is_believed() -> None:
@@ -109,8 +109,8 @@ def test_a_controller_without_a_host_list_switches_its_own_machine(banned: bool)
     inputs = given(cib(controllers, WEB, count=3, constraints=own(*NODES) if banned else ""), settings(3))
     proof = played(inputs, *(f"{node} hangs" for node in NODES))
     worst = max(proof.verdicts, key=lambda verdict: verdict.word)
-    assert worst.worst.astray and worst.word >= Word.AT_RISK
-    found = remedies(inputs, proof)[worst.id].lines
+    assert worst.worst.astray and worst.word >= FaultOutcome.AT_RISK
+    found = find_remedies(inputs, proof)[worst.id].lines
     wanted = NODES if banned else ("NODE",) * 3
     assert found[:3] == tuple(f"crm resource param bmc{i} set pcmk_host_list {node}" for i, node in enumerate(wanted))
 
@@ -119,7 +119,7 @@ def test_a_service_that_is_bound_to_a_fence_device_goes_down_with_it() -> None:
     together = '<rsc_colocation id="c" rsc="web" with-rsc="fence-db1" score="INFINITY"/>'
     inputs = given(cib(devices(), WEB, constraints=together))
     proof = played(inputs, "fence-db1 fails")
-    assert only(proof, "fence-db1 fails").word is Word.STAYS_DOWN
+    assert only(proof, "fence-db1 fails").word is FaultOutcome.STAYS_DOWN
     assert remedy(inputs, proof, "fence-db1 fails") == ("crm configure delete c",)
 
 
@@ -132,7 +132,7 @@ def replicated(agent: str) -> Cib:
 
 
 def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() -> None:
-    assert only(played(given(replicated("pgsql")), "db dies"), "db dies").word is Word.OUTAGE
+    assert only(played(given(replicated("pgsql")), "db dies"), "db dies").word is FaultOutcome.OUTAGE
     inputs = given(replicated("mysql"))
     proof = played(inputs, "db dies")
     told = in_words(remark(only(proof, "db dies"), proof))
@@ -143,10 +143,10 @@ def test_a_database_that_has_ended_comes_back_where_its_agent_can_demote_it() ->
 def test_services_without_a_monitor_are_one_line_with_all_commands() -> None:
     names = ("a", "b", "c")
     inputs = given(cib(devices(), *(service(name, monitor="") for name in names)))
-    proof = prove(inputs.settings, inputs.cib, chosen=lambda fault: fault.service in names and fault.count == 1)
-    told = [line for line in lines(inputs, proof, remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
+    proof = prove(inputs.settings, inputs.cib, select=lambda fault: fault.service in names and fault.count == 1)
+    told = [line for line in format_proof(inputs, proof, find_remedies(inputs, proof)) if line.startswith("STAYS DOWN")]
     assert len(told) == 1 and "a b c: no monitor, so nobody notices (and 14 more faults)" in told[0]
-    assert {each.lines for each in remedies(inputs, proof).values()} == {
+    assert {each.lines for each in find_remedies(inputs, proof).values()} == {
         tuple(f"crm configure monitor {name} 10s:30s" for name in names)
     }
 
@@ -158,7 +158,7 @@ def test_a_promoted_instance_without_a_monitor_of_its_own_is_told_as_such() -> N
 
 def test_a_clone_that_runs_everywhere_anyway_puts_nothing_at_risk() -> None:
     inputs = given(cib(devices(), WEB, clone("all", service("look", requires="nothing"))))
-    assert only(played(inputs, "db2 hangs"), "db2 hangs").word is Word.SURVIVES
+    assert only(played(inputs, "db2 hangs"), "db2 hangs").word is FaultOutcome.SURVIVES
 
 
 def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
@@ -177,8 +177,8 @@ def test_two_databases_that_may_not_be_promoted_on_one_node() -> None:
 def test_a_cluster_in_maintenance_is_played_as_it_is_afterwards() -> None:
     inputs = read(settings(), cib(devices(), WEB, maintenance_mode="true"), "cib.xml")
     proof, text = lost(inputs)
-    assert proof.find(NO_FAULT) is None and only(proof, text).word is Word.OUTAGE
-    assert lines(inputs, proof, {})[1].startswith("MAINTENANCE nobody mends a fault")
+    assert proof.find(NO_FAULT) is None and only(proof, text).word is FaultOutcome.OUTAGE
+    assert format_proof(inputs, proof, {})[1].startswith("MAINTENANCE nobody mends a fault")
 
 
 def test_of_two_reasons_both_are_told_and_the_first_has_its_remedy() -> None:

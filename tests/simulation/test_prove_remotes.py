@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.analysis.proof.proof import Proof, prove
-from quorate.analysis.proof.remedies import remedies
-from quorate.analysis.proof.verdicts import Word
+from quorate.analysis.proof.remedies import find_remedies
+from quorate.analysis.proof.verdicts import FaultOutcome
 from quorate.model.cib import Cib
 
 from .proved import cib, device, given, service, settings
@@ -17,7 +17,7 @@ HOME = '<rsc_location id="home" rsc="site" node="web3" score="500"/>'
 
 
 def proved(configuration: Cib, *texts: str) -> Proof:
-    return prove(settings(), configuration, chosen=lambda fault: fault.text in texts, seeds=1)
+    return prove(settings(), configuration, select=lambda fault: fault.text in texts, seeds=1)
 
 
 def power(hosts: str) -> str:
@@ -36,17 +36,19 @@ def test_a_remote_node_fails() -> None:
     assert proof.services == ("site",)
     for text, returns in lost.items():
         found = proof.find(text)
-        assert found is not None and found.word is Word.OUTAGE, found
+        assert found is not None and found.word is FaultOutcome.OUTAGE, found
         assert (found.worst.where["site"] == ("web3",)) is returns, found
-    assert [each.text for each in proof.verdicts if each.word is Word.SURVIVES] == ["quorate remote on web3 is killed"]
+    assert [each.text for each in proof.verdicts if each.word is FaultOutcome.SURVIVES] == [
+        "quorate remote on web3 is killed"
+    ]
 
 
 def test_a_remote_node_that_nothing_can_fence() -> None:
     configuration = cib(power("db1 db2"), FAR, service("site"), constraints=HOME)
     proof = proved(configuration, "web3 loses power")
     (lost,) = proof.verdicts
-    assert lost.word is Word.STAYS_DOWN and "web3" in lost.worst.unfenced
-    assert remedies(given(configuration), proof)[lost.id].lines == (
+    assert lost.word is FaultOutcome.STAYS_DOWN and "web3" in lost.worst.unfenced
+    assert find_remedies(given(configuration), proof)[lost.id].lines == (
         "crm resource param power set pcmk_host_list 'db1 db2 web3'",
     )
 
@@ -57,9 +59,9 @@ def test_the_node_that_runs_a_guest_fails() -> None:
     proof = proved(configuration, "db1 loses power", "db2 loses power", "inside hangs")
     struck = next(each for each in proof.verdicts if "vm" in each.services and each.text != "inside hangs")
     assert (
-        struck.word is Word.OUTAGE
+        struck.word is FaultOutcome.OUTAGE
         and set(struck.services) == {"vm", "app"}
         and struck.worst.where["app"] == ("inside",)
     )
     hung = proof.find("inside hangs")
-    assert hung is not None and hung.word is Word.OUTAGE and not hung.worst.fenced
+    assert hung is not None and hung.word is FaultOutcome.OUTAGE and not hung.worst.fenced

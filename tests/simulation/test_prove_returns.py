@@ -11,7 +11,7 @@ ENDS = ("web dies, its stop fails", "web dies, its stop times out")
 
 def played(*texts: str) -> Proof:
     configuration = cib(devices(), service("web"), clone("all", service("agent")))
-    return prove(settings(), configuration, jobs=1, chosen=lambda fault: fault.text in texts)
+    return prove(settings(), configuration, jobs=1, select=lambda fault: fault.text in texts)
 
 
 def test_a_return_that_was_played_for_another_fault() -> None:

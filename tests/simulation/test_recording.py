@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.analysis.shell import crm
-from quorate.simulation.campaigns.daily.campaign import BOOK
+from quorate.simulation.campaigns.daily.campaign import PLAYBOOK
 from quorate.simulation.campaigns.daily.run import Day
 from quorate.simulation.campaigns.random_faults.campaign import plan_for, play
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
@@ -19,7 +19,7 @@ def test_a_day_of_many_resources_is_replayed_with_equal_effects(seed: int):
     tapes, day = Tapes(), Day(seed, crm)
     for node in day.cluster.nodes.values():
         node.make_manager = tapes.make
-    assert day.run(BOOK).violation == ""
+    assert day.run(PLAYBOOK).violation == ""
     assert tapes.differing() == []
     assert tapes.events > 300
 

@@ -13,7 +13,7 @@ import pytest
 from lxml import etree
 
 from quorate.analysis.replay.player import Player
-from quorate.analysis.replay.sources import find
+from quorate.analysis.replay.sources import find_recordings
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
@@ -23,12 +23,12 @@ from quorate.model.engine import group
 from quorate.model.ids import SECOND
 from quorate.model.messages import courier, protocol
 from quorate.model.settings.agreed import SET, Agreed
-from quorate.model.state.recording import opened
+from quorate.model.state.recording import decode_recording
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.tools import pacemaker_commands
 from quorate.tools.report import material
-from quorate.tools.report.recordings import Marks, recordings
+from quorate.tools.report.recordings import PlaceholderMasks, recordings
 
 from .proved import settings
 from .taped import Tapes
@@ -92,7 +92,7 @@ def everything(value: object) -> Iterator[bytes]:
 
 
 def unpacked(data: bytes) -> bytes:
-    opening, frames = opened(data)
+    opening, frames = decode_recording(data)
     found = [opening.checkpoint]
     for frame in frames:
         found.append(frame)
@@ -106,7 +106,7 @@ def unpacked(data: bytes) -> bytes:
 def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path: Path):
     before = b"".join(unpacked(path.read_bytes()) for path in nodes.rglob("*.rec"))
     assert all(secret in before for secret in SECRETS)
-    marks = Marks()
+    marks = PlaceholderMasks()
     for node in ("n1", "n2", "n3"):
         (tmp_path / node / "recording").mkdir(parents=True)
         for name, data in recordings(nodes / node, 0, FOR_EVER, marks):
@@ -114,7 +114,7 @@ def test_no_secret_leaves_the_node_and_the_replay_is_exact(nodes: Path, tmp_path
             assert not any(secret in unpacked(data) for secret in SECRETS)
             (tmp_path / node / name).write_bytes(data)
     assert marks.counts == {"passwd": 2}
-    found = find(tmp_path)
+    found = find_recordings(tmp_path)
     assert not found.problems
     played = [Player(film) for films in found.films.values() for film in films]
     assert len(played) == len(list(nodes.rglob("*.rec")))
@@ -143,23 +143,25 @@ def test_a_secret_inside_a_node_attribute_stays_on_the_node(tmp_path: Path):
             1, protocol.AttributeSet(serial=number, request=f"more{number}", name="count", value=str(number))
         )
     tapes.write(tmp_path / "nodes")
-    assert b"tiger" in opened(max((tmp_path / "nodes/n1/recording").iterdir()).read_bytes())[0].checkpoint
+    assert b"tiger" in decode_recording(max((tmp_path / "nodes/n1/recording").iterdir()).read_bytes())[0].checkpoint
     for node in ("n1", "n2"):
         (tmp_path / "report" / node / "recording").mkdir(parents=True)
-        for name, data in recordings(tmp_path / "nodes" / node, 0, FOR_EVER, Marks()):
+        for name, data in recordings(tmp_path / "nodes" / node, 0, FOR_EVER, PlaceholderMasks()):
             assert "LEFT_OUT" not in name, data
             assert not re.findall(rb"(?s).{0,60}tiger", unpacked(data))
             (tmp_path / "report" / node / name).write_bytes(data)
-    for films in find(tmp_path / "report").films.values():
+    for films in find_recordings(tmp_path / "report").films.values():
         for player in map(Player, films):
             assert sum(1 for _ in player.steps()) and not player.problem and player.differing == 0
 
 
 def test_only_files_of_that_time_are_taken(nodes: Path):
     names = sorted(path.name for path in (nodes / "n2" / "recording").iterdir())
-    openings = [opened((nodes / "n2" / "recording" / name).read_bytes())[0].wall_ns // SECOND for name in names]
+    openings = [
+        decode_recording((nodes / "n2" / "recording" / name).read_bytes())[0].wall_ns // SECOND for name in names
+    ]
     assert len(names) > 2
-    found = {name for name, _ in recordings(nodes / "n2", openings[1] + 1, openings[1] + 1, Marks())}
+    found = {name for name, _ in recordings(nodes / "n2", openings[1] + 1, openings[1] + 1, PlaceholderMasks())}
     assert f"recording/{names[1]}" in found and f"recording/{names[-1]}" not in found
 
 
@@ -168,7 +170,7 @@ def test_a_patch_names_the_attribute_beside_its_value():
         b'<diff><change operation="modify" path="/cib//nvpair[@id=\'x\']"><change-list><change-attr name="value" operation="set" '
         b'value="tiger-2"/></change-list><change-result><nvpair id="x" name="passwd" value="tiger-2"/></change-result></change></diff>'
     )
-    assert b"tiger" not in Marks().xml(patch)
+    assert b"tiger" not in PlaceholderMasks().xml(patch)
 
 
 @pytest.mark.parametrize("changed", ['nvpair name="url"', "recipient"])
@@ -178,21 +180,21 @@ def test_a_patch_that_changes_a_url_has_no_password(changed: str):
         f'<diff><change operation="modify" path="/cib//*[@id=\'x\']"><change-list><change-attr name="value" operation="set" {value}/>'
         f'</change-list><change-result><{changed} id="x" {value}/></change-result></change></diff>'
     )
-    assert Marks().xml(patch.encode()).decode() == patch.replace("tiger", "****1")
+    assert PlaceholderMasks().xml(patch.encode()).decode() == patch.replace("tiger", "****1")
 
 
 @pytest.mark.parametrize("password", ["tiger", "tiger-2345"])
 def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: Path):
     more = f'[[arbiters]]\nname = "a"\nkind = "command"\n[arbiters.options]\ncommand = "/check --password {password} --host h"\n'
-    agreed = Agreed.of(settings(more=more))
+    agreed = Agreed.from_settings(settings(more=more))
     manager = Manager(
         ManagerConfiguration(cluster="proved", node="db1", nodes=(("db1", 1, 1), ("db2", 2, 1)), file=agreed)
     )
     recorder = Recorder(manager, tmp_path / "recording", lambda *told: None)
     event = ev.FileRead(file=agreed)
-    recorder.heard(1, event, manager.handle(event, 1))
+    recorder.record_event(1, event, manager.handle(event, 1))
     recorder.close()
-    marks = Marks()
+    marks = PlaceholderMasks()
     ((name, data),) = recordings(tmp_path, 0, FOR_EVER, marks)
     mark = "1".rjust(len(password), "*")
     assert name == "recording/00000001.rec" and f"/check --password {mark} --host h".encode() in unpacked(data)
@@ -204,7 +206,7 @@ def test_the_program_of_an_arbiter_may_get_a_password(password: str, tmp_path: P
 
 def test_there_is_a_bound_for_what_takes_long(nodes: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr("quorate.tools.report.recordings.EVENTS_MAX", 200)
-    *taken, (last, why) = recordings(nodes / "n2", 0, FOR_EVER, Marks())
+    *taken, (last, why) = recordings(nodes / "n2", 0, FOR_EVER, PlaceholderMasks())
     assert last == "recording/LEFT_OUT" and b"shorter time" in why
     assert 0 < len(taken) < len(list((nodes / "n2" / "recording").iterdir()))
 

@@ -8,18 +8,18 @@ from quorate.simulation.campaigns.daily.run import Day
 
 def test_what_stands_on_a_promoted_database_runs_on() -> None:
     day = Day(1, crm)  # its cluster has the promotable clone ms
-    day._form()
+    day._start_cluster()
     for line in (
         "primitive client ocf:simulated:Service op monitor interval=10s",
         "order behind Mandatory: ms:promote client:start",
         "colocation beside inf: client ms:Promoted",
     ):
         assert day.crm(f"-F configure {line}") == 0
-    assert day.rests()
+    assert day.wait_idle()
     machines = {name: node.machine for name, node in day.cluster.nodes.items()}
     (home,) = day.cluster.owners("client")
     since = machines[home].services["client"].since
     for asked in ("refresh ms", f"refresh ms {home}", "refresh client"):
         assert day.crm(f"resource {asked}") == 0
-        assert day.rests()
+        assert day.wait_idle()
         assert machines[home].services["client"].since == since, asked

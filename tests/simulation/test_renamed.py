@@ -21,9 +21,9 @@ def test_a_renamed_node_is_not_fenced_when_it_joins(alone_ms: int) -> None:
     boot = renamed.machine.boot
     renamed.ask_to_stop()
     world.run_until(world.now + 20 * SECOND)
-    present = cluster.present("n1")
+    present = cluster.query_settings("n1")
     assert present is not None
-    answer = cluster.ask_settings("n1", changes.node_renamed(present, "n2", "m2"))
+    answer = cluster.ask_settings("n1", changes.rename_node(present, "n2", "m2"))
     assert answer is not None and answer.rc == 0
 
     cluster.network.partition((1,), (2,))

@@ -14,12 +14,12 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.analysis.replay.player import Player
-from quorate.analysis.replay.sources import find
-from quorate.analysis.replay.terminal import day, say
+from quorate.analysis.replay.sources import find_recordings
+from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.cli import replay
 from quorate.core.recording import moments
 from quorate.model.ids import SECOND
-from quorate.model.state.recording import Frames, opened
+from quorate.model.state.recording import Frames, decode_recording
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.simulation.node import WALL_EPOCH
@@ -51,7 +51,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 def shown(path: Path, at_s: int | None = None, node: str | None = None, words: str | None = None) -> str:
-    at = None if at_s is None else day((WALL_EPOCH + at_s) * SECOND)
+    at = None if at_s is None else format_date_time((WALL_EPOCH + at_s) * SECOND)
     return "\n".join(replay.lines(path, at, node, words))
 
 
@@ -99,7 +99,7 @@ QUESTIONS = (
 
 def test_questions_are_answered_in_every_situation(report: Path):
     """A live manager defers the status during a membership change. A replayed one cannot, because its time stands still."""
-    player = Player(find(report).films["n2"][0])
+    player = Player(find_recordings(report).films["n2"][0])
     situations = []
     for _ in player.steps():
         if player.manager.situation not in situations[-1:]:
@@ -114,12 +114,12 @@ def test_questions_are_answered_in_every_situation(report: Path):
 
 
 def test_a_moment_during_a_membership_change_is_shown_as_such(report: Path, tmp_path: Path):
-    player = Player(find(report).films["n2"][0])
+    player = Player(find_recordings(report).films["n2"][0])
     events = next(
         player.events for _ in player.steps() if player.now > LOST_S * SECOND and not player.manager.situation.synced
     )
     path = copied(report, tmp_path, "n2")
-    opening, frames = opened(path.read_bytes())
+    opening, frames = decode_recording(path.read_bytes())
     recorded = [event for frame in frames for event in moments.decode(frame)]
     again = Frames()
     path.write_bytes(again.begin(opening) + again.frame(msgspec.msgpack.encode(recorded[:events])))
@@ -155,7 +155,7 @@ def copied(report: Path, tmp_path: Path, node: str) -> Path:
 
 def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: Path):
     path = copied(report, tmp_path, "n2")
-    opening, frames = opened(path.read_bytes())
+    opening, frames = decode_recording(path.read_bytes())
     (events,) = frames
     again = Frames()
     path.write_bytes(again.begin(opening) + again.frame(events) + again.frame(events)[:-5])
@@ -164,7 +164,7 @@ def test_a_truncated_recording_is_played_up_to_its_end(report: Path, tmp_path: P
 
 
 def changed(path: Path, **fields: object) -> None:
-    opening, frames = opened(path.read_bytes())
+    opening, frames = decode_recording(path.read_bytes())
     again = Frames()
     path.write_bytes(
         again.begin(msgspec.structs.replace(opening, **fields)) + b"".join(again.frame(each) for each in frames)
@@ -192,7 +192,7 @@ def test_a_report_of_a_stranger_runs_nothing(report: Path, tmp_path: Path, monke
 
 def test_events_that_are_none_end_it_with_a_sentence(report: Path, tmp_path: Path):
     path = copied(report, tmp_path, "n2")
-    opening, _ = opened(path.read_bytes())
+    opening, _ = decode_recording(path.read_bytes())
     again = Frames()
     nonsense = msgspec.msgpack.encode([(opening.at, "Started", {"boot_id": 3}, 0)])
     path.write_bytes(again.begin(opening) + again.frame(nonsense))
@@ -224,18 +224,18 @@ def test_an_archive_that_grows_without_end_is_left(report: Path, tmp_path: Path,
     files = {str(path.relative_to(report)): path.read_bytes() for path in report.rglob("*.rec")}
     write_archive(str(tmp_path / "r.tar.bz2"), files, 0)
     monkeypatch.setattr("quorate.analysis.replay.sources.UNPACKED_MAX", len(files["n1/recording/00000001.rec"]) + 1)
-    found = find(tmp_path / "r.tar.bz2")
+    found = find_recordings(tmp_path / "r.tar.bz2")
     assert list(found.films) == ["n1"] and "is too large" in found.problems[0]
 
 
 def test_a_pipe_in_a_report_is_not_waited_for(report: Path, tmp_path: Path):
     copied(report, tmp_path, "n2")
     os.mkfifo(tmp_path / "00000002.rec")
-    assert len(find(tmp_path).films["n2"]) == 1
+    assert len(find_recordings(tmp_path).films["n2"]) == 1
 
 
 def test_no_text_of_a_stranger_reaches_into_the_terminal(capsys: pytest.CaptureFixture[str]):
-    say(["n1 \x1b]0;title\x07 \x9b2J\tä"])
+    print_lines(["n1 \x1b]0;title\x07 \x9b2J\tä"])
     assert capsys.readouterr().out == "n1 \\x1b]0;title\\x07 \\x9b2J\tä\n"
 
 

@@ -26,12 +26,12 @@ DEFAULT = Piece(id="data", xml=primitive("data", "Service"), constraints=home("d
 
 
 def formed(*pieces: Piece, defaults: str = "", remotes: tuple[str, ...] = ()) -> Day:
-    day = Day(1, crm, given=document(NODES, pieces, {}, 0, remotes))
+    day = Day(1, crm, fixed_cib=document(NODES, pieces, {}, 0, remotes))
     for name in remotes:
         day.cluster.add_remote(name)
-    day._form()
+    day._start_cluster()
     if defaults:
-        assert day.crm(f"-F configure rsc_defaults requires={defaults}") == 0 and day.rests()
+        assert day.crm(f"-F configure rsc_defaults requires={defaults}") == 0 and day.wait_idle()
     return day
 
 
@@ -88,7 +88,7 @@ def test_only_what_requires_nothing_starts_without_quorum() -> None:
         )
     )
     lose_unfenced(day, "n2", "n3")
-    day.cluster.dies("n1", "nothing")
+    day.cluster.crash_service("n1", "nothing")
     day.world.run_until(day.world.now + 15 * SECOND)
     assert day.cluster.owners("nothing") == ["n1"]
     assert day.cluster.owners("quorum") == []

@@ -11,8 +11,8 @@ from quorate.simulation.campaigns.daily.run import Day
 def failing_clone(meta: str, stickiness: int) -> Day:
     """The simulated cluster's observers object to 40 transitions in half a minute."""
     one = Piece(id="one", xml=primitive("one", "Service"))
-    day = Day(4, crm, given=document(["n1", "n2", "n3"], [one], {}, stickiness))
-    day._form()
+    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], [one], {}, stickiness))
+    day._start_cluster()
     assert day.crm("-F configure primitive flaky ocf:simulated:Flaky op monitor interval=1s") == 0
     assert day.crm(f"-F configure clone c-flaky flaky {meta}") == 0
     return day

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.simulation.campaigns.random_faults import self_fencing
-from quorate.simulation.campaigns.random_faults.campaign import hunt, run_seed
+from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, run_seed
 from quorate.simulation.campaigns.random_faults.command import main
 from quorate.simulation.campaigns.random_faults.mutants import MUTANTS
 from quorate.simulation.campaigns.random_faults.plan import SELF_FENCING_RECIPES
@@ -59,7 +59,7 @@ def test_a_rare_schedule(seed: int) -> None:
 @pytest.mark.parametrize("name", [name for name, mutant in MUTANTS.items() if mutant.is_of_promises])
 def test_a_mutant_is_caught_by_a_seed_that_passes_without_it(name: str) -> None:
     mutant = MUTANTS[name]
-    outcome = hunt(name, range(1, 61), SIZES, 1)
+    outcome = find_failing_seed(name, range(1, 61), SIZES, 1)
     assert outcome is not None, f"{name} escaped: {mutant.text}"
     assert outcome.violation.partition(":")[0] == CAUGHT_AS[name]
     unchanged = run_seed(
@@ -78,7 +78,7 @@ def test_every_recipe_size_engine_and_fault_is_drawn() -> None:
 
 
 def test_the_printed_command_repeats_a_violation(capsys: pytest.CaptureFixture[str]) -> None:
-    outcome = hunt("no-promise-no-wait", range(1, 61), SIZES, 1)
+    outcome = find_failing_seed("no-promise-no-wait", range(1, 61), SIZES, 1)
     assert outcome is not None
     assert main(["--mutant", "no-promise-no-wait", "--replay", str(outcome.seed)]) == 1
     printed = capsys.readouterr().out

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from quorate.model.ids import SECOND
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.campaigns.random_faults.self_fencing import SERVICE
 from quorate.simulation.faults.nodes import SlowStops
 
@@ -28,7 +28,7 @@ def test_a_longer_token_does_not_lengthen_a_promise_that_nobody_has_released():
     schedule.wait(20)
     schedule.cut_from_arbiters("n1")
     schedule.wait(0.1)
-    agreed = agreed_in(schedule.cluster.nodes["n1"].manager.state.cib)
+    agreed = agreed_settings(schedule.cluster.nodes["n1"].manager.state.cib)
     schedule.cluster.change_settings("n1", msgspec.structs.replace(agreed, token_ms=10_000))
     schedule.wait_for_failover()
     assert (schedule.owners, schedule.reset) == (["n2"], ["n1"])

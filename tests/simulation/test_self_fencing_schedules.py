@@ -7,7 +7,7 @@ import pytest
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import CLEAN_STOP
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.campaigns.random_faults.plan import location
 from quorate.simulation.faults.nodes import KillManager, Pause, PowerCut, SlowStops, StopProcess, WatchdogMissing
 from quorate.simulation.faults.surroundings import DeviceTrouble
@@ -85,7 +85,7 @@ def test_the_maintenance_of_a_lost_node_is_remembered_when_the_others_reboot() -
     assert schedule.owners == ["n1"]
     schedule.heal()
     schedule.wait(30)
-    assert (schedule.cluster.unsettled(), schedule.owners, schedule.reset) == ("", ["n1"], [])
+    assert (schedule.cluster.unsettled_reason(), schedule.owners, schedule.reset) == ("", ["n1"], [])
 
 
 @pytest.mark.parametrize("shortened", ["failover-time", "stop-timeout"])
@@ -189,7 +189,7 @@ def test_a_cut_while_the_arbiter_moves_costs_one_fencing(cut_after_ms: int) -> N
     schedule = Schedule("lock", 2, engine="views")
     manager = schedule.cluster.nodes["n1"].manager
     assert manager is not None
-    agreed = agreed_in(manager.state.cib)
+    agreed = agreed_settings(manager.state.cib)
     assert agreed is not None
     moved = msgspec.structs.replace(agreed.arbiters[0], options=location("lock", 2))
     schedule.cluster.change_settings("n1", msgspec.structs.replace(agreed, arbiters=(moved,)))

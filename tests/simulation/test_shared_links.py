@@ -29,8 +29,8 @@ def test_what_is_for_one_goes_to_one_and_a_proposal_to_its_members() -> None:
     assert isinstance(link, LinkConfiguration)
     some, everybody = (NodeId(2), NodeId(3)), (NodeId(2), NodeId(3), NodeId(4))
     ordered = wire.Ordered((5, 1), 1, 1, 0, ())
-    assert link.widened(some, ordered) == everybody
-    assert link.widened(some[:1], ordered) == some[:1]
-    assert link.widened(some, wire.Propose((5, 1), ())) == some
+    assert link.recipients(some, ordered) == everybody
+    assert link.recipients(some[:1], ordered) == some[:1]
+    assert link.recipients(some, wire.Propose((5, 1), ())) == some
     plain = GroupCluster("x", 4, token_ms=500, links=("lan",)).nodes[1].configuration.links[0]
-    assert plain.widened(some, ordered) == some
+    assert plain.recipients(some, ordered) == some

@@ -11,7 +11,7 @@ import pytest
 from quorate.simulation.campaigns.runner import first_caught
 from quorate.simulation.campaigns.storage.campaign import main, run_seed
 from quorate.simulation.campaigns.storage.mutants import BUGS
-from quorate.simulation.campaigns.storage.scenarios import ACTS
+from quorate.simulation.campaigns.storage.scenarios import SCENARIOS
 
 ONE = """
 from quorate.simulation.campaigns.storage.campaign import run_seed
@@ -19,7 +19,7 @@ print([run_seed(seed).digest for seed in (3, 8)])
 """
 
 
-@pytest.mark.parametrize("act", sorted(ACTS))
+@pytest.mark.parametrize("act", sorted(SCENARIOS))
 def test_no_write_is_lost_or_replayed(act: str) -> None:
     for seed in range(1, 9):
         outcome = run_seed(seed, (act,))

@@ -18,11 +18,11 @@ GRANT, REVOKE = ("-t site-a -g --force -S owner -v1 -S term -v1", "-t site-a -r 
 @pytest.fixture
 def apart() -> Day:
     """Nobody fences n3, which is cut off."""
-    day = Day(4, crm, given=document(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
-    day._form()
+    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], [], {"no-quorum-policy": "freeze"}, 100))
+    day._start_cluster()
     day.cluster.devices["power"] = FenceDevice(fail=1.0)
     assert crm(day.cluster, "n1", GRANT, "crm_ticket")[0] == 0
-    day.rests()
+    day.wait_idle()
     return day
 
 
@@ -62,7 +62,7 @@ def test_a_revocation_holds_there_and_is_told_to_the_others_when_they_meet(apart
 
 def test_a_revocation_is_told_although_the_clock_of_who_granted_it_was_ahead(apart: Day) -> None:
     assert crm(apart.cluster, "n1", f"-t site-a --force -S last-granted -v {2**40}", "crm_ticket")[0] == 0
-    apart.rests()
+    apart.wait_idle()
     parted(apart)
     crm(apart.cluster, "n3", REVOKE, "crm_ticket")
     meet(apart)
@@ -94,7 +94,7 @@ def test_booths_own_count_decides_and_no_clock(apart: Day, clock: int, term: int
 @pytest.mark.parametrize("order", [GRANT, REVOKE])
 def test_an_order_is_not_confirmed_if_the_quorum_is_lost_while_it_is_on_its_way(apart: Day, order: str) -> None:
     assert crm(apart.cluster, "n1", REVOKE if order == GRANT else GRANT, "crm_ticket")[0] == 0
-    apart.rests()
+    apart.wait_idle()
     cut_off(apart, "n3")  # n3 has not noticed it yet
     assert crm(apart.cluster, "n3", order, "crm_ticket")[0]
     meet(apart)

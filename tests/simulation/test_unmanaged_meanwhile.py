@@ -12,10 +12,10 @@ from quorate.simulation.campaigns.daily.run import Day
 
 def test_what_stands_behind_a_promotion_waits_for_it_though_it_is_unmanaged_meanwhile() -> None:
     """The simulated cluster's observers object to a start before its time."""
-    day = Day(4, crm, given=document(["n1", "n2", "n3"], [database((), random.Random(2))], {}, 100))
-    day._form()
+    day = Day(4, crm, fixed_cib=document(["n1", "n2", "n3"], [database((), random.Random(2))], {}, 100))
+    day._start_cluster()
     assert day.crm("resource stop ms") == 0
-    assert day.rests()
+    assert day.wait_idle()
     assert day.crm("resource start ms") == 0
     agents = [node.machine.agents for node in day.cluster.nodes.values()]
     while not any(running.operation == "promote" for each in agents for running in each.values()):

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.analysis.shell import crm
 from quorate.simulation.campaigns.daily import update_scenarios
-from quorate.simulation.campaigns.daily.campaign import BOOK, run_seed
+from quorate.simulation.campaigns.daily.campaign import PLAYBOOK, run_seed
 from quorate.simulation.campaigns.daily.mutants import BUGS
 
 
@@ -34,4 +34,4 @@ def test_a_planted_bug_is_caught(name: str) -> None:
 
 
 def test_other_days_have_no_update() -> None:
-    assert set(update_scenarios.ACTS) <= set(BOOK.named)
+    assert set(update_scenarios.SCENARIOS) <= set(PLAYBOOK.named)

@@ -6,7 +6,7 @@ import pytest
 
 from quorate.simulation.campaigns.watching.campaign import run_seed
 from quorate.simulation.campaigns.watching.mutants import BUGS
-from quorate.simulation.campaigns.watching.plan import ACTS
+from quorate.simulation.campaigns.watching.plan import SCENARIOS
 
 CATCHING_SEEDS = {
     "nothing-held": (11, "worse-than-polling"),
@@ -28,7 +28,7 @@ CATCHING_SEEDS = {
 }
 
 
-@pytest.mark.parametrize("act", ACTS)
+@pytest.mark.parametrize("act", SCENARIOS)
 def test_no_rule_is_broken(act):
     assert run_seed(1, (act,)).violation == ""
 

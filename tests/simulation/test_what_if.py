@@ -13,7 +13,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
 from quorate.simulation.cluster import SimulatedCluster
-from quorate.simulation.idle import busy
+from quorate.simulation.idle import busy_reason
 from quorate.simulation.world import World
 from quorate.tools.failure import CommandFailed
 
@@ -89,7 +89,7 @@ def attribute(cluster: SimulatedCluster) -> None:
 def dies(cluster: SimulatedCluster) -> None:
     """The database ends by itself, and cannot be stopped: its node is fenced before anybody misses it."""
     cluster.agents.failing.add(("db1", "pgsql", "stop"))
-    cluster.dies("db1", "pgsql")
+    cluster.crash_service("db1", "pgsql")
 
 
 TROUBLES = {trouble.__name__: trouble for trouble in (standby, power, attribute, dies)}
@@ -102,7 +102,7 @@ def recorded(trouble: Callable[[SimulatedCluster], None], directory: Path) -> No
         node.make_manager = tapes.make
         node.boot()
     world.run_until(5 * SECOND)
-    while busy(cluster):
+    while busy_reason(cluster):
         world.run_until(world.now + SECOND)
     world.run_until(world.now + 30 * SECOND)
     trouble(cluster)
@@ -168,7 +168,7 @@ def test_an_attribute_that_moved_services_is_part_of_the_script(reports: dict[st
 
 
 def test_what_cannot_be_re_enacted_gets_no_answer(reports: dict[str, Path], monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(what_if, "play", lambda what, needs: ())
+    monkeypatch.setattr(what_if, "reenact", lambda what, needs: ())
     with pytest.raises(CommandFailed, match="cannot be re-enacted: db1 was fenced, and in the simulator nobody was"):
         answer(reports["power"], "stonith-timeout=90s")
 

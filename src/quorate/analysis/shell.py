@@ -22,7 +22,9 @@ def _explain(call: Invocation) -> int:
     """Run `quorate explain RESOURCE --json`."""
     (resource,) = call.args
     call.print(
-        explain.answer(explain.read_cib(call, None), call.now(), resource, None, True, explain.standstill(call, None))
+        explain.format_explanation(
+            explain.read_cib(call, None), call.now(), resource, None, True, explain.query_waiting(call, None)
+        )
     )
     return 0
 
@@ -46,18 +48,18 @@ class SimulatedWire:
         return self._cluster.new_request("crm")[0]
 
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
-        heard: list[protocol.Answer] = []
+        replies: list[protocol.Answer] = []
         world, process = self._cluster.world, self._cluster.nodes[self._node].manager_process
         end, run = world.now + int(timeout * SECOND), process.run
-        self._cluster.ask(self._node, request, heard.append)
-        while not heard:
+        self._cluster.ask(self._node, request, replies.append)
+        while not replies:
             if process.run != run or not process.alive:
                 raise CommandFailed(Exit.DISCONNECT, f"The connection to the cluster on {self._node} was lost")
             if world.now > end or not world.step(end + 1):
                 raise CommandFailed(Exit.TIMEOUT, "The cluster did not answer in time")
-        if not isinstance(heard[0], answer):
-            raise CommandFailed(Exit.PROTOCOL, f"{type(heard[0]).__name__} is no answer to this")
-        return heard[0]
+        if not isinstance(replies[0], answer):
+            raise CommandFailed(Exit.PROTOCOL, f"{type(replies[0]).__name__} is no answer to this")
+        return replies[0]
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
         return self.ask(request, protocol.Reply, timeout=timeout)
@@ -70,19 +72,19 @@ def crm(cluster: SimulatedCluster, node: str, text: str, program: str = "crm") -
     """Run `crm TEXT`, or another of PROGRAMS, as if it were typed on `node`. Return its exit code and all of its
     output.
     """
-    said = io.StringIO()
+    output = io.StringIO()
     wall = float(cluster.nodes[node].wall)
     call = Invocation(
         name=program,
         args=text.split(),
-        out=said,
-        err=said,
+        out=output,
+        err=output,
         user="root",
         wall=lambda: wall,
         wire=SimulatedWire(cluster, node),
         asks_agents=False,
     )
     try:
-        return PROGRAMS[program](call), said.getvalue()
+        return PROGRAMS[program](call), output.getvalue()
     except CommandFailed as failure:
         return failure.code, failure.message

@@ -16,8 +16,8 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-_NEW = ".new-"
-_LEFT_SECONDS = 3600  # an older temporary file was left by a killed process
+_TEMPORARY_PREFIX = ".new-"
+_STALE_SECONDS = 3600  # an older temporary file was left by a killed process
 
 
 def write(
@@ -36,11 +36,11 @@ def write(
     - `is_masked`: the umask applies to `mode`.
     - `prepare`: called with the descriptor of the temporary file before the rename, to set an owner or a time.
     """
-    with _beside(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as new:
+    with _temporary_file(path, data, mode, durable=durable, is_masked=is_masked, prepare=prepare) as new:
         os.replace(new, path)
     if durable:
         sync_directory(path.parent)
-        _clear(path)
+        _remove_stale(path)
 
 
 def create(path: Path, data: bytes, mode: int) -> None:
@@ -50,32 +50,32 @@ def create(path: Path, data: bytes, mode: int) -> None:
     a concurrent writer.
     """
     try:
-        with _beside(path, data, mode, durable=True, is_masked=True, prepare=None) as new:
+        with _temporary_file(path, data, mode, durable=True, is_masked=True, prepare=None) as new:
             os.link(new, path)
             new.unlink()
         sync_directory(path.parent)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from None
-    _clear(path)
+    _remove_stale(path)
 
 
-def like(former: os.stat_result) -> Callable[[int], None]:
+def copy_permissions(former: os.stat_result) -> Callable[[int], None]:
     """Return a function for `prepare` that gives the new file the owner and mode of `former`. Use it for files that
     users maintain.
     """
 
-    def give(descriptor: int) -> None:
+    def apply(descriptor: int) -> None:
         new = os.fstat(descriptor)
         if (new.st_uid, new.st_gid) != (former.st_uid, former.st_gid):
             os.fchown(descriptor, former.st_uid, former.st_gid)
         os.fchmod(descriptor, stat.S_IMODE(former.st_mode))  # after fchown, which clears some mode bits
 
-    return give
+    return apply
 
 
 def is_unfinished(name: str) -> bool:
     """Return whether this is the name of a temporary file that has not been renamed into place."""
-    return name.startswith(_NEW)
+    return name.startswith(_TEMPORARY_PREFIX)
 
 
 def sync_directory(path: Path) -> None:
@@ -90,13 +90,13 @@ def sync_directory(path: Path) -> None:
 
 
 @contextlib.contextmanager
-def _beside(
+def _temporary_file(
     path: Path, data: bytes, mode: int, *, durable: bool, is_masked: bool, prepare: Callable[[int], None] | None
 ) -> Iterator[Path]:
     """Write the data to a temporary file next to `path`, and yield its path. It is removed on any error, including one
     in the caller's block.
     """
-    new = path.with_name(f"{_NEW}{path.name}.{threading.get_native_id()}")
+    new = path.with_name(f"{_TEMPORARY_PREFIX}{path.name}.{threading.get_native_id()}")
     new.unlink(missing_ok=True)
     descriptor = os.open(
         new, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode if is_masked else mode & 0o600
@@ -118,11 +118,11 @@ def _beside(
         raise
 
 
-def _clear(path: Path) -> None:
+def _remove_stale(path: Path) -> None:
     """Remove the temporary files that killed writers of this file have left."""
     with contextlib.suppress(OSError):  # the file itself has been written
-        for left in path.parent.glob(f"{_NEW}{glob.escape(path.name)}.*"):
+        for leftover in path.parent.glob(f"{_TEMPORARY_PREFIX}{glob.escape(path.name)}.*"):
             # its writer has finished meanwhile, or it belongs to another user
             with contextlib.suppress(OSError):
-                if time.time() - left.stat().st_mtime > _LEFT_SECONDS:
-                    left.unlink()
+                if time.time() - leftover.stat().st_mtime > _STALE_SECONDS:
+                    leftover.unlink()

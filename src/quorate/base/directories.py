@@ -12,7 +12,7 @@ import os
 import stat
 from pathlib import Path
 
-_NO_RIGHTS = (
+_PERMISSIONS_UNSUPPORTED = (
     errno.EPERM,
     errno.EROFS,
     errno.ENOTSUP,
@@ -44,28 +44,28 @@ def own(path: Path, mode: int) -> None:
     Afterwards it permits no more than `mode`, and it belongs to root if the caller is root.
     """
     make(path, mode)
-    _mend(path, mode)
+    _fix_permissions(path, mode)
 
 
-def _mend(path: Path, mode: int) -> None:
+def _fix_permissions(path: Path, mode: int) -> None:
     """Correct the owner and mode of a directory. A sticky one such as /tmp is left alone: the settings may name it, but
     it is shared.
     """
-    found = path.lstat()
-    if stat.S_ISLNK(found.st_mode) and found.st_uid not in (0, os.geteuid()):
+    info = path.lstat()
+    if stat.S_ISLNK(info.st_mode) and info.st_uid not in (0, os.geteuid()):
         raise PermissionError(errno.EPERM, "it is a link that another user has made", str(path))
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        found = os.fstat(descriptor)
-        rights = stat.S_IMODE(found.st_mode)
-        if rights & stat.S_ISVTX:
+        info = os.fstat(descriptor)
+        permissions = stat.S_IMODE(info.st_mode)
+        if permissions & stat.S_ISVTX:
             return
-        if os.geteuid() == 0 != found.st_uid:
+        if os.geteuid() == 0 != info.st_uid:
             os.fchown(descriptor, 0, -1)
-        if too_open := rights & 0o777 & ~mode:
-            os.fchmod(descriptor, rights & ~too_open)
+        if too_open := permissions & 0o777 & ~mode:
+            os.fchmod(descriptor, permissions & ~too_open)
     except OSError as error:
-        if error.errno not in _NO_RIGHTS:
+        if error.errno not in _PERMISSIONS_UNSUPPORTED:
             raise
     finally:
         os.close(descriptor)

@@ -29,33 +29,33 @@ def frame(data: bytes) -> bytes:
     return _HEADER.pack(len(data)) + data
 
 
-async def read(reader: StreamReader, longest: int) -> bytes:
+async def read(reader: StreamReader, max_bytes: int) -> bytes:
     """Read one frame. Raises FrameTooLong (before reading any of the payload), IncompleteReadError or OSError."""
-    return await reader.readexactly(await read_length(reader, longest))
+    return await reader.readexactly(await read_length(reader, max_bytes))
 
 
-async def read_length(reader: StreamReader, longest: int) -> int:
+async def read_length(reader: StreamReader, max_bytes: int) -> int:
     """Read only the length of the next frame, so that the caller can decide whether to read on. Raises the same as
     `read`.
     """
-    return _length(await reader.readexactly(HEADER_BYTES), longest)
+    return _parse_length(await reader.readexactly(HEADER_BYTES), max_bytes)
 
 
-def receive(connection: socket.socket, longest: int) -> bytes:
+def receive(connection: socket.socket, max_bytes: int) -> bytes:
     """Read one frame from a blocking socket. Raises FrameTooLong, EOFError if the peer closes the connection, or
     OSError.
     """
-    return _exactly(connection, _length(_exactly(connection, HEADER_BYTES), longest))
+    return _receive_exactly(connection, _parse_length(_receive_exactly(connection, HEADER_BYTES), max_bytes))
 
 
-def _length(header: bytes, longest: int) -> int:
+def _parse_length(header: bytes, max_bytes: int) -> int:
     (length,) = _HEADER.unpack(header)
-    if length > longest:
-        raise FrameTooLong(f"a frame of {length} bytes; at most {longest} are allowed")
+    if length > max_bytes:
+        raise FrameTooLong(f"a frame of {length} bytes; at most {max_bytes} are allowed")
     return int(length)
 
 
-def _exactly(connection: socket.socket, count: int) -> bytes:
+def _receive_exactly(connection: socket.socket, count: int) -> bytes:
     pieces = bytearray()
     while len(pieces) < count:
         piece = connection.recv(min(count - len(pieces), 1 << 20))
@@ -83,19 +83,19 @@ class FrameReader:
         buffer = self._buffer
         buffer += data
         frames: list[bytes] = []
-        at = 0
-        while len(buffer) - at >= HEADER_BYTES:
-            (length,) = _HEADER.unpack_from(buffer, at)
+        offset = 0
+        while len(buffer) - offset >= HEADER_BYTES:
+            (length,) = _HEADER.unpack_from(buffer, offset)
             if length > self._limit:
                 raise FrameTooLong(f"a frame of {length} bytes; at most {self._limit} are allowed")
-            end = at + HEADER_BYTES + length
+            end = offset + HEADER_BYTES + length
             if len(buffer) < end:
                 break
-            with memoryview(buffer) as whole:  # Slicing the buffer itself would make an extra copy.
-                frames.append(bytes(whole[at + HEADER_BYTES : end]))
-            at = end
-        if at:
-            del buffer[:at]
+            with memoryview(buffer) as view:  # Slicing the buffer itself would make an extra copy.
+                frames.append(bytes(view[offset + HEADER_BYTES : end]))
+            offset = end
+        if offset:
+            del buffer[:offset]
             self.complete += len(frames)
         return frames
 

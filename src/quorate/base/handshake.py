@@ -28,13 +28,13 @@ HELLO_BYTES = MAGIC_BYTES + 1 + 32 + 32  # The magic, the secret's number, a pub
 TAG_BYTES = 16
 
 
-class Forged(Exception):
+class AuthenticationError(Exception):
     """A message was not made with the secret, or was modified in transit. The text is one sentence. The connection must
     be closed.
     """
 
 
-class Language(msgspec.Struct, frozen=True):
+class ProtocolId(msgspec.Struct, frozen=True):
     """Identifies the application protocol, so that a peer of one protocol is never mistaken for a peer of another."""
 
     magic: bytes  # The first `MAGIC_BYTES` of each hello.
@@ -51,83 +51,91 @@ class Secret(msgspec.Struct, frozen=True):
         return f"Secret({self.number})"
 
 
-class Seal:
+class SessionCipher:
     """One side's encryption state for one connection: a key and a message counter for each direction."""
 
-    def __init__(self, out: bytes, into: bytes) -> None:
-        self._out, self._in = AESGCM(out), AESGCM(into)
+    def __init__(self, send_key: bytes, receive_key: bytes) -> None:
+        self._send_cipher, self._receive_cipher = AESGCM(send_key), AESGCM(receive_key)
         self._sent = self._received = 0
 
     def seal(self, data: bytes) -> bytes:
         """Encrypt the next message."""
         self._sent += 1
-        return self._out.encrypt(self._sent.to_bytes(12, "big"), data, None)
+        return self._send_cipher.encrypt(self._sent.to_bytes(12, "big"), data, None)
 
     def open(self, sealed: bytes) -> bytes:
         """Decrypt the next message. Raises AuthenticationError."""
         self._received += 1
         try:
-            return self._in.decrypt(self._received.to_bytes(12, "big"), sealed, None)
+            return self._receive_cipher.decrypt(self._received.to_bytes(12, "big"), sealed, None)
         except InvalidTag:
-            raise Forged("a message was changed on the way, or was not made with the common secret") from None
+            raise AuthenticationError(
+                "a message was changed on the way, or was not made with the common secret"
+            ) from None
 
 
-class Caller:
+class Initiator:
     """The side that starts the handshake. It sends `hello`, and passes the reply to `finish`."""
 
-    def __init__(self, language: Language, secret: Secret) -> None:
-        self._language, self._secret = language, secret
-        self._own = X25519PrivateKey.generate()
-        self.hello = _said(language, secret, b"caller", self._own, b"")
+    def __init__(self, protocol: ProtocolId, secret: Secret) -> None:
+        self._protocol, self._secret = protocol, secret
+        self._ephemeral_key = X25519PrivateKey.generate()
+        self.hello = _build_hello(protocol, secret, b"caller", self._ephemeral_key, b"")
 
-    def finish(self, answer: bytes) -> Seal:
+    def finish(self, reply: bytes) -> SessionCipher:
         """Verify the responder's reply (`HELLO_BYTES` long), and derive the session keys. Raises AuthenticationError."""
-        _check(self._language, self._secret, b"listener", answer, self.hello)
-        out, into = _keys(self._language, self._secret, self._own, answer, self.hello + answer)
-        return Seal(out, into)
+        _verify_hello(self._protocol, self._secret, b"listener", reply, self.hello)
+        send_key, receive_key = _derive_keys(
+            self._protocol, self._secret, self._ephemeral_key, reply, self.hello + reply
+        )
+        return SessionCipher(send_key, receive_key)
 
 
-def answered(language: Language, hello: bytes, secrets: Iterable[Secret]) -> tuple[bytes, Secret, Seal]:
+def respond(protocol: ProtocolId, hello: bytes, secrets: Iterable[Secret]) -> tuple[bytes, Secret, SessionCipher]:
     """Handle an initiator's hello (`HELLO_BYTES` long) as the responder.
 
     Return the reply to send, the secret that matched, and the session cipher. Raises AuthenticationError.
     """
     for secret in secrets:
         try:
-            _check(language, secret, b"caller", hello, b"")
-        except Forged:
+            _verify_hello(protocol, secret, b"caller", hello, b"")
+        except AuthenticationError:
             continue
-        own = X25519PrivateKey.generate()
-        reply = _said(language, secret, b"listener", own, hello)
-        into, out = _keys(language, secret, own, hello, hello + reply)
-        return reply, secret, Seal(out, into)
-    raise Forged("it does not have the secret")
+        ephemeral_key = X25519PrivateKey.generate()
+        reply = _build_hello(protocol, secret, b"listener", ephemeral_key, hello)
+        receive_key, send_key = _derive_keys(protocol, secret, ephemeral_key, hello, hello + reply)
+        return reply, secret, SessionCipher(send_key, receive_key)
+    raise AuthenticationError("it does not have the secret")
 
 
-def _said(language: Language, secret: Secret, who: bytes, own: X25519PrivateKey, before: bytes) -> bytes:
-    said = language.magic + bytes((secret.number,)) + own.public_key().public_bytes_raw()
-    return said + _code(language, secret, who, before + said)
+def _build_hello(
+    protocol: ProtocolId, secret: Secret, role: bytes, ephemeral_key: X25519PrivateKey, transcript: bytes
+) -> bytes:
+    body = protocol.magic + bytes((secret.number,)) + ephemeral_key.public_key().public_bytes_raw()
+    return body + _mac(protocol, secret, role, transcript + body)
 
 
-def _check(language: Language, secret: Secret, who: bytes, hello: bytes, before: bytes) -> None:
+def _verify_hello(protocol: ProtocolId, secret: Secret, role: bytes, hello: bytes, transcript: bytes) -> None:
     """Verify that a hello was made with the secret. `transcript` is what was exchanged before it. Raises
     AuthenticationError.
     """
-    said, code = hello[:-32], hello[-32:]
-    is_known = said.startswith(language.magic + bytes((secret.number,)))
-    if not is_known or not hmac.compare_digest(code, _code(language, secret, who, before + said)):
-        raise Forged("it does not have the secret")
+    body, mac = hello[:-32], hello[-32:]
+    has_expected_prefix = body.startswith(protocol.magic + bytes((secret.number,)))
+    if not has_expected_prefix or not hmac.compare_digest(mac, _mac(protocol, secret, role, transcript + body)):
+        raise AuthenticationError("it does not have the secret")
 
 
-def _code(language: Language, secret: Secret, who: bytes, said: bytes) -> bytes:
-    return hmac.digest(secret.value, language.label + who + b"\0" + said, "sha256")
+def _mac(protocol: ProtocolId, secret: Secret, role: bytes, transcript: bytes) -> bytes:
+    return hmac.digest(secret.value, protocol.label + role + b"\0" + transcript, "sha256")
 
 
-def _keys(language: Language, secret: Secret, own: X25519PrivateKey, theirs: bytes, said: bytes) -> tuple[bytes, bytes]:
+def _derive_keys(
+    protocol: ProtocolId, secret: Secret, ephemeral_key: X25519PrivateKey, peer_hello: bytes, transcript: bytes
+) -> tuple[bytes, bytes]:
     """Derive the two session keys: the one for what the initiator sends, and the one for what it receives."""
     try:
-        common = own.exchange(X25519PublicKey.from_public_bytes(theirs[-64:-32]))
+        shared_secret = ephemeral_key.exchange(X25519PublicKey.from_public_bytes(peer_hello[-64:-32]))
     except ValueError:
-        raise Forged("its key for this connection is none") from None
-    made = HKDF(SHA256(), 64, secret.value, language.label + said).derive(common)
-    return made[:32], made[32:]
+        raise AuthenticationError("its key for this connection is none") from None
+    key_material = HKDF(SHA256(), 64, secret.value, protocol.label + transcript).derive(shared_secret)
+    return key_material[:32], key_material[32:]

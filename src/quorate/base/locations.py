@@ -26,11 +26,11 @@ def config_file(environ: Mapping[str, str]) -> str:
     return environ.get("QUORATE_CONFIG") or CONFIG_FILE_DEFAULT
 
 
-def config_path(given: str | None) -> Path:
+def config_path(override: str | None) -> Path:
     """Return the path of this process's quorate.toml, or `override` if that is set."""
     from pathlib import Path
 
-    return Path(given or config_file(os.environ))
+    return Path(override or config_file(os.environ))
 
 
 def prefixes() -> tuple[Path, ...]:
@@ -43,7 +43,7 @@ def prefixes() -> tuple[Path, ...]:
 
     here = Path(_build.installed_directory())
     above = (
-        each.parents[min(3, len(each.parents) - 1)] for each in (here.resolve(), here)
+        path.parents[min(3, len(path.parents) - 1)] for path in (here.resolve(), here)
     )  # A directory in the path may be a symlink.
     return tuple(dict.fromkeys((Path(sys.prefix), *above)))
 
@@ -63,7 +63,7 @@ def corosync_program(name: str = "corosync") -> str | None:
     return shutil.which(name, path=_COROSYNC_PATH)
 
 
-def corosync_runs() -> bool:
+def is_corosync_running() -> bool:
     """Return whether Corosync is running in this network namespace. If so, its ports are in use by Corosync itself."""
     from quorate.model.settings import corosync
 

@@ -30,8 +30,8 @@ def open_file(path: str | os.PathLike[str], flags: int, mode: int) -> int:
 
 
 def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -> int:
-    def pin(name: str, directory: int | None, more: int = os.O_NOFOLLOW) -> int:
-        descriptor = os.open(name, os.O_PATH | more, dir_fd=directory)
+    def pin(name: str, directory: int | None, extra_flags: int = os.O_NOFOLLOW) -> int:
+        descriptor = os.open(name, os.O_PATH | extra_flags, dir_fd=directory)
         descriptors.callback(os.close, descriptor)
         return descriptor
 
@@ -50,7 +50,7 @@ def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -
         if not stat.S_ISLNK(status.st_mode):
             if not names:
                 _require_owner(entry, owners)
-                if not _foreign(owners):
+                if not _untrusted_owners(owners):
                     return os.open(name, flags | os.O_NOFOLLOW, mode, dir_fd=current)
             current = entry
         elif not names and flags & os.O_EXCL:
@@ -69,10 +69,10 @@ def _open(path: str, flags: int, mode: int, descriptors: contextlib.ExitStack) -
     return os.open(f"/proc/self/fd/{current}", flags, mode)
 
 
-def _foreign(owners: list[int]) -> set[int]:
+def _untrusted_owners(owners: list[int]) -> set[int]:
     return set(owners) - {0, os.stat("/").st_uid}  # a user namespace shows the host's root as the owner of "/"
 
 
 def _require_owner(descriptor: int, owners: list[int]) -> None:
-    if _foreign(owners) - {os.fstat(descriptor).st_uid}:
+    if _untrusted_owners(owners) - {os.fstat(descriptor).st_uid}:
         raise OSError(errno.EACCES, "it is behind a symbolic link of another user")

@@ -68,10 +68,10 @@ class RefusedError(Exception):
     """The sandbox cannot be set up. The message gives the reason."""
 
 
-def _check(result: int, what: str) -> None:
+def _check(result: int, operation: str) -> None:
     if result != 0:
         number = ctypes.get_errno()
-        raise OSError(number, f"{what}: {os.strerror(number)}")
+        raise OSError(number, f"{operation}: {os.strerror(number)}")
 
 
 def mount(source: str, target: str, kind: str = "", flags: int = 0, options: str = "") -> None:
@@ -110,74 +110,76 @@ def parse_mounts(table: bytes) -> dict[str, str]:
     }
 
 
-def _places() -> dict[str, str]:
+def _overlay_targets() -> dict[str, str]:
     """Return the top-level directories and the mount points below them, parents first, with the file system type of
     each mount.
     """
     with open("/proc/self/mountinfo", "rb") as file:
         mounts = parse_mounts(file.read())
     kinds = {entry.path: "" for entry in os.scandir("/") if entry.is_dir(follow_symlinks=False)} | mounts
-    places = [
-        place
-        for place, kind in kinds.items()
-        if "/" + place.split("/")[1] not in ("/", *KERNEL) and kind not in HIDDEN_KINDS
+    targets = [
+        target
+        for target, kind in kinds.items()
+        if "/" + target.split("/")[1] not in ("/", *KERNEL) and kind not in HIDDEN_KINDS
     ]
-    if len(places) > MOUNTS_MAX:
-        raise RefusedError(f"{len(places)} file systems are mounted")
-    return {place: kinds[place] for place in sorted(places, key=lambda place: place.count("/"))}
+    if len(targets) > MOUNTS_MAX:
+        raise RefusedError(f"{len(targets)} file systems are mounted")
+    return {target: kinds[target] for target in sorted(targets, key=lambda target: target.count("/"))}
 
 
-def cover() -> list[tuple[str, str, str]]:
+def mount_overlays() -> list[tuple[str, str, str]]:
     """Make all writes either go to memory or fail. Return the mount point, lower directory and upper directory of each
     overlay.
     """
     sources = []
-    for place, kind in _places().items():
+    for target, kind in _overlay_targets().items():
         try:
             source = (
                 # stays valid after the overlay is mounted
-                f"/proc/self/fd/{os.open(place, os.O_PATH | os.O_NOFOLLOW)}"
+                f"/proc/self/fd/{os.open(target, os.O_PATH | os.O_NOFOLLOW)}"
             )
             flags = (
                 os.ST_RDONLY if kind.startswith("fuse") else os.statvfs(source).f_flag
             )  # a user's FUSE server may never answer
         except OSError:
             continue  # it is gone or inaccessible to root; the parent's overlay hides it, or it stays read-only
-        sources.append((place, source, flags))
+        sources.append((target, source, flags))
     set_read_only("/")
     set_read_only("/proc", False)
     mount_memory(TEMPORARY, "64m")
-    room = f"/proc/self/fd/{os.open(TEMPORARY, os.O_PATH)}"
+    scratch = f"/proc/self/fd/{os.open(TEMPORARY, os.O_PATH)}"
     mount_memory(TEMPORARY, "64m")  # it hides the upper directories
     layers = []
-    for number, (place, source, flags) in enumerate(sources):
+    for number, (target, source, flags) in enumerate(sources):
         try:
             if not flags & os.ST_RDONLY and os.path.isdir(source):
-                layers.append((place, source, _mount_overlay(place, source, f"{room}/{number}", flags & KEPT_FLAGS)))
+                layers.append(
+                    (target, source, _mount_overlay(target, source, f"{scratch}/{number}", flags & KEPT_FLAGS))
+                )
                 continue
         except OSError:
-            if place in REQUIRED:
+            if target in REQUIRED:
                 raise
-        if place != TEMPORARY:
+        if target != TEMPORARY:
             with contextlib.suppress(OSError):  # then the program sees the directory below the mount point
                 if flags & os.ST_RDONLY or not stat.S_ISSOCK(os.stat(source).st_mode):
-                    mount(source, place, flags=MS_BIND | MS_REC)  # read-only, like its source
+                    mount(source, target, flags=MS_BIND | MS_REC)  # read-only, like its source
     if os.path.isdir("/dev/shm"):  # noqa: S108
         mount_memory("/dev/shm", "64m")  # noqa: S108
     return layers
 
 
-def _mount_overlay(place: str, source: str, base: str, flags: int) -> str:
+def _mount_overlay(target: str, source: str, base: str, flags: int) -> str:
     for part in ("upper", "work"):
         os.makedirs(f"{base}/{part}")
     status = os.stat(source)
     os.chown(f"{base}/upper", status.st_uid, status.st_gid)
     os.chmod(f"{base}/upper", stat.S_IMODE(status.st_mode))
-    mount("quorate-stage", place, "overlay", flags, f"lowerdir={source},upperdir={base}/upper,workdir={base}/work")
+    mount("quorate-stage", target, "overlay", flags, f"lowerdir={source},upperdir={base}/upper,workdir={base}/work")
     return f"{base}/upper"
 
 
-def furnish(disks: list[str], directories: list[str]) -> None:
+def mount_empty_disks(disks: list[str], directories: list[str]) -> None:
     """Mount empty file systems in place of the disks that are on another node, and create the expected directories."""
     for disk in disks:
         if os.path.isdir(disk):
@@ -189,12 +191,12 @@ def furnish(disks: list[str], directories: list[str]) -> None:
                 os.chmod(directory, 0o1777)
 
 
-def open_network() -> None:
+def set_up_network() -> None:
     """Set up the private network namespace: bring loopback up, and allow binding addresses that are on another node."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
-        asked = struct.pack("16sH14x", b"lo", 0)
-        flags = struct.unpack("16sH14x", fcntl.ioctl(own, SIOCGIFFLAGS, asked))[1]
-        fcntl.ioctl(own, SIOCSIFFLAGS, struct.pack("16sH14x", b"lo", flags | IFF_UP))
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        request = struct.pack("16sH14x", b"lo", 0)
+        flags = struct.unpack("16sH14x", fcntl.ioctl(sock, SIOCGIFFLAGS, request))[1]
+        fcntl.ioctl(sock, SIOCSIFFLAGS, struct.pack("16sH14x", b"lo", flags | IFF_UP))
     for version in ("ipv4", "ipv6"):
         path = f"/proc/sys/net/{version}/ip_nonlocal_bind"
         if os.path.exists(path):
@@ -202,7 +204,7 @@ def open_network() -> None:
                 file.write("1")
 
 
-def perform(task: dict[str, Any]) -> tuple[int | None, str]:
+def run_program(task: dict[str, Any]) -> tuple[int | None, str]:
     """Run the program as its user. Return its exit code, or None if it timed out, and the end of its output."""
     identity: dict[str, Any] = {}
     if task["user"]:
@@ -235,15 +237,15 @@ def perform(task: dict[str, Any]) -> tuple[int | None, str]:
         return code, file.read(TEXT_MAX).decode(errors="replace")
 
 
-def created(layers: list[tuple[str, str, str]]) -> list[str]:
+def created_directories(layers: list[tuple[str, str, str]]) -> list[str]:
     """Return the directories that exist only in the overlays, without temporary ones."""
     paths = []
-    for place, lower, upper in layers:
-        for directory, names, _ in os.walk(upper) if place != TEMPORARY else ():
+    for target, lower, upper in layers:
+        for directory, names, _ in os.walk(upper) if target != TEMPORARY else ():
             for name in names:
                 inner = os.path.relpath(os.path.join(directory, name), upper)
                 if not os.path.lexists(os.path.join(lower, inner)):
-                    paths.append(os.path.join(place, inner))
+                    paths.append(os.path.join(target, inner))
     return paths
 
 
@@ -254,18 +256,18 @@ def _encodable(text: str) -> str:
 def main() -> int:
     task = json.load(sys.stdin)
     try:
-        layers = cover()
-        furnish(task["disks"], task["directories"])
-        before = set(created(layers))
+        layers = mount_overlays()
+        mount_empty_disks(task["disks"], task["directories"])
+        before = set(created_directories(layers))
         if task["has_own_network"]:
-            open_network()
+            set_up_network()
         mount("/proc/sys", "/proc/sys", flags=MS_BIND | MS_REC)
         set_read_only("/proc/sys")
-        code, text = perform(task)
+        code, text = run_program(task)
     except (RefusedError, OSError) as error:
         json.dump({"refused": _encodable(str(error))}, sys.stdout)
         return 0
-    directories = [_encodable(path) for path in created(layers) if path not in before]
+    directories = [_encodable(path) for path in created_directories(layers) if path not in before]
     json.dump({"code": code, "output": _encodable(text), "created": directories[:CREATED_MAX]}, sys.stdout)
     return 0
 

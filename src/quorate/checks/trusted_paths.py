@@ -38,8 +38,12 @@ def foreign_writer(paths: Iterable[str], uid: int = 0) -> Sentence | None:
 def command_paths(argv: Sequence[str]) -> tuple[str, ...]:
     """Return the files that a command line executes: its program, other programs among its arguments, and an interpreter's script."""
     program = shutil.which(argv[0]) or argv[0]
-    is_interpreter = any(_INTERPRETER.fullmatch(os.path.basename(word)) for word in argv)
-    files = [word for word in argv[1:] if os.path.isfile(word) and (is_interpreter or os.access(word, os.X_OK))]
+    is_interpreter = any(_INTERPRETER.fullmatch(os.path.basename(argument)) for argument in argv)
+    files = [
+        argument
+        for argument in argv[1:]
+        if os.path.isfile(argument) and (is_interpreter or os.access(argument, os.X_OK))
+    ]
     return tuple(path for file in (program, *files) for path in with_interpreter(file))
 
 
@@ -52,11 +56,11 @@ def with_interpreter(program: str) -> tuple[str, ...]:
             head = file.read(_SHEBANG_BYTES_MAX) or b""
     except OSError:
         return (program,)  # then it cannot be executed as a script either
-    words = head[2:].partition(b"\n")[0].partition(b"\0")[0].split() if head.startswith(b"#!") else []
-    named = [os.fsdecode(word) for word in words]
-    if named and os.path.basename(named[0]) == "env":
-        named += filter(None, map(shutil.which, named[1:]))
-    return (program, *dict.fromkeys(word for word in named if word.startswith("/")))
+    shebang = head[2:].partition(b"\n")[0].partition(b"\0")[0].split() if head.startswith(b"#!") else []
+    arguments = [os.fsdecode(field) for field in shebang]
+    if arguments and os.path.basename(arguments[0]) == "env":
+        arguments += filter(None, map(shutil.which, arguments[1:]))
+    return (program, *dict.fromkeys(argument for argument in arguments if argument.startswith("/")))
 
 
 @functools.cache

@@ -16,7 +16,7 @@ from quorate.model.reports import ExitCode
 
 from .wrapper import config_option
 
-_SECONDS = 30
+_TIMEOUT_SECONDS = 30
 
 
 @click.command()
@@ -38,7 +38,7 @@ def alert(text: str, kind: str, task: str, config: str | None) -> int:
 def send_request(config: str | None, request: protocol.Request, done: str) -> int:
     try:
         where = places.places(places.load_settings(places.config_path(config)))
-        reply = ask(Path(where.manager_socket), request, _SECONDS)
+        reply = ask(Path(where.manager_socket), request, _TIMEOUT_SECONDS)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG

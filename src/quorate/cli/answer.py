@@ -28,10 +28,10 @@ def answer(token: str | None, mail: bool, config: str | None) -> int:
         click.echo("give the token, or --mail and the message on standard input", err=True)
         return ExitCode.USAGE
     try:
-        given = answers.find(sys.stdin.buffer.read(_MAIL_BYTES_MAX)) if mail else str(token)
+        answer_token = answers.find_token(sys.stdin.buffer.read(_MAIL_BYTES_MAX)) if mail else str(token)
     except answers.AnswerError as error:
         click.echo(str(error), err=True)
         return ExitCode.USAGE
     return send_request(
-        config, protocol.AnswerGiven(serial=1, token=given, client="quorate answer"), "the answer is taken"
+        config, protocol.AnswerGiven(serial=1, token=answer_token, client="quorate answer"), "the answer is taken"
     )

@@ -15,23 +15,23 @@ from quorate.model.harmless import one_line
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.text import text_of
+from quorate.model.settings.text import format_shared_part
 from quorate.tools.apply import document, operator_state
 from quorate.tools.apply.document import Document
 from quorate.tools.apply.plan import Applying, Limits, Outage
-from quorate.tools.apply.resources import is_the_clusters
+from quorate.tools.apply.resources import is_set_by_cluster
 from quorate.tools.apply.settings import NodeSetup, plan_file, write_file
 from quorate.tools.backends import open_backend
 from quorate.tools.changes.cluster import ChangedCluster
-from quorate.tools.changes.proposal import Wishes, confirmed, told
+from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_reporting_errors
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.places import start_command
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.shell.configuration import HIDDEN_DEFAULT, is_hidden
-from quorate.tools.shell.language.kinds import listed, objects
+from quorate.tools.shell.language.kinds import in_listing_order, objects
 from quorate.tools.shell.language.render import is_xml, render
 from quorate.tools.shell.language.render_sets import Rendering
-from quorate.tools.shell.structure import detached
+from quorate.tools.shell.structure import detach
 
 # The output of `quorate apply` is one `Report`, printed as JSON for programs or as text for people.
 
@@ -72,7 +72,7 @@ def _plan_lines(report: Report) -> Iterator[str]:
             yield from (f"  {line}" for line in lines)
 
 
-def _outage_words(outage: Outage) -> str:
+def _format_outage(outage: Outage) -> str:
     """Format the predicted outage, with the worst effect first."""
     parts = []
     if outage.lost:
@@ -151,7 +151,7 @@ def apply(
     if is_export and (file or is_check or is_json or is_local):
         raise click.UsageError("--export prints a document: give no FILE, --check, --json or --local with it")
     if is_export:
-        return told(lambda: _export(call))
+        return run_reporting_errors(lambda: _export(call))
     if file is None:
         raise click.UsageError("give a FILE; --export prints the document of the running cluster")
     if node is not None and not is_local:
@@ -160,13 +160,13 @@ def apply(
         raise click.UsageError("--json cannot ask: give --check or --yes with it")
     run = _Run(call, Limits(force=force, outage_s=outage_s, wait_s=wait_s), is_check=is_check, is_json=is_json, yes=yes)
     try:
-        wanted = _read(call, file)
-        run.on_machine(wanted, node) if is_local else run.on_cluster(wanted)
+        desired = _read(call, file)
+        run.apply_to_machine(desired, node) if is_local else run.apply_to_cluster(desired)
     except SettingsError as error:
-        run.fail(Exit.CONFIG, [str(mistake) for mistake in error.mistakes])
+        run.fail(Exit.CONFIG, [str(problem) for problem in error.mistakes])
     except CommandFailed as failure:
         run.fail(Exit.ERROR if failure.code == DIFFERS else failure.code, failure.message.splitlines())
-    return run.end()
+    return run.finish()
 
 
 def _read(call: Invocation, file: str) -> Document:
@@ -182,7 +182,7 @@ def _read(call: Invocation, file: str) -> Document:
 def _export(call: Invocation) -> int:
     with closing(open_backend(call)) as backend:
         click.echo(
-            _document_of(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
+            _format_document(ChangedCluster(None).agreed if backend.live else None, backend.cib()).encode(), nl=False
         )
     return Exit.OK
 
@@ -199,28 +199,28 @@ class _Run:
         self._report = Report()
         self._done: list[str] = []
 
-    def on_cluster(self, wanted: Document) -> None:
+    def apply_to_cluster(self, desired: Document) -> None:
         report = self._report
         with closing(open_backend(self._call)) as backend:
-            applying = Applying(self._call, backend, wanted, self._limits)
+            applying = Applying(self._call, backend, desired, self._limits)
             self._done = applying.done
             plan = applying.plan()
             report.differs, report.settings, report.difference = plan.changes, plan.settings, plan.change.lines
             report.outage, report.kept, report.ended = plan.outage, plan.kept, plan.ended
             report.warnings = tuple(map(mask_urls, plan.warnings))
             report.summary = (
-                _outage_words(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
+                _format_outage(plan.outage) if plan.changes else "Nothing to change: the cluster matches the document."
             )
             self._show()
             applying.check_outage(plan)
-            if self._goes_on("Change the cluster?"):
-                applying.carry_out(plan)
+            if self._should_proceed("Change the cluster?"):
+                applying.execute(plan)
                 applying.await_actions(plan)
-                self._say("Done.")
+                self._print("Done.")
 
-    def on_machine(self, wanted: Document, node: str | None) -> None:
+    def apply_to_machine(self, desired: Document, node: str | None) -> None:
         report = self._report
-        plan = plan_file(self._call, wanted, node, force=self._limits.force)
+        plan = plan_file(self._call, desired, node, force=self._limits.force)
         report.machine, report.differs, report.difference, report.warnings = (
             plan.machine,
             bool(plan.lines),
@@ -233,10 +233,10 @@ class _Run:
             else f"Nothing to change in {plan.machine.file}."
         )
         self._show()
-        if self._goes_on(f"Write {plan.machine.file}?"):
+        if self._should_proceed(f"Write {plan.machine.file}?"):
             write_file(plan)
             self._done.append("file")
-            self._say("Done.", *_next_steps(plan.machine))
+            self._print("Done.", *_next_steps(plan.machine))
 
     def fail(self, code: int, reasons: list[str]) -> None:
         report = self._report
@@ -250,13 +250,13 @@ class _Run:
         for line in () if self._is_json else (*(f"error: {reason}" for reason in report.errors), report.summary):
             click.echo(one_line(line), err=True)
 
-    def end(self) -> int:
+    def finish(self) -> int:
         self._report.changed = bool(self._done)
         if self._is_json:
             click.echo(msgspec.json.format(msgspec.json.encode(self._report)))
         return self._report.exit_code
 
-    def _goes_on(self, question: str) -> bool:
+    def _should_proceed(self, question: str) -> bool:
         """Return whether to make the change. Ask the user, unless --check or --yes decides it."""
         if not self._report.differs:
             return False
@@ -265,57 +265,59 @@ class _Run:
             return False
         if not self._yes and not sys.stdin.isatty():
             raise CommandFailed(Exit.USAGE, "nobody can be asked here; --yes confirms it")
-        if not confirmed(Wishes(yes=self._yes), question):
+        if not ask_confirmation(ChangeOptions(yes=self._yes), question):
             self._report.exit_code = Exit.ERROR
-            self._say("Nothing was changed.")
+            self._print("Nothing was changed.")
         return not self._report.exit_code
 
     def _show(self) -> None:
-        self._say(*_plan_lines(self._report))
+        self._print(*_plan_lines(self._report))
         for warning in () if self._is_json else self._report.warnings:
             click.echo(one_line(f"warning: {warning}"), err=True)
-        self._say(self._report.summary)
+        self._print(self._report.summary)
 
-    def _say(self, *lines: str) -> None:
+    def _print(self, *lines: str) -> None:
         for line in () if self._is_json else lines:
             click.echo(one_line(line))
 
 
-def _next_steps(found: NodeSetup) -> Iterator[str]:
-    if found.has_joined or found.is_running:
+def _next_steps(setup: NodeSetup) -> Iterator[str]:
+    if setup.has_joined or setup.is_running:
         return
-    if not found.has_key:
-        yield f"Next: `quorate keygen` on the first node, and copy {found.key_file} from there to the others."
+    if not setup.has_key:
+        yield f"Next: `quorate keygen` on the first node, and copy {setup.key_file} from there to the others."
     yield f"Then start the nodes with `{start_command()}`, and give the same document to `quorate apply` on one of them."
 
 
 # `quorate apply --export` prints the document of the running cluster, as a starting point.
 
 
-def _document_of(agreed: Agreed | None, cib: Cib) -> str:
+def _format_document(agreed: Agreed | None, cib: Cib) -> str:
     """Return the document that describes a cluster.
 
     It leaves out what the cluster writes itself, and operator state such as standby and maintenance. Secrets are
     masked. If the masked values are applied to this cluster, the secrets keep their values.
     """
-    configuration = operator_state.without_it(cib).configuration
+    configuration = operator_state.without_operator_state(cib).configuration
     for pair in configuration.findall("crm_config/cluster_property_set/nvpair"):
-        if is_the_clusters(pair):
-            detached(pair)
-    how = Rendering(
+        if is_set_by_cluster(pair):
+            detach(pair)
+    rendering = Rendering(
         hidden=lambda name: is_hidden(name, HIDDEN_DEFAULT),
         masks_urls=True,
-        referenced={each.get("id-ref") or "" for each in configuration.iterfind(".//*[@id-ref]")},
+        referenced={reference.get("id-ref") or "" for reference in configuration.iterfind(".//*[@id-ref]")},
         nodes=[node.get("uname") or "" for node in configuration.iterfind("nodes/node")],
     )
-    found = [
-        each for each in listed(objects(configuration)) if each.keyword not in ("node", "property") or len(each.element)
+    exported = [
+        item
+        for item in in_listing_order(objects(configuration))
+        if item.keyword not in ("node", "property") or len(item.element)
     ]
-    texts = [(each.element, render(each, how)) for each in found]
-    whole = {element for element, text in texts if is_xml(text)}  # these already include their nested resources
-    crm = "".join(f"{text}\n" for element, text in texts if whole.isdisjoint(element.iterancestors())).replace(
+    texts = [(item.element, render(item, rendering)) for item in exported]
+    as_xml = {element for element, text in texts if is_xml(text)}  # these already include their nested resources
+    crm = "".join(f"{text}\n" for element, text in texts if as_xml.isdisjoint(element.iterancestors())).replace(
         "\\\n\t", "\\\n    "
     )
     value = f"'''\n{crm}'''" if "'''" not in crm else tomlkit.string(crm).as_string()
-    settings = "" if agreed is None else f"{mask_urls(text_of(agreed))}\n"
+    settings = "" if agreed is None else f"{mask_urls(format_shared_part(agreed))}\n"
     return f"{settings}[resources]\ncrm = {value}\n"

@@ -9,10 +9,10 @@ import click
 from quorate.model.arbiters import NATURES
 from quorate.model.settings import changes as change
 from quorate.tools.changes.cluster import ChangedCluster
-from quorate.tools.changes.proposal import Wishes, changing, propose
+from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
 from quorate.tools.failure import Exit
 
-from .set import pairs_of
+from .set import parse_pairs
 
 
 @click.group()
@@ -24,29 +24,29 @@ def arbiter() -> None:
 @click.argument("name")
 @click.argument("kind", type=click.Choice(list(NATURES)))
 @click.argument("values", metavar="[KEY=VALUE...]", nargs=-1)
-@changing
-def add_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str, kind: str, values: Sequence[str]) -> int:
+@change_command
+def add_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str, kind: str, values: Sequence[str]) -> int:
     """Add the arbiter NAME. If it votes, the same change removes two_node."""
-    propose(cluster, wishes, change.arbiter_added(cluster.agreed, name, kind, pairs_of(values)))
+    propose(cluster, wishes, change.add_arbiter(cluster.agreed, name, kind, parse_pairs(values)))
     return Exit.OK
 
 
 @arbiter.command("change")
 @click.argument("name")
 @click.argument("values", metavar="KEY=VALUE...", nargs=-1, required=True)
-@changing
-def change_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str, values: Sequence[str]) -> int:
+@change_command
+def change_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str, values: Sequence[str]) -> int:
     """Change options of the arbiter NAME.
 
     An example is the new address of a lock service. KEY= without a value removes an option."""
-    propose(cluster, wishes, change.arbiter_changed(cluster.agreed, name, pairs_of(values)))
+    propose(cluster, wishes, change.change_arbiter(cluster.agreed, name, parse_pairs(values)))
     return Exit.OK
 
 
 @arbiter.command("remove")
 @click.argument("name")
-@changing
-def remove_arbiter(cluster: ChangedCluster, wishes: Wishes, name: str) -> int:
+@change_command
+def remove_arbiter(cluster: ChangedCluster, wishes: ChangeOptions, name: str) -> int:
     """Remove the arbiter NAME. If two nodes then have no arbiter that votes, the same change sets two_node."""
-    propose(cluster, wishes, change.arbiter_removed(cluster.agreed, name))
+    propose(cluster, wishes, change.remove_arbiter(cluster.agreed, name))
     return Exit.OK

@@ -18,7 +18,7 @@ from typing import Any
 
 import click
 
-from quorate.core.arbitration.table import decisions, speaking
+from quorate.core.arbitration.table import answering_arbiters, decisions
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.host import places
 from quorate.host.arbiters import arbiter_client
@@ -42,10 +42,10 @@ from .wrapper import config_option
 ROWS_MAX = 600
 
 
-def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> str:
+def format_table(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str = "stop") -> str:
     """Format the decision table, with one row per decision and at most ROWS_MAX rows."""
     rows = list(itertools.islice(decisions(electorate, arbiters, policy), ROWS_MAX + 1))
-    names = [arbiter.name for arbiter in speaking(arbiters)]
+    names = [arbiter.name for arbiter in answering_arbiters(arbiters)]
     head = [
         "members",
         f"votes ({electorate.needed} needed)",
@@ -58,13 +58,13 @@ def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str 
     ]
     table = [head]
     for row in rows[:ROWS_MAX]:
-        standing_votes = sum(
-            a.weight for a, (_, w) in zip(speaking(arbiters), row.words, strict=True) if w == "granted"
+        arbiter_votes = sum(
+            a.weight for a, (_, w) in zip(answering_arbiters(arbiters), row.words, strict=True) if w == "granted"
         )
         table.append(
             [
                 " ".join(row.members),
-                str(electorate.count(row.members) + standing_votes),
+                str(electorate.count(row.members) + arbiter_votes),
                 *(word for _, word in row.words),
                 "yes" if row.thinking else "over",
                 *("yes" if has else "-" for has in (row.lost.keep, row.lost.fence, row.settled.take_over)),
@@ -78,8 +78,8 @@ def table_text(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str 
         lines.append(f"... more than {ROWS_MAX} rows")
     postponing = [arbiter.name for arbiter in arbiters if arbiter.nature is Nature.POSTPONE]
     if postponing:
-        words = "`quorate takeover now NODE` or `quorate takeover no NODE`"
-        lines.append(f"Fencing and what follows wait for {', '.join(postponing)}, {words}.")
+        commands = "`quorate takeover now NODE` or `quorate takeover no NODE`"
+        lines.append(f"Fencing and what follows wait for {', '.join(postponing)}, {commands}.")
     return "\n".join(lines) + "\n"
 
 
@@ -112,21 +112,21 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
         click.echo(
             f"{path} does not exist yet. As an example, two nodes with a lock service and a reference address:\n"
         )
-        click.echo(table_text(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
+        click.echo(format_table(Electorate(votes={"n1": 1, "n2": 1}, arbiter_votes=1), EXAMPLE, policy), nl=False)
         return 0
     try:
-        chosen = places.load_settings(path)
+        node_settings = places.load_settings(path)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
     if table:
-        configuration = manager_configuration(chosen)
-        click.echo(table_text(configuration.electorate, configuration.arbiters, policy), nl=False)
+        configuration = manager_configuration(node_settings)
+        click.echo(format_table(configuration.electorate, configuration.arbiters, policy), nl=False)
         return 0
     if is_trial:
-        return _try(chosen, as_json)
+        return _print_trial(node_settings, as_json)
     try:
-        reply = ask(places.places(chosen).manager_socket, protocol.ArbitersQuery(serial=1), _ANSWER_SECONDS)
+        reply = ask(places.places(node_settings).manager_socket, protocol.ArbitersQuery(serial=1), _ANSWER_SECONDS)
     except NotRunning as error:
         click.echo(str(error), err=True)
         return ExitCode.DISCONNECT
@@ -137,25 +137,25 @@ def arbiters(config: str | None, table: bool, policy: str, as_json: bool, is_tri
     return ExitCode.ERROR if any(row["last"] in ("silent", "objects") for row in reply.data["arbiters"]) else 0
 
 
-def faults(chosen: settings.Settings) -> dict[str, str]:
+def faults(node_settings: settings.Settings) -> dict[str, str]:
     """Test all arbiters, and return the problem, by name, for each that this node cannot use."""
-    where = places.places(chosen)
-    found = arbiter_client.try_arbiters(chosen.arbiters, lambda: surroundings(chosen, where))
-    for arbiter in chosen.arbiters:
-        if arbiter.kind == "disk" and (wrong := disk_command.faults(chosen, arbiter)):
-            found[arbiter.name] = "; ".join(wrong)
-    return found
+    paths = places.places(node_settings)
+    problems = arbiter_client.try_arbiters(node_settings.arbiters, lambda: surroundings(node_settings, paths))
+    for arbiter in node_settings.arbiters:
+        if arbiter.kind == "disk" and (disk_problems := disk_command.faults(node_settings, arbiter)):
+            problems[arbiter.name] = "; ".join(disk_problems)
+    return problems
 
 
-def _try(chosen: settings.Settings, as_json: bool) -> int:
+def _print_trial(node_settings: settings.Settings, as_json: bool) -> int:
     """Test all arbiters, print the result for each, and return the exit code."""
-    found = faults(chosen)
+    problems = faults(node_settings)
     if as_json:
-        click.echo(json.dumps(found))
+        click.echo(json.dumps(problems))
     else:
-        for arbiter in chosen.arbiters:
-            click.echo(f"{arbiter.name} ({arbiter.kind}): {found.get(arbiter.name, 'nothing is wrong')}")
-    return ExitCode.ERROR if found else 0
+        for arbiter in node_settings.arbiters:
+            click.echo(f"{arbiter.name} ({arbiter.kind}): {problems.get(arbiter.name, 'nothing is wrong')}")
+    return ExitCode.ERROR if problems else 0
 
 
 def describe(data: dict[str, Any]) -> str:
@@ -166,28 +166,28 @@ def describe(data: dict[str, Any]) -> str:
     lines.append(f"DC:         {data['dc'] or 'none'}" + (" (it asks)" if data["dc"] == data["node"] else ""))
     if data["deliberating"]:
         lines.append("Moment:     a node is lost and an arbiter's word is awaited; nothing is begun")
-    for right, why in data["missing"]:
-        lines.append(f"Missing:    {right}: {why}")
+    for permission, reason in data["missing"]:
+        lines.append(f"Missing:    {permission}: {reason}")
     lines.append("")
     if not data["arbiters"]:
         lines.append("No arbiter is configured ([[arbiters]] in quorate.toml).")
     for row in data["arbiters"]:
-        lines.append(f"{row['name']} ({row['kind']}, {_weight(row)}): {_state(row, data)}")
+        lines.append(f"{row['name']} ({row['kind']}, {_format_weight(row)}): {_state(row, data)}")
         if row["detail"]:
             lines.append(f"  {row['detail']}")
     for name in data["postponed"]:
-        word = data["words"].get(name, "")
-        said = "a person has said no" if word == "no" else "it waits for time or for a person's word"
+        decision = data["words"].get(name, "")
+        wait_reason = "a person has said no" if decision == "no" else "it waits for time or for a person's word"
         lines.append(
-            f"Postponed:  {name} is not taken over yet, {said}; `quorate takeover now {name}` or `quorate takeover no {name}`"
+            f"Postponed:  {name} is not taken over yet, {wait_reason}; `quorate takeover now {name}` or `quorate takeover no {name}`"
         )
     for name, ms in data["lapses"]:
-        ended = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
-        lines.append(f"Lapse:      the right of {name} {ended}")
+        expiry = f"ends by itself, in {ms / 1000:.0f} s at the latest" if ms else "has ended by itself"
+        lines.append(f"Lapse:      the right of {name} {expiry}")
     return "\n".join(map(one_line, lines)) + "\n"
 
 
-def _weight(row: dict[str, Any]) -> str:
+def _format_weight(row: dict[str, Any]) -> str:
     if row["nature"] == "vote":
         return f"votes {row['votes']}" + (", held" if row["hold"] else ", smart")
     return "objects" if row["nature"] == "veto" else "postpones"

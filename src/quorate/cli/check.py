@@ -27,8 +27,8 @@ def check(path: str | None, config: str | None) -> int:
     try:
         settings = read_settings(target)
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
+        for settings_error in error.mistakes:
+            click.echo(f"error: {settings_error}", err=True)
         return Exit.CONFIG
     findings = list(examine(settings))
     for finding in findings:

@@ -13,10 +13,10 @@ import click
 
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.staging import told
+from quorate.tools.staging import report_errors
 from quorate.tools.store import holding, running
 from quorate.tools.store.channel import Finished
-from quorate.tools.store.client import StoreConnection, failure
+from quorate.tools.store.client import StoreConnection, reply_error
 from quorate.tools.store.guarding import GuardedClaim
 
 _HELP = {"help_option_names": ["-h", "--help"]}
@@ -33,15 +33,15 @@ class _ClaimCommand(click.Command):
         has_separator = "--" in args
         is_separator_last = args[-1:] == ["--"]
         rest = super().parse_args(ctx, args)
-        given = ctx.params
-        if ctx.resilient_parsing or given["show"] or given["release"]:
+        params = ctx.params
+        if ctx.resilient_parsing or params["show"] or params["release"]:
             return rest
-        if given["command"][:1] == ("",) or (is_separator_last and not given["command"]):
+        if params["command"][:1] == ("",) or (is_separator_last and not params["command"]):
             raise click.UsageError("the COMMAND after -- is empty", ctx)
         if (
-            has_separator and not given["command"] and shutil.which(given["name"])
+            has_separator and not params["command"] and shutil.which(params["name"])
         ):  # otherwise `-- NAME` only ends the options
-            raise click.UsageError(f"NAME is missing before --, and {given['name']} is a program", ctx)
+            raise click.UsageError(f"NAME is missing before --, and {params['name']} is a program", ctx)
         return rest
 
 
@@ -74,7 +74,7 @@ class _ClaimCommand(click.Command):
     metavar="NUMBER",
     help="The exit code if somebody else has the claim. Default: 1.",
 )
-@told
+@report_errors
 def claim(
     *,
     name: str,
@@ -106,16 +106,16 @@ def claim(
     try:
         with StoreConnection(os.environ) as connection:
             if show:
-                owner = _owner(connection, name)
+                owner = _query_owner(connection, name)
                 if not owner.is_mine:
                     return report_conflict(owner)
                 click.echo(f"{owner.node} has the claim {name}")
                 return 0
             if release:
-                owner = holding.give_back(connection, name)
+                owner = holding.release(connection, name)
                 return report_conflict(owner) if owner.node else 0
             if not command:
-                owner = holding.take(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
+                owner = holding.acquire(connection, name, ttl_ms=1000 * (for_seconds or 0), wait_seconds=wait_seconds)
                 return 0 if owner.is_mine else report_conflict(owner)
             with running.GuardedCommand(connection, name, command) as job:
                 owner = job.claim.take(wait_seconds=wait_seconds, keep_seconds=for_seconds or 0)
@@ -129,10 +129,10 @@ def claim(
     return code
 
 
-def _owner(connection: StoreConnection, name: str) -> requests.Claimed:
+def _query_owner(connection: StoreConnection, name: str) -> requests.Claimed:
     answer = connection.ask(requests.Claims(name))
     if not isinstance(answer, requests.Held):
-        raise failure(answer)
+        raise reply_error(answer)
     return answer.claims[0] if answer.claims else requests.Claimed(name, "", is_mine=False)
 
 
@@ -149,24 +149,25 @@ def _run(job: running.GuardedCommand, name: str, program: str) -> int:
         click.echo(f"error: this node has lost the claim {name}, and the command was ended", err=True)
     else:
         code = finished.returncode if finished.returncode >= 0 else 128 - finished.returncode
-    _give_back(job.claim, name, finished)
+    _release_claim(job.claim, name, finished)
     return code
 
 
-def _give_back(guarded: GuardedClaim, name: str, finished: Finished | None) -> None:
+def _release_claim(guarded: GuardedClaim, name: str, finished: Finished | None) -> None:
     """Release a claim, and warn if that fails. A failure does not change the exit code, which is the command's."""
 
-    def wait(why: CommandFailed) -> None:
+    def on_delay(error: CommandFailed) -> None:
         click.echo(
-            f"The claim {name} cannot be given back yet: {why.message}. Trying for two minutes; Ctrl-C ends this",
+            f"The claim {name} cannot be given back yet: {error.message}. Trying for two minutes; Ctrl-C ends this",
             err=True,
         )
 
     try:
-        guarded.release(finished, is_late=wait)
+        guarded.release(finished, on_delay=on_delay)
     except (CommandFailed, KeyboardInterrupt) as error:
-        why = f": {error.message}" if isinstance(error, CommandFailed) else ""
+        detail = f": {error.message}" if isinstance(error, CommandFailed) else ""
         remedy = "Later" if finished is None else "This is retried in the background. By hand"
         click.echo(
-            f"warning: the claim {name} is not given back yet{why}. {remedy}: quorate claim {name} --release", err=True
+            f"warning: the claim {name} is not given back yet{detail}. {remedy}: quorate claim {name} --release",
+            err=True,
         )

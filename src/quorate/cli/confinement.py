@@ -19,7 +19,7 @@ from quorate.tools.failure import Exit, fail
 _OFF_TEXT = (
     "While this file exists, SELinux and AppArmor do not confine quorate. `quorate confinement on` deletes it.\n"
 )
-_AGAIN = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `systemctl restart quorate-witness` on a third machine"
+_RESTART_HINT = "`quorate reload` on a node, `systemctl restart quorate-arbiter` or `systemctl restart quorate-witness` on a third machine"
 
 
 @click.group(invoke_without_command=True)
@@ -39,11 +39,15 @@ def _show() -> int:
         return Exit.OK
     is_off, running = os.path.exists(OFF_FILE), problems.running_processes(module)
     click.echo(f"This machine uses {module}." + (" Confinement is switched off." if is_off else ""))
-    for each in running:
+    for process in running:
         state = (
-            "not confined" if not each.is_confined else "confined" if each.is_enforced and not is_off else "only logged"
+            "not confined"
+            if not process.is_confined
+            else "confined"
+            if process.is_enforced and not is_off
+            else "only logged"
         )
-        click.echo(f"{'quorate-' + each.role:<17}{each.id:>8}  {state:<14}{each.label}")
+        click.echo(f"{'quorate-' + process.role:<17}{process.id:>8}  {state:<14}{process.label}")
     if not running:
         click.echo("No process of quorate that faces a network runs here.")
     found = problems.problems()
@@ -56,59 +60,59 @@ def _show() -> int:
 def on() -> int:
     """Install and load the policy. Processes are confined from their next start."""
 
-    def act() -> None:
-        if not (done := policy.install()):
+    def switch_on() -> None:
+        if not (modules := policy.install()):
             raise policy.PolicyError(
                 "this machine has neither AppArmor 3 or later nor an SELinux policy; install one of them"
             )
         Path(OFF_FILE).unlink(missing_ok=True)
         click.echo(
-            f"The policy for {' and '.join(done)} is installed. To confine processes that run unconfined: {_AGAIN}."
+            f"The policy for {' and '.join(modules)} is installed. To confine processes that run unconfined: {_RESTART_HINT}."
         )
 
-    return _as_root(act)
+    return _run_as_root(switch_on)
 
 
 @confinement.command()
 def off() -> int:
     """Switch confinement off, at once and across upgrades and reboots. No process is restarted."""
 
-    def act() -> None:
+    def switch_off() -> None:
         directories.make(Path(OFF_FILE).parent, 0o755)
         Path(OFF_FILE).write_text(_OFF_TEXT)
-        policy.release()
+        policy.stop_enforcing()
         click.echo("Confinement is switched off on this machine. `quorate confinement on` switches it on again.")
 
-    return _as_root(act)
+    return _run_as_root(switch_off)
 
 
 @confinement.command()
 def install() -> int:
     """Install and load the policy of this version, if confinement is switched on. The packages call this."""
-    return _as_root(lambda: policy.install() if not os.path.exists(OFF_FILE) and policy.is_installed() else None)
+    return _run_as_root(lambda: policy.install() if not os.path.exists(OFF_FILE) and policy.is_installed() else None)
 
 
 @confinement.command()
 def remove() -> int:
     """Remove the policy. The packages call this."""
 
-    def act() -> None:
+    def remove_policy() -> None:
         if not policy.remove():
             click.echo(
                 "note: the SELinux module quorate stays and denies nothing, because processes still run in it", err=True
             )
 
-    return _as_root(act)
+    return _run_as_root(remove_policy)
 
 
-def _as_root(act: Callable[[], object]) -> int:
+def _run_as_root(action: Callable[[], object]) -> int:
     """Run `action` and return the exit code. Refuse if the caller is not root."""
     if os.geteuid() != 0:
         return fail(
             Exit.INSUFFICIENT_PRIV, "only root can change the confinement, and nothing was changed; run it as root"
         )
     try:
-        act()
+        action()
     except (policy.PolicyError, OSError) as error:
         return fail(Exit.ERROR, str(error))
     return Exit.OK

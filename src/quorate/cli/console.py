@@ -28,7 +28,7 @@ from quorate.tools.peer_requests import keep_secret, stored_secrets
 
 from .wrapper import config_option
 
-CLOCKS_SECONDS = 60  # the nodes' clocks may differ by this much
+CLOCK_SKEW_SECONDS = 60  # the nodes' clocks may differ by this much
 _SOCKET = "door.sock"
 _ANSWER_BYTES_MAX = 65_536
 _ANSWER_SECONDS = 15
@@ -77,29 +77,29 @@ def open_(user: str, scope: Scope) -> int:
     The link works once, within 5 minutes. The session in the browser then lasts 12 hours."""
     if user:
         check_user(user)
-    opened = _opened(os.environ, Open(user=user, scope=scope))
-    if opened.problem:
-        raise CommandFailed(opened.rc, opened.problem)
-    click.echo(f"Open this link within {CODE_SECONDS // 60} minutes. It works once, for {opened.user}:", err=True)
+    reply = _request_link(os.environ, Open(user=user, scope=scope))
+    if reply.problem:
+        raise CommandFailed(reply.rc, reply.problem)
+    click.echo(f"Open this link within {CODE_SECONDS // 60} minutes. It works once, for {reply.user}:", err=True)
     sys.stderr.flush()
-    click.echo(opened.url)
-    if opened.fingerprint:
+    click.echo(reply.url)
+    if reply.fingerprint:
         click.echo(
-            f"The SHA-256 fingerprint of the certificate, for the browser's question:\n  {opened.fingerprint}", err=True
+            f"The SHA-256 fingerprint of the certificate, for the browser's question:\n  {reply.fingerprint}", err=True
         )
-    if opened.authority:
-        base = opened.url.partition("/enter")[0]
+    if reply.authority:
+        base = reply.url.partition("/enter")[0]
         click.echo(
-            f"The browser asks no more if it knows the cluster's authority, {base}/authority.pem:\n  {opened.authority}",
+            f"The browser asks no more if it knows the cluster's authority, {base}/authority.pem:\n  {reply.authority}",
             err=True,
         )
     return 0
 
 
-def _opened(environ: Mapping[str, str], question: Open) -> Opened:
+def _request_link(environ: Mapping[str, str], request: Open) -> Opened:
     path = Path(run_dir(environ)) / _SOCKET
     try:
-        answer = exchange(path, msgspec.json.encode(question), longest=_ANSWER_BYTES_MAX, seconds=_ANSWER_SECONDS)
+        answer = exchange(path, msgspec.json.encode(request), max_bytes=_ANSWER_BYTES_MAX, seconds=_ANSWER_SECONDS)
         if answer is not None:
             return decode_json(answer, Opened)
     except NotRunning as error:
@@ -107,7 +107,7 @@ def _opened(environ: Mapping[str, str], question: Open) -> Opened:
             raise CommandFailed(
                 Exit.INSUFFICIENT_PRIV, "Only root and members of haclient may open the console"
             ) from None
-        raise CommandFailed(Exit.DISCONNECT, _why_there_is_none()) from None
+        raise CommandFailed(Exit.DISCONNECT, _no_console_message()) from None
     except (OSError, ValueError) as error:
         raise CommandFailed(
             Exit.TIMEOUT, f"The console of this node does not answer ({error or type(error).__name__})"
@@ -115,12 +115,12 @@ def _opened(environ: Mapping[str, str], question: Open) -> Opened:
     raise CommandFailed(Exit.DISCONNECT, "The console of this node ended the connection; its log says more")
 
 
-def _why_there_is_none() -> str:
+def _no_console_message() -> str:
     try:
-        is_on = places.load_settings(places.config_path(None)).console.listen is not None
+        is_enabled = places.load_settings(places.config_path(None)).console.listen is not None
     except (places.PlaceError, SettingsError):
-        is_on = False
-    if is_on:
+        is_enabled = False
+    if is_enabled:
         return "The console does not run yet. It starts within seconds while quorate runs on this node; if it does not, see the node's log"
     return 'No console runs on this node. Write listen = "0.0.0.0:7480" under [console] in its quorate.toml'
 
@@ -141,7 +141,7 @@ def close(user: str) -> int:
     Links that USER has not opened yet become invalid too. Tokens remain valid: use `quorate token revoke` for them.
     """
     former = max((book_of([secret]).closed.get(user, 0) for secret in stored_secrets(os.environ)), default=0)
-    distribute(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCKS_SECONDS, former + 1)).secret(0))
+    distribute(Closed(user=user, at=max(time.time_ns() // 10**9 + CLOCK_SKEW_SECONDS, former + 1)).secret(0))
     click.echo(f"The sessions of {user} have ended", err=True)
     return 0
 

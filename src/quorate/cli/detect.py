@@ -16,7 +16,7 @@ import click
 import msgspec
 
 from quorate.base import atomic_file
-from quorate.core.detector import Confirmation, Judgement, Observation, PluginState, judge, worst
+from quorate.core.detector import Confirmation, Judgement, Observation, PluginState, check_observation, worst
 from quorate.host import clock
 from quorate.host.detector import report
 from quorate.host.detector.probes import Prober
@@ -71,7 +71,7 @@ def detect(config: str, watch: bool, output: str, metrics: str | None, check: bo
     try:
         file = load(Path(config))
     except (SettingsError, OSError) as error:
-        click.echo(_sentence(error, config), err=True)
+        click.echo(_format_error(error, config), err=True)
         return int(PluginState.UNKNOWN)
     if check:
         click.echo(f"{config}: {len(file.nodes)} nodes, {len(file.addresses)} addresses: can be used")
@@ -94,9 +94,9 @@ async def _once(file: detector_file.DetectorFile, output: str, metrics: str | No
     At most twice as many rounds are run as a stable result needs. Findings that keep flapping are then reported
     unconfirmed.
     """
-    looker, confirmation = Prober(file), Confirmation(file.confirm)
+    prober, confirmation = Prober(file), Confirmation(file.confirm)
     for _ in range(2 * file.confirm):
-        outcome = await _look(looker, confirmation)
+        outcome = await _look(prober, confirmation)
         if not confirmation.is_waiting:
             break
         await asyncio.sleep(file.confirm_pause_ms / 1000)
@@ -110,50 +110,50 @@ async def _watch(file: detector_file.DetectorFile, output: str, metrics: str | N
     """Probe until SIGINT or SIGTERM arrives. Print the findings when they change, and run the alarm program when the
     state changes.
     """
-    looker, confirmation = Prober(file), Confirmation(file.confirm)
-    told: object = None
+    prober, confirmation = Prober(file), Confirmation(file.confirm)
+    printed_keys: object = None
     state = PluginState.OK
-    ended = asyncio.Event()
+    stop_requested = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, ended.set)
-    while not ended.is_set():
-        outcome = await _look(looker, confirmation)
+        asyncio.get_running_loop().add_signal_handler(number, stop_requested.set)
+    while not stop_requested.is_set():
+        outcome = await _look(prober, confirmation)
         # with only unconfirmed findings, the state is still open
         if outcome.findings or not outcome.unconfirmed:
             keys = {finding.key for finding in outcome.findings}
-            if keys != told:
-                told = keys
+            if keys != printed_keys:
+                printed_keys = keys
                 click.echo(_SHOW[output](outcome.findings, outcome.seen))
             _write_metrics(metrics, outcome)
             if outcome.state is not state and file.alarm:
-                await _alarm(file.alarm, outcome)
+                await _run_alarm(file.alarm, outcome)
             state = outcome.state
         pause_ms = file.confirm_pause_ms if confirmation.is_waiting else file.interval_ms
         try:
             async with asyncio.timeout(pause_ms / 1000):
-                await ended.wait()
+                await stop_requested.wait()
         except TimeoutError:
             continue
     return int(state)
 
 
-async def _look(looker: Prober, confirmation: Confirmation) -> _Outcome:
-    look = await looker.look()
-    confirmation.take(judge(look.seen))
-    findings = (*confirmation.told, *look.mismatches)
-    return _Outcome(findings=findings, unconfirmed=confirmation.unconfirmed, seen=look.seen)
+async def _look(prober: Prober, confirmation: Confirmation) -> _Outcome:
+    probe_round = await prober.run_round()
+    confirmation.add_round(check_observation(probe_round.seen))
+    findings = (*confirmation.confirmed_findings, *probe_round.mismatches)
+    return _Outcome(findings=findings, unconfirmed=confirmation.unconfirmed_findings, seen=probe_round.seen)
 
 
-async def _alarm(argv: Sequence[str], outcome: _Outcome) -> None:
+async def _run_alarm(argv: Sequence[str], outcome: _Outcome) -> None:
     name = outcome.state.name.lower().replace("_", "-")
     environment = {"QUORATE_DETECT_STATE": name, "QUORATE_DETECT_TEXT": report.plugin(outcome.findings, outcome.seen)}
     try:
-        ended = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
+        result = await ProbePrograms().run(argv, _ALARM_TIMEOUT_S, environment)
     except ProbeError as error:
         click.echo(f"the alarm was not told: {error}", err=True)
         return
-    if ended.code:
-        click.echo(f"the alarm was not told: {argv[0]}: exit {ended.code}", err=True)
+    if result.code:
+        click.echo(f"the alarm was not told: {argv[0]}: exit {result.code}", err=True)
 
 
 def _write_metrics(path: str | None, outcome: _Outcome) -> None:
@@ -167,7 +167,7 @@ def _write_metrics(path: str | None, outcome: _Outcome) -> None:
         click.echo(f"{path}: the metrics cannot be written: {error.strerror}", err=True)
 
 
-def _sentence(error: Exception, config: str) -> str:
+def _format_error(error: Exception, config: str) -> str:
     if isinstance(error, OSError):
         return f"{config}: cannot be read: {error.strerror}; `quorate detect --example` prints one to begin with"
     return str(error)

@@ -31,12 +31,12 @@ from quorate.model.words import in_words
 
 from .wrapper import config_option
 
-_LOOK_SECONDS = 0.4
+_POLL_SECONDS = 0.4
 _SPEED_READS = 20
 _SLOW_MS = 100
 
 
-class _Given:
+class _DiskContext:
     """What every subcommand needs: the node's settings, the arbiter, the device path and the keys."""
 
     def __init__(self, config: str | None, arbiter: str, device: str | None) -> None:
@@ -47,8 +47,8 @@ class _Given:
         except places.PlaceError:
             if device is None or arbiter:
                 raise
-        named = self.arbiter.options.get("device", "") if self.arbiter is not None else ""
-        self.path = Path(device or named)
+        configured_device = self.arbiter.options.get("device", "") if self.arbiter is not None else ""
+        self.path = Path(device or configured_device)
         self.keys = disk_keys(Path(self.settings.key_file))
         self.nodes = tuple(node.id for node in self.settings.nodes)
 
@@ -82,23 +82,25 @@ def disk() -> None:
 def init(config: str | None, arbiter: str, device: str | None, force: bool, add: bool, slot: str | None) -> int:
     """Create a quorum disk on the shared device. Run this once, on one node."""
     try:
-        given = _Given(config, arbiter, device)
+        context = _DiskContext(config, arbiter, device)
         if add:
-            added = disk_setup.add_slots(given.path, given.settings.cluster, given.nodes, given.keys)
-            click.echo(f"slots were added for: {', '.join(map(given.name, added)) or 'nobody, all have one'}")
+            added = disk_setup.add_slots(context.path, context.settings.cluster, context.nodes, context.keys)
+            click.echo(f"slots were added for: {', '.join(map(context.name, added)) or 'nobody, all have one'}")
             if added:
                 click.echo("next: start quorate anew on the nodes that were there before, one after the other")
         elif slot is not None:
-            node = given.settings.id_of(slot)
+            node = context.settings.id_of(slot)
             if node is None:
-                raise DiskError(f"{slot}: there is no such node in {given.settings.source}")
-            disk_setup.renew_slot(given.path, given.settings.cluster, node, given.keys)
+                raise DiskError(f"{slot}: there is no such node in {context.settings.source}")
+            disk_setup.renew_slot(context.path, context.settings.cluster, node, context.keys)
             click.echo(f"the slot of {slot} is new")
         else:
-            header = disk_setup.make_disk(given.path, given.settings.cluster, given.nodes, given.keys, force=force)
-            cluster, slots = given.settings.cluster, len(given.nodes)
+            header = disk_setup.make_disk(
+                context.path, context.settings.cluster, context.nodes, context.keys, force=force
+            )
+            cluster, slots = context.settings.cluster, len(context.nodes)
             click.echo(
-                f"{given.path}: quorum disk of cluster {cluster}, {slots} slots, blocks of {header.block_bytes} bytes"
+                f"{context.path}: quorum disk of cluster {cluster}, {slots} slots, blocks of {header.block_bytes} bytes"
             )
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
@@ -112,42 +114,42 @@ def init(config: str | None, arbiter: str, device: str | None, force: bool, add:
 def show(config: str | None, arbiter: str, device: str | None, as_json: bool) -> int:
     """Show the slot of each node, which nodes write, which node has the lock, and poison pills (eviction letters)."""
     try:
-        given = _Given(config, arbiter, device)
-        opened = given.open()
-        facts = _facts(given, opened)
-        opened.file.close()
+        context = _DiskContext(config, arbiter, device)
+        quorum_disk = context.open()
+        facts = _facts(context, quorum_disk)
+        quorum_disk.file.close()
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
     except OSError as error:
-        click.echo(f"{given.path}: cannot be read: {error.strerror}; check the disk and its cables", err=True)
+        click.echo(f"{context.path}: cannot be read: {error.strerror}; check the disk and its cables", err=True)
         return ExitCode.ERROR
-    for line in [json.dumps(facts, indent=2)] if as_json else _lines(facts):
+    for line in [json.dumps(facts, indent=2)] if as_json else _format_facts(facts):
         click.echo(line)
     return 0
 
 
-def _facts(given: _Given, opened: QuorumDisk) -> dict[str, Any]:
+def _facts(context: _DiskContext, quorum_disk: QuorumDisk) -> dict[str, Any]:
     """Return the state of the disk as a JSON-ready dictionary."""
-    header = opened.header
-    living = disk_setup.living_slots(opened)
-    records = opened.read_records()
-    whole = [record for record in records if isinstance(record, Record)]
-    newest = max(whole, key=lambda record: (record.decided, record.holder.lineage, record.holder.epoch))
-    slots = [_slot_facts(given, opened, slot, record, slot in living) for slot, record in enumerate(records)]
+    header = quorum_disk.header
+    living = disk_setup.living_slots(quorum_disk)
+    records = quorum_disk.read_records()
+    intact = [record for record in records if isinstance(record, Record)]
+    newest = max(intact, key=lambda record: (record.decided, record.holder.lineage, record.holder.epoch))
+    slots = [_slot_facts(context, quorum_disk, slot, record, slot in living) for slot, record in enumerate(records)]
     return {
-        "device": str(given.path),
+        "device": str(context.path),
         "cluster": header.cluster,
         "disk": header.disk.hex(),
         "block_bytes": header.block_bytes,
         "created": header.created,
-        "lock": _lock_facts(given, header, records, newest),
+        "lock": _lock_facts(context, header, records, newest),
         "slots": slots,
     }
 
 
 def _lock_facts(
-    given: _Given, header: disk_format.Header, records: tuple[Record | Fault, ...], newest: Record
+    context: _DiskContext, header: disk_format.Header, records: tuple[Record | Fault, ...], newest: Record
 ) -> dict[str, Any]:
     slot = newest.holder.slot
     if slot == NO_SLOT or slot >= len(header.nodes):
@@ -162,7 +164,7 @@ def _lock_facts(
     return {
         "state": state,
         "term": newest.decided,
-        "holder": given.name(header.nodes[slot]),
+        "holder": context.name(header.nodes[slot]),
         "claims": holder.renewal if isinstance(holder, Record) else None,
         "lease_ms": holder.lease_ms if isinstance(holder, Record) else None,
         "epoch": newest.holder.epoch,
@@ -170,32 +172,43 @@ def _lock_facts(
     }
 
 
-def _slot_facts(given: _Given, opened: QuorumDisk, slot: int, record: Record | Fault, lives: bool) -> dict[str, Any]:
-    node = opened.header.nodes[slot]
-    facts: dict[str, Any] = {"slot": slot, "node": given.name(node), "id": node}
+def _slot_facts(
+    context: _DiskContext, quorum_disk: QuorumDisk, slot: int, record: Record | Fault, is_alive: bool
+) -> dict[str, Any]:
+    node = quorum_disk.header.nodes[slot]
+    facts: dict[str, Any] = {"slot": slot, "node": context.name(node), "id": node}
     if isinstance(record, Fault):
         return {**facts, "state": "unusable", "cause": record.text}
-    facts["state"] = "never written" if record.boot == disk_format.NO_BOOT else "lives" if lives else "silent"
+    facts["state"] = "never written" if record.boot == disk_format.NO_BOOT else "lives" if is_alive else "silent"
     facts["sequence"] = record.sequence
     facts["boot"] = record.boot.hex()[:8]
     facts["age_ms"] = max(0, clock.wall() * 1000 - record.wall_ms) if record.wall_ms else None
-    facts["sees"] = [given.name(other) for at, other in enumerate(opened.header.nodes) if record.sees >> at & 1]
+    facts["sees"] = [
+        context.name(other)
+        for other_slot, other in enumerate(quorum_disk.header.nodes)
+        if record.sees >> other_slot & 1
+    ]
     facts["manager"] = record.manager
     facts["watchdog_ms"] = record.watchdog_ms
     facts["death_ms"] = record.death_ms
-    letter = opened.read_letter(slot)
-    if isinstance(letter, Letter):
-        due = letter.boot == record.boot and letter.number != record.answered
-        facts["letter"] = {"how": letter.how, "by": given.name(letter.by), "cause": letter.cause, "open": due}
-    elif isinstance(letter, Fault):
-        facts["letter"] = {"cause": letter.text, "open": False}
+    poison_pill = quorum_disk.read_letter(slot)
+    if isinstance(poison_pill, Letter):
+        is_pending = poison_pill.boot == record.boot and poison_pill.number != record.answered
+        facts["letter"] = {
+            "how": poison_pill.how,
+            "by": context.name(poison_pill.by),
+            "cause": poison_pill.cause,
+            "open": is_pending,
+        }
+    elif isinstance(poison_pill, Fault):
+        facts["letter"] = {"cause": poison_pill.text, "open": False}
     return facts
 
 
-def _lines(facts: dict[str, Any]) -> list[str]:
-    made = time.strftime("%Y-%m-%d %H:%M", time.localtime(facts["created"]))
+def _format_facts(facts: dict[str, Any]) -> list[str]:
+    created = time.strftime("%Y-%m-%d %H:%M", time.localtime(facts["created"]))
     lines = [
-        f"{facts['device']}: quorum disk of cluster {facts['cluster']}, made {made}, blocks of {facts['block_bytes']} bytes"
+        f"{facts['device']}: quorum disk of cluster {facts['cluster']}, made {created}, blocks of {facts['block_bytes']} bytes"
     ]
     lock = facts["lock"]
     if lock["state"] == "free":
@@ -205,21 +218,21 @@ def _lines(facts: dict[str, Any]) -> list[str]:
             f"lock: {lock['holder']}, {lock['state']} (term {lock['term']}, claim {lock['claims']}, lease {lock['lease_ms']} ms)"
         )
     for slot in facts["slots"]:
-        lines.append(_slot_line(slot))
+        lines.append(_format_slot(slot))
     return lines
 
 
-def _slot_line(slot: dict[str, Any]) -> str:
+def _format_slot(slot: dict[str, Any]) -> str:
     head = f"slot {slot['slot']}: {slot['node']} (id {slot['id']}), {slot['state']}"
     if slot["state"] in ("unusable", "never written"):
         return f"{head}: {slot['cause']}" if "cause" in slot else head
     age = "" if slot["age_ms"] is None else f", written {slot['age_ms'] / 1000:.0f} s ago by its clock"
     manager = f"sees {' '.join(slot['sees']) or 'nobody'}" if slot["manager"] else "its manager is silent"
     watchdog = f"watchdog {slot['watchdog_ms']} ms" if slot["watchdog_ms"] else "no watchdog is armed"
-    letter = ""
+    pill_note = ""
     if slot.get("letter", {}).get("open"):
-        letter = f"; a letter from {slot['letter']['by']} waits: {slot['letter']['how']}"
-    return f"{head}, sequence {slot['sequence']}{age}, {manager}, {watchdog}{letter}"
+        pill_note = f"; a letter from {slot['letter']['by']} waits: {slot['letter']['how']}"
+    return f"{head}, sequence {slot['sequence']}{age}, {manager}, {watchdog}{pill_note}"
 
 
 @disk.command()
@@ -227,68 +240,69 @@ def _slot_line(slot: dict[str, Any]) -> str:
 def check(config: str | None, arbiter: str, device: str | None) -> int:
     """Check the quorum disk, its speed and its timing settings."""
     try:
-        given = _Given(config, arbiter, device)
-        opened = given.open()
+        context = _DiskContext(config, arbiter, device)
+        quorum_disk = context.open()
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
     try:
-        found = _problems(given, opened)
+        problems = _problems(context, quorum_disk)
     except OSError as error:
-        found = [f"{given.path}: cannot be read: {error.strerror}; check the disk and its cables"]
-    opened.file.close()
-    for line in found:
+        problems = [f"{context.path}: cannot be read: {error.strerror}; check the disk and its cables"]
+    quorum_disk.file.close()
+    for line in problems:
         click.echo(line)
-    if not found:
-        click.echo(f"{given.path}: nothing is wrong")
-    return ExitCode.ERROR if found else 0
+    if not problems:
+        click.echo(f"{context.path}: nothing is wrong")
+    return ExitCode.ERROR if problems else 0
 
 
-def faults(chosen: settings.Settings, arbiter: Arbiter) -> list[str]:
+def faults(node_settings: settings.Settings, arbiter: Arbiter) -> list[str]:
     """Return the problems of the disk itself. It must be readable, belong to this cluster, and have an intact slot for
     every node.
     """
     path = Path(arbiter.options.get("device", ""))
     try:
-        opened = open_disk(path, chosen.cluster, disk_keys(Path(chosen.key_file)), writable=False)
-        with contextlib.closing(opened.file):
-            return _slot_problems(path, opened, chosen)
+        quorum_disk = open_disk(path, node_settings.cluster, disk_keys(Path(node_settings.key_file)), writable=False)
+        with contextlib.closing(quorum_disk.file):
+            return _slot_problems(path, quorum_disk, node_settings)
     except (DiskError, authkey.AuthKeyError) as error:
         return [str(error)]
     except OSError as error:
         return [f"{path}: cannot be read: {error.strerror}; check the disk and its cables"]
 
 
-def _slot_problems(path: Path, opened: QuorumDisk, chosen: settings.Settings) -> list[str]:
-    header = opened.header
-    found = [
+def _slot_problems(path: Path, quorum_disk: QuorumDisk, node_settings: settings.Settings) -> list[str]:
+    header = quorum_disk.header
+    problems = [
         f"{path}: has no slot for {node.name}; give it one with `quorate disk init --add`"
-        for node in chosen.nodes
+        for node in node_settings.nodes
         if node.id not in header.nodes
     ]
-    for slot, record in enumerate(opened.read_records()):
+    for slot, record in enumerate(quorum_disk.read_records()):
         if isinstance(record, Fault):
             owner = header.nodes[slot]
-            found.append(f"{path}: the slot of {chosen.name_of(owner) or f'node {owner}'} {record.text}")
-    return found
+            problems.append(f"{path}: the slot of {node_settings.name_of(owner) or f'node {owner}'} {record.text}")
+    return problems
 
 
-def _problems(given: _Given, opened: QuorumDisk) -> list[str]:
+def _problems(context: _DiskContext, quorum_disk: QuorumDisk) -> list[str]:
     """Return the problems of the slots, of the read latency and of the timing settings."""
-    found = _slot_problems(given.path, opened, given.settings)
-    began = clock.now()
+    problems = _slot_problems(context.path, quorum_disk, context.settings)
+    started_at = clock.now()
     for _ in range(_SPEED_READS):
-        opened.read_records()
-    each_ms = (clock.now() - began) / _SPEED_READS / MILLISECOND
-    if each_ms > _SLOW_MS:
-        found.append(
-            f"{given.path}: a read takes {each_ms:.0f} ms; raise timeout_ms of the arbiter, or use a faster disk"
+        quorum_disk.read_records()
+    read_ms = (clock.now() - started_at) / _SPEED_READS / MILLISECOND
+    if read_ms > _SLOW_MS:
+        problems.append(
+            f"{context.path}: a read takes {read_ms:.0f} ms; raise timeout_ms of the arbiter, or use a faster disk"
         )
-    if given.arbiter is not None:
-        found += (
-            in_words(each.said) for each in disk_timing.problems(disk_timing.times_of(given.settings, given.arbiter))
+    if context.arbiter is not None:
+        problems += (
+            in_words(problem.said)
+            for problem in disk_timing.problems(disk_timing.times_of(context.settings, context.arbiter))
         )
-    return found
+    return problems
 
 
 @disk.command()
@@ -314,47 +328,51 @@ def evict(
 
     The command returns when the node is off for certain. The exit code is 1 if that is not known."""
     try:
-        given = _Given(config, arbiter, device)
-        outcome = _evict(given, node, how, letter_wait, boot, cause)
+        context = _DiskContext(config, arbiter, device)
+        outcome = _evict(context, node, how, letter_wait, boot, cause)
     except (DiskError, places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
     except OSError as error:
-        click.echo(f"{given.path}: cannot be used: {error.strerror}; check the disk and its cables", err=True)
+        click.echo(f"{context.path}: cannot be used: {error.strerror}; check the disk and its cables", err=True)
         return ExitCode.ERROR
     click.echo(outcome[1], err=not outcome[0])
     return 0 if outcome[0] else ExitCode.ERROR
 
 
-def _evict(given: _Given, node: str, how: str, letter_ms: int, boot: str, cause: str) -> tuple[bool, str]:
+def _evict(context: _DiskContext, node: str, how: str, letter_ms: int, boot: str, cause: str) -> tuple[bool, str]:
     """Write a poison pill to the node's slot, and poll until the outcome is known. Return whether the node is off, and
     a message.
     """
-    node_id = given.settings.id_of(node)
-    opened = given.open(writable=True)
-    slot = None if node_id is None else opened.header.slot_of(node_id)
+    node_id = context.settings.id_of(node)
+    quorum_disk = context.open(writable=True)
+    slot = None if node_id is None else quorum_disk.header.slot_of(node_id)
     if slot is None:
-        return False, f"{given.path}: has no slot for {node}; fence it in another way, or see `quorate disk show`"
-    record = opened.read_records()[slot]
-    refused = Eviction.refused(node, record)
-    if refused is not None or isinstance(record, Fault):
-        return False, f"{given.path}: {in_words(refused or '')}"
-    letter = Letter(
+        return False, f"{context.path}: has no slot for {node}; fence it in another way, or see `quorate disk show`"
+    record = quorum_disk.read_records()[slot]
+    refusal = Eviction.refusal_reason(node, record)
+    if refusal is not None or isinstance(record, Fault):
+        return False, f"{context.path}: {in_words(refusal or '')}"
+    poison_pill = Letter(
         boot=disk_format.boot_digest(boot) if boot else record.boot,
         number=int.from_bytes(os.urandom(7), "big") + 1,
         how=how,
-        by=given.settings.node_id,
+        by=context.settings.node_id,
         wall_ms=clock.wall() * 1000,
         cause=cause,
     )
-    drift = given.arbiter.drift_ppm if given.arbiter is not None else 10_000
-    eviction = Eviction(node, record, letter, clock.now(), drift_ppm=drift, letter_ms=letter_ms, is_named=bool(boot))
+    drift = context.arbiter.drift_ppm if context.arbiter is not None else 10_000
+    eviction = Eviction(
+        node, record, poison_pill, clock.now(), drift_ppm=drift, pill_timeout_ms=letter_ms, is_named=bool(boot)
+    )
     while True:
         if eviction.rewrite:
-            opened.write_letter(slot, letter)
-        began = clock.now()
-        outcome = eviction.look(opened.read_records()[slot], opened.read_letter(slot), began, clock.now())
+            quorum_disk.write_letter(slot, poison_pill)
+        started_at = clock.now()
+        outcome = eviction.check(
+            quorum_disk.read_records()[slot], quorum_disk.read_letter(slot), started_at, clock.now()
+        )
         if outcome is not None:
-            opened.file.close()
+            quorum_disk.file.close()
             return outcome.off, outcome.text
-        time.sleep(_LOOK_SECONDS)
+        time.sleep(_POLL_SECONDS)

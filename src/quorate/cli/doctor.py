@@ -50,30 +50,31 @@ def doctor(config: str | None, file: str | None, as_json: bool, brief: bool, cod
     try:
         gathered = gather(config_path(config), None if file is None else _read(file), os.environ)
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
+        for setting_error in error.mistakes:
+            click.echo(f"error: {setting_error}", err=True)
         click.echo("UNKNOWN: the settings cannot be read, so nothing else was looked at")
         return text.UNSEEN
     except (OSError, CibError) as error:
         # raised by quorate, with a complete message
-        named = isinstance(error, OSError) and error.strerror is None
+        has_own_message = isinstance(error, OSError) and error.strerror is None
         click.echo(
-            f"error: {error}" if named else f"error: {file}: {getattr(error, 'strerror', None) or error}", err=True
+            f"error: {error}" if has_own_message else f"error: {file}: {getattr(error, 'strerror', None) or error}",
+            err=True,
         )
         click.echo("UNKNOWN: there is no configuration to judge")
         return text.UNSEEN
     diagnosis = examine(gathered.facts)
     if as_json:
-        click.echo(mask_urls(text.as_json(diagnosis, gathered)))
+        click.echo(mask_urls(text.format_json(diagnosis, gathered)))
     elif brief:
         codes_found = " ".join(dict.fromkeys(finding.code for finding in diagnosis.findings))
-        click.echo(text.verdict(diagnosis, gathered) + (f" ({codes_found})" if codes_found else ""))
+        click.echo(text.format_verdict(diagnosis, gathered) + (f" ({codes_found})" if codes_found else ""))
     else:
-        call = from_process("quorate", [])
-        width = min(140, shutil.get_terminal_size((text.WIDTH, 24)).columns) if call.out_is_tty else text.WIDTH
-        told = text.text(diagnosis, gathered, width)
-        told = mask_urls(told)
-        click.echo(paint(told, text.COLOURS) if call.wants_colours else told)
+        invocation = from_process("quorate", [])
+        width = min(140, shutil.get_terminal_size((text.WIDTH, 24)).columns) if invocation.out_is_tty else text.WIDTH
+        report = text.format_report(diagnosis, gathered, width)
+        report = mask_urls(report)
+        click.echo(paint(report, text.COLOURS) if invocation.wants_colours else report)
     return text.exit_code(diagnosis, gathered)
 
 

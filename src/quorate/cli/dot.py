@@ -15,14 +15,14 @@ import click
 
 from quorate.core.scheduler import schedule
 from quorate.model.graph import Action, ActionKind, Graph
-from quorate.tools.explain.command import moment, read_cib
+from quorate.tools.explain.command import evaluation_time, read_cib
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import from_process
-from quorate.tools.simulate.summary import dot as for_graphviz
-from quorate.tools.staging import document
+from quorate.tools.simulate.summary import format_dot as for_graphviz
+from quorate.tools.staging import print_document
 
 ACTIONS_MAX = 2000  # a larger graph is unreadable as a picture
-_WIDTH_PER_LETTER, _HEIGHT, _GAP, _ROW = 7, 26, 16, 70
+_CHAR_WIDTH, _HEIGHT, _GAP, _ROW = 7, 26, 16, 70
 _FILL = {ActionKind.RESOURCE: "#dff0d8", ActionKind.PSEUDO: "#f5f5f5", ActionKind.CLUSTER: "#f2dede"}
 
 
@@ -30,7 +30,7 @@ def label(action: Action) -> str:
     return f"{action.key} {action.node}" if action.node else action.key
 
 
-def waits(graph: Graph) -> dict[int, tuple[int, ...]]:
+def direct_prerequisites(graph: Graph) -> dict[int, tuple[int, ...]]:
     """Map each action id to the ids that it waits for, without implied edges (the transitive reduction).
 
     This relies on a transition graph having no cycles.
@@ -39,62 +39,64 @@ def waits(graph: Graph) -> dict[int, tuple[int, ...]]:
     known = {action.id for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         for action in synapse.actions:
-            inputs[action.id] = tuple(sorted({number for number in synapse.inputs if number in known}))
-    order = _sorted(inputs)
+            inputs[action.id] = tuple(sorted({action_id for action_id in synapse.inputs if action_id in known}))
+    order = _topological_order(inputs)
     reach: dict[int, set[int]] = {}
-    kept: dict[int, tuple[int, ...]] = {}
-    for number in order:
-        behind: set[int] = set()
-        for first in inputs[number]:
-            behind |= reach[first]
-        kept[number] = tuple(first for first in inputs[number] if first not in behind)
-        reach[number] = behind | set(inputs[number])
-    return kept
+    direct: dict[int, tuple[int, ...]] = {}
+    for action_id in order:
+        indirect: set[int] = set()
+        for prerequisite in inputs[action_id]:
+            indirect |= reach[prerequisite]
+        direct[action_id] = tuple(prerequisite for prerequisite in inputs[action_id] if prerequisite not in indirect)
+        reach[action_id] = indirect | set(inputs[action_id])
+    return direct
 
 
-def _sorted(inputs: dict[int, tuple[int, ...]]) -> list[int]:
+def _topological_order(inputs: dict[int, tuple[int, ...]]) -> list[int]:
     """Return the action ids so that each comes after all of its prerequisites."""
-    left = {number: len(firsts) for number, firsts in inputs.items()}
-    after: dict[int, list[int]] = {}
-    for number, firsts in inputs.items():
-        for first in firsts:
-            after.setdefault(first, []).append(number)
-    ready = sorted(number for number, count in left.items() if not count)
-    found: list[int] = []
+    unmet_counts = {action_id: len(prerequisites) for action_id, prerequisites in inputs.items()}
+    dependents: dict[int, list[int]] = {}
+    for action_id, prerequisites in inputs.items():
+        for prerequisite in prerequisites:
+            dependents.setdefault(prerequisite, []).append(action_id)
+    ready = sorted(action_id for action_id, count in unmet_counts.items() if not count)
+    order: list[int] = []
     while ready:
-        number = ready.pop(0)
-        found.append(number)
-        for then in after.get(number, ()):
-            left[then] -= 1
-            if not left[then]:
-                ready.append(then)
-    return found
+        action_id = ready.pop(0)
+        order.append(action_id)
+        for dependent in dependents.get(action_id, ()):
+            unmet_counts[dependent] -= 1
+            if not unmet_counts[dependent]:
+                ready.append(dependent)
+    return order
 
 
-def svg(graph: Graph) -> str:
+def render_svg(graph: Graph) -> str:
     actions = {action.id: action for synapse in graph.synapses for action in synapse.actions}
-    arrows = waits(graph)
+    arrows = direct_prerequisites(graph)
     level: dict[int, int] = {}
-    for number in arrows:
-        level[number] = max((level[first] + 1 for first in arrows[number]), default=0)
+    for action_id in arrows:
+        level[action_id] = max((level[prerequisite] + 1 for prerequisite in arrows[action_id]), default=0)
     rows: list[list[int]] = [[] for _ in range(max(level.values(), default=-1) + 1)]
-    for number in arrows:
-        rows[level[number]].append(number)
+    for action_id in arrows:
+        rows[level[action_id]].append(action_id)
     middle: dict[int, float] = {}
     boxes: dict[int, tuple[float, float, float]] = {}  # x, y, width
     widest = 200.0
     for depth, row in enumerate(rows):
         row.sort(
-            key=lambda number: (
-                sum(middle[first] for first in arrows[number]) / len(arrows[number]) if arrows[number] else 0.0,
-                label(actions[number]),
+            key=lambda action_id: (
+                sum(middle[prerequisite] for prerequisite in arrows[action_id]) / len(arrows[action_id])
+                if arrows[action_id]
+                else 0.0,
+                label(actions[action_id]),
             )
         )
         x = float(_GAP)
-        for number in row:
-            width = float(_WIDTH_PER_LETTER * len(label(actions[number])) + 14)
-            boxes[number] = (x, depth * _ROW + _GAP, width)
-            middle[number] = x + width / 2
+        for action_id in row:
+            width = float(_CHAR_WIDTH * len(label(actions[action_id])) + 14)
+            boxes[action_id] = (x, depth * _ROW + _GAP, width)
+            middle[action_id] = x + width / 2
             x += width + _GAP
         widest = max(widest, x)
     height = max(len(rows), 1) * _ROW + _GAP
@@ -103,16 +105,16 @@ def svg(graph: Graph) -> str:
         '<defs><marker id="a" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
         '<path d="M0,0 L8,4 L0,8 z" fill="#777"/></marker></defs>',
     ]
-    for number, firsts in arrows.items():
-        tx, ty, tw = boxes[number]
-        for first in firsts:
-            fx, fy, fw = boxes[first]
+    for action_id, prerequisites in arrows.items():
+        tx, ty, tw = boxes[action_id]
+        for prerequisite in prerequisites:
+            fx, fy, fw = boxes[prerequisite]
             parts.append(
                 f'<path d="M{fx + fw / 2:.1f},{fy + _HEIGHT:.1f} L{tx + tw / 2:.1f},{ty:.1f}" stroke="#777" fill="none" '
                 'marker-end="url(#a)"/>'
             )
-    for number, (x, y, width) in boxes.items():
-        action = actions[number]
+    for action_id, (x, y, width) in boxes.items():
+        action = actions[action_id]
         dashed = ' stroke-dasharray="4"' if action.kind is ActionKind.PSEUDO else ""
         parts.append(
             f'<g><title>{escape(label(action))}</title><rect x="{x:.1f}" y="{y:.1f}" width="{width}" height="{_HEIGHT}" '
@@ -136,18 +138,18 @@ def dot(as_svg: bool, file: str | None, output: str | None) -> None:
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
         sys.exit(failure.code)
-    done = schedule(root, moment(call, root, file))
-    if as_svg and len(done.graph.synapses) > ACTIONS_MAX:
+    result = schedule(root, evaluation_time(call, root, file))
+    if as_svg and len(result.graph.synapses) > ACTIONS_MAX:
         click.echo(
-            f"quorate: {len(done.graph.synapses)} actions make no picture (at most {ACTIONS_MAX}); without --svg the "
+            f"quorate: {len(result.graph.synapses)} actions make no picture (at most {ACTIONS_MAX}); without --svg the "
             "graph comes as text",
             err=True,
         )
         sys.exit(1)
-    text = svg(done.graph) if as_svg else for_graphviz(done)
+    text = render_svg(result.graph) if as_svg else for_graphviz(result)
     try:
         if output is None:
-            document(text.encode())
+            print_document(text.encode())
         else:
             with open(call.path(output), "w", encoding="utf-8") as stream:
                 stream.write(text)

@@ -21,15 +21,15 @@ import click
 import msgspec
 
 from quorate.analysis.drill import text
-from quorate.analysis.drill.check import Checked, check, remember
+from quorate.analysis.drill.check import CheckResult, check, store_result
 from quorate.analysis.drill.services import (
     DrilledService,
-    able,
-    against_power_cut,
-    hindrances,
+    current_node,
+    find_services,
+    move_objections,
     objections,
-    place_of,
-    services,
+    possible_targets,
+    power_cut_objections,
 )
 from quorate.analysis.drill.trial import DOWN, DrillPlan, ProbingClient, Trial
 from quorate.base import atomic_file
@@ -49,7 +49,7 @@ from quorate.tools.commands.constraints import clear
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.node_files import read_settings
-from quorate.tools.staging import is_agreed
+from quorate.tools.staging import ask_confirmation
 
 LIMIT_SECONDS, HARD_LIMIT_SECONDS = 300, 900
 REFUSED, NOT_DONE = 1, 2  # exit codes
@@ -124,11 +124,11 @@ def drill(
     if not is_check and (len(names) != 1 or is_json):
         raise click.UsageError("give one SERVICE, or --check")
     try:
-        with _cluster() as cluster:
+        with _connect() as cluster:
             if is_check:
-                return _checked(cluster, names, is_json)
+                return _run_check(cluster, names, is_json)
             limit = limit_s or (HARD_LIMIT_SECONDS if is_hard else LIMIT_SECONDS)
-            return _tried(
+            return _run_drill(
                 cluster,
                 names[0],
                 is_hard=is_hard,
@@ -144,7 +144,7 @@ def drill(
 
 
 @contextmanager
-def _cluster() -> Iterator[DrilledCluster]:
+def _connect() -> Iterator[DrilledCluster]:
     call = from_process("quorate", sys.argv[1:])
     try:
         settings = read_settings(config_path(None))
@@ -163,20 +163,20 @@ def _cluster() -> Iterator[DrilledCluster]:
             raise CommandFailed(Exit.DATAERR, f"The configuration cannot be read: {error}") from None
 
 
-def _checked(cluster: DrilledCluster, names: tuple[str, ...], is_json: bool) -> int:
-    checked = check(cluster.environ, cluster.status, cluster.cib, names)
-    forgetful = remember(cluster.environ, checked) if checked.services else ()
+def _run_check(cluster: DrilledCluster, names: tuple[str, ...], is_json: bool) -> int:
+    check_result = check(cluster.environ, cluster.status, cluster.cib, names)
+    failed_nodes = store_result(cluster.environ, check_result) if check_result.services else ()
     if is_json:
-        click.echo(text.as_json(checked))
+        click.echo(text.as_json(check_result))
     else:
-        for line in text.of_check(checked):
+        for line in text.format_check(check_result):
             click.echo(one_line(line))
-    if forgetful:
-        click.echo(f"The doctor on {', '.join(forgetful)} will not know this result", err=True)
-    return text.exit_code(checked)
+    if failed_nodes:
+        click.echo(f"The doctor on {', '.join(failed_nodes)} will not know this result", err=True)
+    return text.exit_code(check_result)
 
 
-def _tried(
+def _run_drill(
     cluster: DrilledCluster,
     name: str,
     *,
@@ -189,88 +189,94 @@ def _tried(
 ) -> int:
     """Check the preconditions, plan the drill, ask for confirmation and execute it. Return the exit code."""
     now = int(time.time())
-    (service,) = services(cluster.cib, now, (name,))
+    (service,) = find_services(cluster.cib, now, (name,))
     # left over from an earlier drill
     clear(cluster.backend, unpack(cluster.cib.root, now), service.id, expired=True)
     cib = cluster.backend.cib()
-    wrong = _wrong(cluster, cluster.status, cib, service, is_hard)
+    obstacles = _obstacles(cluster, cluster.status, cib, service, is_hard)
     home = service.active[0] if service.active else ""
-    if target is not None and not wrong and target not in service.nodes:
-        wrong.append(f"{target} may not run {service.id}; {' or '.join(service.nodes)} may")
-    if target is not None and not wrong and target == home:
-        wrong.append(f"{service.id} runs on {target} already")
-    if wrong:
-        return _refused(wrong)
+    if target is not None and not obstacles and target not in service.nodes:
+        obstacles.append(f"{target} may not run {service.id}; {' or '.join(service.nodes)} may")
+    if target is not None and not obstacles and target == home:
+        obstacles.append(f"{service.id} runs on {target} already")
+    if obstacles:
+        return _refuse(obstacles)
     click.echo("Asking the nodes whether they could start it ...")
-    checked = check(cluster.environ, cluster.status, cib, (service.id,))
-    remember(cluster.environ, checked)
-    chosen = _target(able(service, home, cib, now), service, target, checked)
-    if chosen is None:
-        for line in text.of_check(checked):
+    check_result = check(cluster.environ, cluster.status, cib, (service.id,))
+    store_result(cluster.environ, check_result)
+    destination = _choose_target(possible_targets(service, home, cib, now), service, target, check_result)
+    if destination is None:
+        for line in text.format_check(check_result):
             click.echo(one_line(line))
-        return _refused(
+        return _refuse(
             [f"{service.id} would perhaps not start on {target or 'any other node'}; mend what is named above"]
         )
-    plan = _planned(cluster, DrillPlan(service=service, home=home, target=chosen, is_hard=is_hard, limit_s=limit_s))
+    plan = _with_predictions(
+        cluster, DrillPlan(service=service, home=home, target=destination, is_hard=is_hard, limit_s=limit_s)
+    )
     if DOWN in (plan.there_ms, plan.back_ms):
-        return _refused([f"in the simulation {service.id} stays down; `quorate prove` says why"])
-    for line in _announcement(plan):
+        return _refuse([f"in the simulation {service.id} stays down; `quorate prove` says why"])
+    for line in _format_plan(plan):
         click.echo(one_line(line))
-    if not yes and not is_agreed("Begin", "Nothing was moved"):
+    if not yes and not ask_confirmation("Begin", "Nothing was moved"):
         return REFUSED
     status = cluster.backend.status()  # the check and the prompt took time, so the status may be stale
     cluster = msgspec.structs.replace(cluster, status=status, cib=Cib.parse(status.cib or b""))
-    if changed := _changed(cluster, plan):
-        return _refused(changed)
-    return _carried_out(cluster, plan, checked, program, file)
+    if changed := _stale_plan_reasons(cluster, plan):
+        return _refuse(changed)
+    return _execute_drill(cluster, plan, check_result, program, file)
 
 
-def _wrong(
+def _obstacles(
     cluster: DrilledCluster, status: protocol.StatusReply, cib: Cib, service: DrilledService, is_hard: bool
 ) -> list[str]:
     """Return the reasons why the service must not be drilled now."""
     now = int(time.time())
-    wrong = list(objections(service, status, cib, now))
+    obstacles = list(objections(service, status, cib, now))
     home = service.active[0] if service.active else ""
-    if is_hard and not wrong:
-        wrong += against_power_cut(home, status.node, _fencings(cluster), now)
-    if not wrong and place_of(cib, now, service) is None:
-        wrong.append(
+    if is_hard and not obstacles:
+        obstacles += power_cut_objections(home, status.node, _read_fencing_record(cluster), now)
+    if not obstacles and current_node(cib, now, service) is None:
+        obstacles.append(
             f"{service.id} is being started or stopped, or a part of it has failed; `quorate explain {service.id}` says why"
         )
-    return wrong or list(hindrances(service, home, status, cib, now, cluster.settings if is_hard else None))
+    return obstacles or list(move_objections(service, home, status, cib, now, cluster.settings if is_hard else None))
 
 
-def _changed(cluster: DrilledCluster, plan: DrillPlan) -> list[str]:
+def _stale_plan_reasons(cluster: DrilledCluster, plan: DrillPlan) -> list[str]:
     """Return the reasons why the plan is no longer valid."""
     now = int(time.time())
-    (service,) = services(cluster.cib, now, (plan.service.id,))
-    if wrong := _wrong(cluster, cluster.status, cluster.cib, service, plan.is_hard):
-        return wrong
-    if place_of(cluster.cib, now, service) != plan.home:
+    (service,) = find_services(cluster.cib, now, (plan.service.id,))
+    if obstacles := _obstacles(cluster, cluster.status, cluster.cib, service, plan.is_hard):
+        return obstacles
+    if current_node(cluster.cib, now, service) != plan.home:
         return [f"{service.id} has left {plan.home} meanwhile; begin again"]
-    if plan.target not in able(service, plan.home, cluster.cib, now):
+    if plan.target not in possible_targets(service, plan.home, cluster.cib, now):
         return [f"{plan.target} cannot run {service.id} any more; `quorate explain {service.id}` says why"]
     return []
 
 
-def _refused(reasons: list[str]) -> int:
+def _refuse(reasons: list[str]) -> int:
     for reason in reasons:
         click.echo(f"quorate: {one_line(reason)}", err=True)
     click.echo("Nothing was moved", err=True)
     return REFUSED
 
 
-def _target(nodes: tuple[str, ...], service: DrilledService, wanted: str | None, checked: Checked) -> str | None:
+def _choose_target(
+    nodes: tuple[str, ...], service: DrilledService, requested: str | None, check_result: CheckResult
+) -> str | None:
     """Return the node to move the service to: the requested one of `nodes`, or else the first.
 
     Nodes that could not start the service are excluded.
     """
-    fit = [node for node in nodes if not any(each.severity == "error" for each in checked.of(service, node))]
-    return next((node for node in fit if wanted in (None, node) and node in checked.nodes), None)
+    ready = [
+        node for node in nodes if not any(lack.severity == "error" for lack in check_result.problems_of(service, node))
+    ]
+    return next((node for node in ready if requested in (None, node) and node in check_result.nodes), None)
 
 
-def _fencings(cluster: DrilledCluster) -> dict[str, fencing_record.Tried]:
+def _read_fencing_record(cluster: DrilledCluster) -> dict[str, fencing_record.FencingAttempts]:
     try:
         return fencing_record.parse(Path(cluster.settings.state_dir, fencing_record.NAME).read_bytes()) or {}
     except FileNotFoundError:
@@ -281,111 +287,119 @@ def _fencings(cluster: DrilledCluster) -> dict[str, fencing_record.Tried]:
         ) from None
 
 
-def _planned(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
+def _with_predictions(cluster: DrilledCluster, plan: DrillPlan) -> DrillPlan:
     """Return the plan with the outage times that the simulator predicts."""
-    from quorate.analysis.drill.predicted import by_move, by_power, predicted_ms
-    from quorate.analysis.proof.inputs import NothingToProve, read
+    from quorate.analysis.drill.predicted import move_step, power_cut_step, predicted_ms
+    from quorate.analysis.proof.inputs import NothingToProve, read_inputs
 
     click.echo("Simulating it ...")
     try:
-        inputs = read(None, None)
+        inputs = read_inputs(None, None)
     except (NothingToProve, SettingsError):
         return plan
-    moved = predicted_ms(inputs, plan.service, by_move(plan.service, plan.home, plan.target))
-    cut = predicted_ms(inputs, plan.service, by_power(plan.home, plan.target), (plan.home,)) if plan.is_hard else moved
-    return msgspec.structs.replace(plan, there_ms=cut, back_ms=moved)
+    move_ms = predicted_ms(inputs, plan.service, move_step(plan.service, plan.home, plan.target))
+    outbound_ms = (
+        predicted_ms(inputs, plan.service, power_cut_step(plan.home, plan.target), (plan.home,))
+        if plan.is_hard
+        else move_ms
+    )
+    return msgspec.structs.replace(plan, there_ms=outbound_ms, back_ms=move_ms)
 
 
-def _announcement(plan: DrillPlan) -> Iterator[str]:
+def _format_plan(plan: DrillPlan) -> Iterator[str]:
     name, home, target = plan.service.id, plan.home, plan.target
     if plan.is_hard:
         yield f"The power of {home} will be cut, and all that runs there is taken over. {name} goes back when {home} has booted."
         yield f"Until then {name} has one node less to run on."
     else:
         yield f"{name} will move from {home} to {target}, and back."
-    yield f"Predicted: no answer for {text.seconds(plan.there_ms)} on the way there, {text.seconds(plan.back_ms)} on the way back."
+    yield f"Predicted: no answer for {text.format_seconds(plan.there_ms)} on the way there, {text.format_seconds(plan.back_ms)} on the way back."
     yield f"After {plan.limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
 
 
 @contextmanager
-def _stoppable() -> Iterator[None]:
+def _signals_as_interrupt() -> Iterator[None]:
     """Treat termination signals like Ctrl-C, so that the service moves back before the command exits."""
 
     def stop(number: int, frame: object) -> None:
         raise KeyboardInterrupt
 
-    before = {each: signal.signal(each, stop) for each in (signal.SIGTERM, signal.SIGHUP)}
+    old_handlers = {
+        signal_number: signal.signal(signal_number, stop) for signal_number in (signal.SIGTERM, signal.SIGHUP)
+    }
     try:
         yield
     finally:
-        for each, handler in before.items():
-            signal.signal(each, handler)
+        for signal_number, handler in old_handlers.items():
+            signal.signal(signal_number, handler)
 
 
-def _say(line: str) -> None:
+def _print_line(line: str) -> None:
     """Print a line, ignoring errors. The service must move back even if the terminal has been closed."""
     with suppress(OSError):
         click.echo(one_line(line))
 
 
-def _carried_out(cluster: DrilledCluster, plan: DrillPlan, checked: Checked, program: str, file: str | None) -> int:
+def _execute_drill(
+    cluster: DrilledCluster, plan: DrillPlan, check_result: CheckResult, program: str, file: str | None
+) -> int:
     root = cluster.cib.root
-    begun = Drill(
+    record = Drill(
         id=secrets.token_hex(6),
         service=plan.service.id,
         at=int(time.time()),
         is_hard=plan.is_hard,
         by=os.environ.get("SUDO_USER") or os.environ.get("USER") or "root",
-        version=".".join(root.get(each) or "0" for each in ("admin_epoch", "epoch", "num_updates")),
+        version=".".join(root.get(attribute) or "0" for attribute in ("admin_epoch", "epoch", "num_updates")),
     )
     try:
-        if words := shlex.split(program):
-            require_trusted(words[0], command_paths(words))
+        if argv := shlex.split(program):
+            require_trusted(argv[0], command_paths(argv))
     except NotChecked as refusal:
-        return _refused([str(refusal)])
-    client = ProbingClient(_addresses(cluster.cib, plan.service), checked.ports, program)
-    is_measured = client.begin()
+        return _refuse([str(refusal)])
+    client = ProbingClient(_virtual_ips(cluster.cib, plan.service), check_result.ports, program)
+    is_measured = client.start()
     if not is_measured and program:
-        return _refused(
-            [f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"]
-        )
-    begun = msgspec.structs.replace(begun, client=client.name if is_measured else "")
+        return _refuse([f"`{program}` fails while {plan.service.id} runs; it must end with 0 when the service answers"])
+    record = msgspec.structs.replace(record, client=client.name if is_measured else "")
     nodes = tuple(node.name for node in cluster.status.nodes if node.manager)
-    drills.tell(cluster.environ, DrillRecord(drills=(begun,)), nodes)
+    drills.broadcast_update(cluster.environ, DrillRecord(drills=(record,)), nodes)
     try:
-        with _stoppable():
-            done = Trial(plan, cluster.backend, client if is_measured else None, _say).run(begun)
+        with _signals_as_interrupt():
+            result = Trial(plan, cluster.backend, client if is_measured else None, _print_line).run(record)
     except CommandFailed as failure:  # nothing was started
-        drills.tell(
-            cluster.environ, DrillRecord(drills=(msgspec.structs.replace(begun, outcome=failure.message),)), nodes
+        drills.broadcast_update(
+            cluster.environ, DrillRecord(drills=(msgspec.structs.replace(record, outcome=failure.message),)), nodes
         )
         raise
     finally:
         client.close()
-    drills.tell(cluster.environ, DrillRecord(drills=(done,)), nodes)
-    for step in done.steps:
-        what, origin, target, predicted, measured, took = text.row(step)
-        _say(
-            f"{what + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}"
+    drills.broadcast_update(cluster.environ, DrillRecord(drills=(result,)), nodes)
+    for step in result.steps:
+        label, origin, target, predicted, measured, took = text.format_row(step)
+        _print_line(
+            f"{label + ':':<10} {origin} to {target}: no answer for {measured} (predicted {predicted}), complete after {took}"
         )
-    _say(f"Done: {plan.service.id} is back on {plan.home}" if done.is_done else f"NOT DONE: {done.outcome}")
+    _print_line(f"Done: {plan.service.id} is back on {plan.home}" if result.is_done else f"NOT DONE: {result.outcome}")
     if file is not None:
         write = text.as_html if file.endswith((".html", ".htm")) else text.as_text
         try:
-            atomic_file.write(Path(file), write(done, cluster.status.cluster, checked).encode(), 0o644, durable=False)
+            atomic_file.write(
+                Path(file), write(result, cluster.status.cluster, check_result).encode(), 0o644, durable=False
+            )
         except OSError as error:
             click.echo(f"quorate: the report cannot be written to {file}: {error.strerror}", err=True)
-    return 0 if done.is_done else NOT_DONE
+    return 0 if result.is_done else NOT_DONE
 
 
-def _addresses(cib: Cib, service: DrilledService) -> list[str]:
+def _virtual_ips(cib: Cib, service: DrilledService) -> list[str]:
     """Return the virtual (floating) IP addresses of the service."""
-    found = []
+    addresses = []
     for primitive in cib.root.iter("primitive"):
         if primitive.get("id") in service.parts and (primitive.get("type") or "").startswith(
             ("IPaddr", "SharedAddress")
         ):
             pairs = {pair.get("name"): pair.get("value") for pair in primitive.iterfind("instance_attributes/nvpair")}
             if pairs.get("ip"):
-                found.append(str(pairs["ip"]))
-    return found
+                addresses.append(str(pairs["ip"]))
+    return addresses

@@ -6,7 +6,7 @@ import click
 
 from quorate.model.settings import changes as change
 from quorate.tools.changes.cluster import ChangedCluster
-from quorate.tools.changes.proposal import Wishes, changing, propose
+from quorate.tools.changes.proposal import ChangeOptions, change_command, propose
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup import corosync
 
@@ -16,13 +16,13 @@ from quorate.tools.setup import corosync
 @click.option(
     "--files", is_flag=True, help="Only write corosync.conf and a key on this node. You copy them to the other nodes."
 )
-@changing
-def engine(cluster: ChangedCluster, wishes: Wishes, name: str, files: bool) -> int:
+@change_command
+def engine(cluster: ChangedCluster, wishes: ChangeOptions, name: str, files: bool) -> int:
     """Change between quorate's own heartbeats and Corosync on all nodes, while services run."""
-    following = change.engine_changed(cluster.agreed, name)
+    following = change.change_engine(cluster.agreed, name)
     if files:
         if name != "corosync":
             raise CommandFailed(Exit.USAGE, "--files goes with corosync: the embedded engine needs only the key file")
-        return corosync.write(following.over(cluster.settings), None, wishes.force)
+        return corosync.write(following.apply_to(cluster.settings), None, wishes.force)
     propose(cluster, wishes, following)
     return Exit.OK

@@ -18,13 +18,13 @@ from quorate.tools.failure import CommandFailed, Exit
 from .explain_resource import explain as of_resource
 
 if TYPE_CHECKING:
-    from quorate.analysis.replay.sources import Film, FoundRecordings
+    from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment
     from quorate.tools.history.incidents.account import Incident
 
 LAST = "last"
 
 
-def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> Incident | None:
+def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resource: str | None) -> Incident | None:
     """Find an incident in a node's recording segments.
 
     The search starts with the last segment, or with those around `at_ns`. It extends to earlier ones only if nothing
@@ -32,65 +32,69 @@ def found_in(films: Sequence[Film], at_ns: int | None, resource: str | None) -> 
     """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND
-    from quorate.tools.history.incidents.account import QUIET_NS, chosen, incidents
+    from quorate.tools.history.incidents.account import QUIET_NS, incidents, select_incident
 
-    around = 600 * SECOND
-    end = len([film for film in films if at_ns is None or film.opening.wall_ns <= at_ns + around])
+    margin_ns = 600 * SECOND
+    end = len([segment for segment in segments if at_ns is None or segment.opening.wall_ns <= at_ns + margin_ns])
     start = (
         end - 1
         if at_ns is None
-        else max(0, len([film for film in films if film.opening.wall_ns <= at_ns - around]) - 1)
+        else max(0, len([segment for segment in segments if segment.opening.wall_ns <= at_ns - margin_ns]) - 1)
     )
     while end:
         reader = FactReader()
-        found = incidents(reader.of_all(films[start:end]))
-        incident = chosen([one for one in found if resource is None or one.concerns(resource)], at_ns)
+        candidates = incidents(reader.read_all(segments[start:end]))
+        incident = select_incident(
+            [candidate for candidate in candidates if resource is None or candidate.concerns(resource)], at_ns
+        )
         if incident is None:
-            is_whole = at_ns is not None and reader.begins_whole
+            is_complete = at_ns is not None and reader.starts_healthy
         else:
-            is_whole = incident.begins - films[start].opening.wall_ns > QUIET_NS and (
-                reader.begins_whole or incident.goes_on
+            is_complete = incident.begins - segments[start].opening.wall_ns > QUIET_NS and (
+                reader.starts_healthy or incident.is_ongoing
             )
-        if is_whole or not start:
+        if is_complete or not start:
             return incident
         start = max(0, start - (end - start))
     return None
 
 
-def about(found: FoundRecordings, at: str, resource: str | None, node: str | None) -> tuple[str, Incident]:
+def select_incident(
+    recordings: FoundRecordings, at: str, resource: str | None, node: str | None
+) -> tuple[str, Incident]:
     """Return the node whose recording best covers the incident, and the incident. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
     from quorate.tools.history.incidents.account import IncidentCause
 
-    if node is not None and node not in found.films:
+    if node is not None and node not in recordings.films:
         raise CommandFailed(
-            Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(found.films))}"
+            Exit.NOSUCH, f"there is no recording of {node}; there are: {', '.join(sorted(recordings.films))}"
         )
-    ends = {name: sources.ends_ns(films[-1]) for name, films in sorted(found.films.items())}
+    ends = {name: sources.ends_ns(segments[-1]) for name, segments in sorted(recordings.films.items())}
     # The node whose recording ends last has seen the most.
-    tellers = [node] if node else sorted(ends, key=lambda name: -ends[name])
-    at_ns = None if at == LAST else terminal.moment(at, ends[tellers[0]])
-    first: tuple[str, Incident] | None = None
-    for teller in tellers:
-        incident = found_in(found.films[teller], at_ns, resource)
+    candidate_nodes = [node] if node else sorted(ends, key=lambda name: -ends[name])
+    at_ns = None if at == LAST else terminal.parse_time_ns(at, ends[candidate_nodes[0]])
+    fallback: tuple[str, Incident] | None = None
+    for recording_node in candidate_nodes:
+        incident = find_incident(recordings.films[recording_node], at_ns, resource)
         if incident is not None and not incident.is_cut and incident.cause is not IncidentCause.UNRECORDED:
-            return teller, incident
-        first = first or (None if incident is None else (teller, incident))
-    if first is None:
-        which = f" that concerns {resource}" if resource else ""
-        raise CommandFailed(Exit.NOSUCH, f"the recording of {tellers[0]} has no incident{which}")
-    return first
+            return recording_node, incident
+        fallback = fallback or (None if incident is None else (recording_node, incident))
+    if fallback is None:
+        qualifier = f" that concerns {resource}" if resource else ""
+        raise CommandFailed(Exit.NOSUCH, f"the recording of {candidate_nodes[0]} has no incident{qualifier}")
+    return fallback
 
 
-def of_incident(path: Path, at: str, resource: str | None, node: str | None) -> Iterator[str]:
+def format_incident(path: Path, at: str, resource: str | None, node: str | None) -> Iterator[str]:
     """Yield the lines of the command's output for an incident. Raises CommandFailed."""
     from quorate.analysis.incidents import text
-    from quorate.analysis.replay.sources import find
+    from quorate.analysis.replay.sources import find_recordings
 
-    found = find(path)
-    teller, incident = about(found, at, resource, node)
-    yield from (f"Left out: {problem}" for problem in found.problems)
-    yield from text.lines(incident, teller)
+    recordings = find_recordings(path)
+    recording_node, incident = select_incident(recordings, at, resource, node)
+    yield from (f"Left out: {problem}" for problem in recordings.problems)
+    yield from text.format_account(incident, recording_node)
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -132,10 +136,14 @@ def explain(
             raise click.UsageError("--recording needs --incident")
         context.invoke(of_resource, resource=resource, node=node, as_json=as_json, file=file)
         return
-    from quorate.analysis.replay.terminal import say
+    from quorate.analysis.replay.terminal import print_lines
 
-    from .replay import own_recording
+    from .replay import local_recording_dir
 
     if as_json or file is not None:
         raise click.UsageError("--json and --xml-file do not go with --incident")
-    say(of_incident(Path(recording) if recording is not None else own_recording(os.environ), incident, resource, node))
+    print_lines(
+        format_incident(
+            Path(recording) if recording is not None else local_recording_dir(os.environ), incident, resource, node
+        )
+    )

@@ -8,20 +8,20 @@ import sys
 import click
 from lxml import etree
 
-from quorate.model.entries import is_of
+from quorate.model.entries import matches_resource
 from quorate.model.harmless import one_line
 from quorate.model.sentences import say
 from quorate.model.state import left_running
 from quorate.model.words import in_words
-from quorate.tools.explain.command import answer, moment, read_cib, status
+from quorate.tools.explain.command import evaluation_time, format_explanation, query_status, read_cib
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 
 
 def _with_members(root: etree._Element, resource: str) -> list[str]:
     """Return the name of a resource and the names of the primitives in it."""
-    holders = (element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource)
-    return [resource, *(primitive.get("id", "") for holder in holders for primitive in holder.iter("primitive"))]
+    elements = (element for element in root.iterfind("configuration/resources//*") if element.get("id") == resource)
+    return [resource, *(primitive.get("id", "") for parent in elements for primitive in parent.iter("primitive"))]
 
 
 @click.command(context_settings={"help_option_names": ["-h", "--help"]})
@@ -42,7 +42,7 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
     call = from_process("quorate", [])
     try:
         root = read_cib(call, file)
-        now, reply = moment(call, root, file), status(call, file)
+        now, reply = evaluation_time(call, root, file), query_status(call, file)
         if (
             resource is not None
             and reply is not None
@@ -51,18 +51,24 @@ def explain(resource: str | None, node: str | None, as_json: bool, file: str | N
         ):
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, in_words(say("cluster.nodes-hidden")))
         if resource is None:
-            from quorate.tools.explain.overview import overview  # with the doctor, which the other answers do not need
+            from quorate.tools.explain.overview import (
+                format_overview,  # with the doctor, which the other answers do not need
+            )
 
-            click.echo(overview(root, now, reply, as_json))
+            click.echo(format_overview(root, now, reply, as_json))
         else:
-            click.echo(answer(root, now, resource, node, as_json, reply.waiting if reply is not None else ()))
-            for name, said in reply.slow if reply is not None and not as_json else ():
-                if is_of(resource, name):
-                    click.echo(in_words(said))
-            for said in left_running.among(reply.sentences) if reply is not None and not as_json else ():
-                if any(is_of(name, str(said.fields["resource"])) for name in _with_members(root, resource)):
-                    click.echo(one_line(in_words(said)))
-            if reply is not None and not as_json and any(is_of(resource, name) for name in reply.polled):
+            click.echo(
+                format_explanation(root, now, resource, node, as_json, reply.waiting if reply is not None else ())
+            )
+            for name, message in reply.slow if reply is not None and not as_json else ():
+                if matches_resource(resource, name):
+                    click.echo(in_words(message))
+            for message in left_running.select_messages(reply.sentences) if reply is not None and not as_json else ():
+                if any(
+                    matches_resource(name, str(message.fields["resource"])) for name in _with_members(root, resource)
+                ):
+                    click.echo(one_line(in_words(message)))
+            if reply is not None and not as_json and any(matches_resource(resource, name) for name in reply.polled):
                 click.echo(in_words(say("services.polled", resource=resource, node=reply.node)))
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)

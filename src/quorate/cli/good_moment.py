@@ -29,99 +29,106 @@ STEADY_NS = (
     61 * SECOND
     # nodes of older versions consider an engine faulty if it exits more often than this (core/manager/engine_restarts)
 )
-_AGAIN_SECONDS = 1.0
+_RETRY_SECONDS = 1.0
 _ANSWER_SECONDS = 30
 _IDLE_MS = 5_000
-_BACK_NS = 60 * SECOND  # how long to wait for a restarting manager
+_MANAGER_RESTART_NS = 60 * SECOND  # how long to wait for a restarting manager
 
 
-def _ending(node: str) -> str:
+def _release_command(node: str) -> str:
     """Return the shell command that deletes a node's reload claim."""
     return f"attrd_updater -D -p -n '{ATTRIBUTE}' -N {node}"
 
 
-class GoodMoment:
+class ReloadLock:
     """The cluster-wide turn to reload, acquired when this node can be reloaded safely.
 
     `report` is called once with each new reason for waiting.
     """
 
-    def __init__(self, where: places.Places, chosen: settings.Settings, say: Callable[[str], None]) -> None:
-        self._where, self._chosen, self._say = where, chosen, say
-        self._members = {node.name for node in chosen.nodes}
-        self._said = ""
+    def __init__(self, paths: places.Places, node_settings: settings.Settings, report: Callable[[str], None]) -> None:
+        self._paths, self._settings, self._report = paths, node_settings, report
+        self._members = {node.name for node in node_settings.nodes}
+        self._last_objection = ""
 
-    def take(self, timeout_s: int) -> None:
+    def acquire(self, timeout_s: int) -> None:
         """Wait until a reload is safe, and set the claim. Other nodes then wait until `release` is called.
 
         Raises TimeoutError with the reason for waiting.
         """
         until = clock.now() + timeout_s * SECOND
-        while objection := self._objection() or self._claim():
+        while objection := self._objection() or self._try_claim():
             if clock.now() > until:
                 raise TimeoutError(f"There was no good moment within {timeout_s} s: {objection}")
-            if objection != self._said:
-                self._said = objection
-                self._say(f"Waits: {objection}")
+            if objection != self._last_objection:
+                self._last_objection = objection
+                self._report(f"Waits: {objection}")
             # a different delay on each node, so that two nodes do not collide again
-            time.sleep(_AGAIN_SECONDS + 0.1 * self._chosen.node_id)
+            time.sleep(_RETRY_SECONDS + 0.1 * self._settings.node_id)
 
     def claim(self) -> None:
         """Set this node's claim, regardless of other nodes."""
-        self._set(str(clock.wall()))
+        self._set_claim(str(clock.wall()))
 
-    def settle(self) -> None:
+    def wait_for_probes(self) -> None:
         """Wait until the cluster has probed this node's resources, as it does after every manager start."""
-        until = clock.now() + _BACK_NS
-        while self._under_way() and clock.now() < until:
-            time.sleep(_AGAIN_SECONDS)
+        until = clock.now() + _MANAGER_RESTART_NS
+        while self._busy_reason() and clock.now() < until:
+            time.sleep(_RETRY_SECONDS)
 
     def release(self) -> None:
         """Delete this node's claim. If that keeps failing, report the command that deletes it manually."""
-        until = clock.now() + _BACK_NS
-        while not self._set(None):
+        until = clock.now() + _MANAGER_RESTART_NS
+        while not self._set_claim(None):
             if clock.now() > until:
-                self._say(f"The other nodes cannot be reloaded before this is done: {_ending(self._chosen.node)}")
+                self._report(
+                    f"The other nodes cannot be reloaded before this is done: {_release_command(self._settings.node)}"
+                )
                 return
-            time.sleep(_AGAIN_SECONDS)
+            time.sleep(_RETRY_SECONDS)
 
-    def _claim(self) -> str:
+    def _try_claim(self) -> str:
         """Set the claim, and keep it only if no other member has one. Return the reason for failure, or "" on success."""
         self.claim()
-        found = self._ask(protocol.AttributeQuery(serial=1, name=ATTRIBUTE, node=""))
-        if not isinstance(found, protocol.AttributeReply):
+        reply = self._ask(protocol.AttributeQuery(serial=1, name=ATTRIBUTE, node=""))
+        if not isinstance(reply, protocol.AttributeReply):
             return "the manager of this node does not answer"
         names = [
-            value.node for value in found.values if value.node in self._members
+            value.node for value in reply.values if value.node in self._members
         ]  # members only: a remote node could otherwise block all others forever
-        if names == [self._chosen.node]:
+        if names == [self._settings.node]:
             return ""
-        self._set(None)
-        others = [name for name in names if name != self._chosen.node]
+        self._set_claim(None)
+        others = [name for name in names if name != self._settings.node]
         if not others:
             return "this node is not in the cluster"
-        return f"{' '.join(others)} is being reloaded. If that was interrupted, type: {'; '.join(map(_ending, others))}"
+        return f"{' '.join(others)} is being reloaded. If that was interrupted, type: {'; '.join(map(_release_command, others))}"
 
     def _objection(self) -> str:
         """Return the reason why this node should not be reloaded now, or "" if there is none."""
         status = self._ask(protocol.StatusQuery(serial=1))
         if not isinstance(status, protocol.StatusReply) or status.cib is None:
             return "this node is not in the cluster yet"
-        told, old = (
-            reloading.told(self._where.run),
+        reload_status, old_nodes = (
+            reloading.read_status(self._paths.run),
             [node.name for node in status.nodes if node.manager and not node.knows_handovers],
         )
-        if old and told is not None and told.engine_at and clock.now() < told.engine_at + STEADY_NS:
+        if (
+            old_nodes
+            and reload_status is not None
+            and reload_status.engine_at
+            and clock.now() < reload_status.engine_at + STEADY_NS
+        ):
             return (
-                f"the engine of this node was started again a moment ago, and {' '.join(old)} runs an older version, which takes an engine "
+                f"the engine of this node was started again a moment ago, and {' '.join(old_nodes)} runs an older version, which takes an engine "
                 f"for faulty if it does not run for {STEADY_NS // SECOND} s"
             )
         return (
-            in_words(objection_to_reload(Cib.parse(status.cib), status, self._chosen, clock.wall()))
-            or self._under_way()
+            in_words(objection_to_reload(Cib.parse(status.cib), status, self._settings, clock.wall()))
+            or self._busy_reason()
         )
 
-    def _under_way(self) -> str:
+    def _busy_reason(self) -> str:
         """Return a reason for waiting if the cluster does not become idle within `_IDLE_MS`, and "" if it does."""
         idle = self._ask(protocol.WaitIdle(serial=1, timeout_ms=_IDLE_MS))
         return (
@@ -130,14 +137,14 @@ class GoodMoment:
             else "the cluster is busy starting, stopping or fencing something"
         )
 
-    def _set(self, value: str | None) -> bool:
+    def _set_claim(self, value: str | None) -> bool:
         """Set the claim attribute, or delete it if `value` is None. Return whether that succeeded."""
         request = f"reload-{os.urandom(8).hex()}"
-        said = self._ask(protocol.AttributeSet(serial=1, request=request, name=ATTRIBUTE, value=value, private=True))
-        return isinstance(said, protocol.Reply) and said.rc == 0
+        reply = self._ask(protocol.AttributeSet(serial=1, request=request, name=ATTRIBUTE, value=value, private=True))
+        return isinstance(reply, protocol.Reply) and reply.rc == 0
 
     def _ask(self, request: protocol.Request) -> protocol.Answer | None:
         try:
-            return ask(self._where.manager_socket, request, _ANSWER_SECONDS)
+            return ask(self._paths.manager_socket, request, _ANSWER_SECONDS)
         except NotRunning:
             return None

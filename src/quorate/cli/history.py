@@ -26,16 +26,16 @@ from quorate.tools.drills import read as read_drills
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history import restore as restoring
 from quorate.tools.history import text
-from quorate.tools.history.book import ConfigurationHistory, Entry, forks_here, take_fork
+from quorate.tools.history.book import ConfigurationHistory, Entry, local_forks, take_fork
 from quorate.tools.history.difference import difference
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.node_files import read_settings
 from quorate.tools.peer_requests import ask_peers
-from quorate.tools.staging import CONFIG_HELP, document, echo, is_agreed, show_change, told_plainly
+from quorate.tools.staging import CONFIG_HELP, ask_confirmation, echo, print_document, report_failures, show_change
 from quorate.tools.when import parse_time
 
 SHOWN_DEFAULT = 20
-ERRAND_SECONDS = 15.0
+PEER_TIMEOUT_SECONDS = 15.0
 _NUMBER = lazy_pattern(r"\d+(?:\.\d+)?~*")
 _NOW = "now"
 _HELP = {"help_option_names": ["-h", "--help"]}
@@ -53,84 +53,84 @@ class HistorySource:
         self.call.environ = {**self.call.environ, "QUORATE_RUN": settings.run_dir}
         self.node = settings.node
         self.state = Path(settings.state_dir)
-        self.book = ConfigurationHistory(self.state / DIRECTORY)
+        self.history = ConfigurationHistory(self.state / DIRECTORY)
 
-    def present(self) -> Cib:
+    def current_cib(self) -> Cib:
         """Return the CIB of the running cluster, or the last one in this node's history if the cluster is not running."""
         try:
-            return self.live()
+            return self.live_cib()
         except CommandFailed as failure:
             if failure.code != Exit.DISCONNECT:
                 raise
-        latest = self.book.latest(1)
+        latest = self.history.latest(1)
         if not latest:
             raise CommandFailed(Exit.NOINPUT, f"This node has kept no history yet ({self.state / DIRECTORY})")
         return latest[0].cib
 
-    def live(self) -> Cib:
+    def live_cib(self) -> Cib:
         with closing(open_backend(self.call)) as backend:
             return backend.cib()
 
-    def entry(self, words: str) -> Entry:
+    def entry(self, selector: str) -> Entry:
         """Find an entry by number or time. Raises CommandFailed, with what is available, if there is no such entry."""
-        number = _NUMBER.fullmatch(words)
+        number = _NUMBER.fullmatch(selector)
         if number:
-            found = self.book.numbered(words)
+            match = self.history.find_by_number(selector)
         else:
             try:
-                found = self.book.as_of(parse_time(words, time.time()))
+                match = self.history.as_of(parse_time(selector, time.time()))
             except ValueError as error:
-                told = f"{error}; or give an entry's number (`quorate history` lists them) or a fork's name"
-                raise CommandFailed(Exit.USAGE, told) from None
-        if found is not None:
-            return found
-        if not self.book.entries:
+                message = f"{error}; or give an entry's number (`quorate history` lists them) or a fork's name"
+                raise CommandFailed(Exit.USAGE, message) from None
+        if match is not None:
+            return match
+        if not self.history.entries:
             raise CommandFailed(Exit.NOSUCH, f"This node has kept no history yet ({self.state / DIRECTORY})")
-        oldest = self.book.entries[0]
-        what = f"There is no entry {words}" if number else f"There is nothing as old as {words!r}"
+        oldest = self.history.entries[0]
+        problem = f"There is no entry {selector}" if number else f"There is nothing as old as {selector!r}"
         raise CommandFailed(
             Exit.NOSUCH,
-            f"{what}; the history of this node begins at {text.stamp(oldest.at)} with entry {oldest.number or '-'}",
+            f"{problem}; the history of this node begins at {text.format_time(oldest.at)} with entry {oldest.number or '-'}",
         )
 
     def fork(self, name: str) -> Fork:
         """Fetch a fork from this node or another one. Every node that has it marks it as seen."""
-        wanted = TakeFork(name=name, by=self.call.environ.get("SUDO_USER", "root"))
-        found = take_fork(self.state, wanted)
+        request = TakeFork(name=name, by=self.call.environ.get("SUDO_USER", "root"))
+        result = take_fork(self.state, request)
         others = self._holders(name)
         problem = ""
-        if others or found is None:
+        if others or result is None:
             try:
-                outcome = ask_peers(self.call.environ, wanted, others or None, seconds=ERRAND_SECONDS)
+                outcome = ask_peers(self.call.environ, request, others or None, seconds=PEER_TIMEOUT_SECONDS)
             except CommandFailed as failure:
                 problem = f"; the other nodes cannot be asked: {failure.message}"
             else:
                 for answer in outcome.answers.values():
-                    found = found or (None if answer.problem else decode_fork(answer.data))
-        if found is None:
-            told = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm_mon` names all that matter"
-            raise CommandFailed(Exit.NOSUCH, told)
-        return found
+                    result = result or (None if answer.problem else decode_fork(answer.data))
+        if result is None:
+            message = f"There is no fork {name}{problem}; `quorate history` lists those of this node, `crm_mon` names all that matter"
+            raise CommandFailed(Exit.NOSUCH, message)
+        return result
 
     def _holders(self, name: str) -> tuple[str, ...]:
         """Return the other nodes that report this fork in their node attributes."""
         try:
-            states = self.live().status.iterchildren("node_state")
+            states = self.live_cib().status.iterchildren("node_state")
         except CommandFailed:
             return ()
-        told = [
+        reports = [
             (state.get("uname") or "", pair)
             for state in states
             for pair in state.iter("nvpair")
             if pair.get("name") == LOST
         ]
-        return tuple(node for node, pair in told if node != self.node and name in (pair.get("value") or "").split())
+        return tuple(node for node, pair in reports if node != self.node and name in (pair.get("value") or "").split())
 
-    def document(self, words: str) -> Cib:
+    def select_cib(self, selector: str) -> Cib:
         """Return the CIB that `selector` names: "now", a fork, an entry's number or a time."""
-        if words == _NOW:
-            return self.present()
-        return Cib.parse(self.fork(words).document) if FORK_NAME.fullmatch(words) else self.entry(words).cib
+        if selector == _NOW:
+            return self.current_cib()
+        return Cib.parse(self.fork(selector).document) if FORK_NAME.fullmatch(selector) else self.entry(selector).cib
 
 
 @click.group(context_settings=_HELP, invoke_without_command=True)
@@ -141,7 +141,7 @@ class HistorySource:
 @click.option("-a", "--all", "everything", is_flag=True, help="Show all entries.")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.pass_context
-@told_plainly
+@report_failures
 def history(context: click.Context, config: str | None, count: int, everything: bool, as_json: bool) -> int:
     """Show who changed the configuration, when, and with which command.
 
@@ -150,19 +150,21 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     context.obj = config
     if context.invoked_subcommand is not None:
         return 0
-    place = HistorySource(config)
+    source = HistorySource(config)
     if everything:
-        place.book.read_all()
-    entries = place.book.changes if everything else place.book.latest(count)
-    forks = forks_here(place.state)
+        source.history.read_all()
+    entries = source.history.changes if everything else source.history.latest(count)
+    forks = local_forks(source.state)
     if as_json:
-        found = [
+        fork_dicts = [
             {"name": fork.name, "at": fork.at, "lost": fork.note is not None, "seen": not fork.is_unseen}
             for fork in forks
         ]
-        click.echo(json.dumps({"entries": [text.values(entry) for entry in entries], "forks": found}, indent=2))
+        click.echo(
+            json.dumps({"entries": [text.entry_as_dict(entry) for entry in entries], "forks": fork_dicts}, indent=2)
+        )
     elif entries or forks:
-        echo(text.timeline(entries, forks))
+        echo(text.format_timeline(entries, forks))
     else:
         click.echo("This node has kept no history yet")
     return 0
@@ -174,29 +176,29 @@ def history(context: click.Context, config: str | None, count: int, everything: 
     "--xml", "as_xml", is_flag=True, help="Print the whole configuration as XML, for cibadmin and crm_simulate."
 )
 @click.pass_obj
-@told_plainly
+@report_failures
 def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
     """Show what ENTRY changed.
 
     For a fork, the command shows the changes that the cluster does not have. This also ends the warning about the fork in crm_mon."""
-    words = " ".join(entry)
-    place = HistorySource(config)
+    selector = " ".join(entry)
+    source = HistorySource(config)
     if as_xml:
-        document(place.document(words).serialize(pretty=True))
+        print_document(source.select_cib(selector).serialize(pretty=True))
         return 0
-    if FORK_NAME.fullmatch(words):
-        fork = place.fork(words)
-        base = Cib.parse(fork.base) if fork.base else place.present()
+    if FORK_NAME.fullmatch(selector):
+        fork = source.fork(selector)
+        base = Cib.parse(fork.base) if fork.base else source.current_cib()
         lines = difference(base, Cib.parse(fork.document))
-        since = (
+        heading = (
             "What was changed there and is not in the cluster"
             if fork.base
             else "It differs from the present configuration"
         )
-        echo([f"{since}:", *lines] if lines else [f"{words} says the same as the present configuration"])
+        echo([f"{heading}:", *lines] if lines else [f"{selector} says the same as the present configuration"])
         return 0
-    found = place.entry(words)
-    echo([text.head(found), *(text.changes_of(found) or ["(nothing that can be shown)"])])
+    history_entry = source.entry(selector)
+    echo([text.format_heading(history_entry), *(text.changes_of(history_entry) or ["(nothing that can be shown)"])])
     return 0
 
 
@@ -204,13 +206,13 @@ def show(config: str | None, entry: tuple[str, ...], as_xml: bool) -> int:
 @click.argument("old")
 @click.argument("new", default=_NOW)
 @click.pass_obj
-@told_plainly
+@report_failures
 def diff(config: str | None, old: str, new: str) -> int:
     """Show what changed from entry OLD to entry NEW.
 
     Without NEW, OLD is compared with the present configuration. The exit code is 1 if there is a difference."""
-    place = HistorySource(config)
-    lines = difference(place.document(old), place.document(new))
+    source = HistorySource(config)
+    lines = difference(source.select_cib(old), source.select_cib(new))
     echo(lines or ["Both are the same"])
     return 1 if lines else 0
 
@@ -227,7 +229,7 @@ def diff(config: str | None, old: str, new: str) -> int:
 @click.option("--dry-run", is_flag=True, help="Only show what would change.")
 @click.option("-y", "--yes", "--force", "yes", is_flag=True, help="Do not ask.")
 @click.pass_obj
-@told_plainly
+@report_failures
 def restore(
     config: str | None, entry: tuple[str, ...], only: tuple[str, ...], whole: bool, dry_run: bool, yes: bool
 ) -> int:
@@ -235,72 +237,81 @@ def restore(
 
     The command shows what would change and what the cluster would do. Then it asks you. The status, the votes and the list of nodes do not
     change."""
-    words = " ".join(entry)
+    selector = " ".join(entry)
     try:
-        place = HistorySource(config)
-        if FORK_NAME.fullmatch(words):
-            fork = place.fork(words)
-            present, then = place.live(), Cib.parse(fork.document)
+        source = HistorySource(config)
+        if FORK_NAME.fullmatch(selector):
+            fork = source.fork(selector)
+            present, old_cib = source.live_cib(), Cib.parse(fork.document)
             if whole or only or not fork.base:
-                target = restoring.as_it_was(present, then, only)
+                target = restoring.with_past_configuration(present, old_cib, only)
             else:
-                target = restoring.with_changes_of(present, Cib.parse(fork.base), then)
+                target = restoring.with_changes_of(present, Cib.parse(fork.base), old_cib)
         else:
-            then = place.entry(words).cib
-            present = place.live()
-            target = restoring.as_it_was(present, then, only)
-        found = restoring.staged(present, target, int(time.time()))
-        if found is None:
+            old_cib = source.entry(selector).cib
+            present = source.live_cib()
+            target = restoring.with_past_configuration(present, old_cib, only)
+        staged = restoring.stage_change(present, target, int(time.time()))
+        if staged is None:
             click.echo("Nothing to do: the configuration is like that already")
             return 0
-        will = restoring.foreseen(found.result, place.call.now())
-        show_change(found.lines, will)
+        planned_actions = restoring.preview_actions(staged.result, source.call.now())
+        show_change(staged.lines, planned_actions)
         if dry_run:
             return 0
-        if not yes and not is_agreed():
+        if not yes and not ask_confirmation():
             return 1
-        _commit(place, found.patch)
+        _commit(source, staged.patch)
     except CibError as error:
-        raise CommandFailed(Exit.DATAERR, f"{words} cannot be read: {error}") from None
+        raise CommandFailed(Exit.DATAERR, f"{selector} cannot be read: {error}") from None
     click.echo("Done")
     return 0
 
 
 @history.command(context_settings=_HELP)
 @click.pass_obj
-@told_plainly
+@report_failures
 def drills(config: str | None) -> int:
     """List the failovers that were tested with `quorate drill`."""
     try:
-        known = read_drills(HistorySource(config).state).drills
+        past_drills = read_drills(HistorySource(config).state).drills
     except OSError as error:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"The record of drills cannot be read: {error.strerror}") from None
-    echo([text.of_drill(each) for each in known] or ["No takeover was tried yet; `quorate drill SERVICE` does it"])
+    echo(
+        [text.format_drill(drill) for drill in past_drills]
+        or ["No takeover was tried yet; `quorate drill SERVICE` does it"]
+    )
     return 0
 
 
 @history.command(context_settings=_HELP)
 @click.pass_obj
-@told_plainly
+@report_failures
 def updates(config: str | None) -> int:
     """List the last runs of `quorate update`."""
     with closing(open_backend(HistorySource(config).call)) as backend:
-        known = backend.status().updates or Updates()
-    runs = [*known.earlier, *([known.run] if known.run is not None and known.run.is_agreed else [])]
-    echo([line for run in runs for line in text.of_update(run)] or ["No update has run yet; `quorate update` does it"])
+        update_history = backend.status().updates or Updates()
+    runs = [
+        *update_history.earlier,
+        *([update_history.run] if update_history.run is not None and update_history.run.is_agreed else []),
+    ]
+    echo(
+        [line for run in runs for line in text.format_update(run)]
+        or ["No update has run yet; `quorate update` does it"]
+    )
     return 0
 
 
-def _commit(place: HistorySource, patch: bytes) -> None:
-    backend = open_backend(place.call)
+def _commit(source: HistorySource, patch: bytes) -> None:
+    backend = open_backend(source.call)
     try:
         backend.change("patch", xml=patch)
     except CommandFailed as failure:
         if failure.code in (Exit.OLD, Exit.DIGEST):
-            told = (
+            message = (
                 "The configuration was changed by somebody else meanwhile, so nothing was done; give the command again"
             )
-            raise CommandFailed(Exit.OLD, told) from None
+            raise CommandFailed(Exit.OLD, message) from None
         raise
     finally:
         backend.close()

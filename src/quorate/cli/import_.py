@@ -20,7 +20,7 @@ from quorate.core.doctor import Facts, Severity, examine
 from quorate.model.cib import Cib
 from quorate.model.migration import CannotImport, Difference
 from quorate.model.migration.configuration import differences, first_cib
-from quorate.model.migration.corosync import Imported, imported
+from quorate.model.migration.corosync import Imported, convert
 from quorate.model.migration.members import KnownMembers
 from quorate.model.sentences import say
 from quorate.model.settings import corosync as corosync_conf
@@ -44,7 +44,7 @@ class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that is derived from the old cluster's files, before anything is written."""
 
     source: peer.Source  # Pacemaker's CIB.
-    found: Imported  # The settings that were converted from corosync.conf.
+    conversion: Imported  # The settings that were converted from corosync.conf.
     first: Cib  # The CIB with which quorate starts.
     key: str | None  # The text of the key file; None if none is written.
     conf: Path  # The path of corosync.conf.
@@ -117,13 +117,13 @@ def import_(
             if undo and not dry_run:
                 lines = steps.undo(steps.own_settings(target), target)
             else:
-                given = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
-                places = {name: value for name, value in given.items() if value and value != "heartbeat"}
-                look = look_at(
-                    Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, places, target
+                options = {"engine": engine, "key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
+                overrides = {name: value for name, value in options.items() if value and value != "heartbeat"}
+                plan = plan_import(
+                    Path(corosync_conf) if corosync_conf else corosync_conf_path(), cib, node, overrides, target
                 )
-                lines = list(told(look))
-                lines += shown(look, target) if dry_run else write(look, target, force)
+                lines = list(told(plan))
+                lines += shown(plan, target) if dry_run else write(plan, target, force)
         elif step == "hold":
             lines = steps.hold(undo)
         elif step == "switch":
@@ -137,7 +137,7 @@ def import_(
     return Exit.OK
 
 
-def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], target: Path) -> ImportPlan:
+def plan_import(conf: Path, cib: str | None, node: str, overrides: dict[str, str], target: Path) -> ImportPlan:
     """Read the files of Corosync and Pacemaker, and derive quorate's from them.
 
     `overrides` holds top-level keys of quorate.toml. Raises CommandFailed, CannotImport.
@@ -145,28 +145,31 @@ def look_at(conf: Path, cib: str | None, node: str, given: dict[str, str], targe
     root = peer.read_conf(conf)
     source = peer.find_cib(from_process("quorate", []), cib)
     names = {
-        each.get("id", ""): each.get("uname", "") for each in source.cib.configuration.iterfind("nodes/node[@uname]")
+        element.get("id", ""): element.get("uname", "")
+        for element in source.cib.configuration.iterfind("nodes/node[@uname]")
     }
     known = KnownMembers(names=names, resolve=peer.resolve, source=str(conf))
     cluster = next(
         (p.get("value", "") for p in source.cib.configuration.iter("nvpair") if p.get("name") == "cluster-name"), ""
     )
-    own = node or _own_name(root, known)
-    found = imported(root, known, node=own, cluster=cluster, given=given, target=str(target))
-    engine = found.settings.engine
+    node_name = node or _own_name(root, known)
+    conversion = convert(root, known, node=node_name, cluster=cluster, extra_keys=overrides, target=str(target))
+    engine = conversion.settings.engine
     if engine == "corosync":
-        wrong = [each for each in corosync_conf_of(conf, found) if each.severity == "error"]
-        if wrong:
-            raise CannotImport(say("migration.corosync-unfit", problem=wrong[0].said))
-    first = first_cib(source.cib, found.members, cluster=found.settings.cluster, version=__version__, engine=engine)
-    key = None if engine == "corosync" else steps.key_text(root, found.settings.cluster)
+        errors = [problem for problem in check_corosync_conf(conf, conversion) if problem.severity == "error"]
+        if errors:
+            raise CannotImport(say("migration.corosync-unfit", problem=errors[0].said))
+    first = first_cib(
+        source.cib, conversion.members, cluster=conversion.settings.cluster, version=__version__, engine=engine
+    )
+    key = None if engine == "corosync" else steps.key_text(root, conversion.settings.cluster)
     now = int(time.time())
-    notes = [*found.differences, *differences(source.cib, found.members, now), *_missing_agents(source.cib)]
-    return ImportPlan(source=source, found=found, first=first, key=key, conf=conf, notes=tuple(notes))
+    notes = [*conversion.differences, *differences(source.cib, conversion.members, now), *_missing_agents(source.cib)]
+    return ImportPlan(source=source, conversion=conversion, first=first, key=key, conf=conf, notes=tuple(notes))
 
 
-def corosync_conf_of(conf: Path, found: Imported) -> list[corosync_conf.ConfProblem]:
-    return corosync_conf.check(conf.read_text("utf-8", errors="replace"), found.settings, str(conf))
+def check_corosync_conf(conf: Path, conversion: Imported) -> list[corosync_conf.ConfProblem]:
+    return corosync_conf.check(conf.read_text("utf-8", errors="replace"), conversion.settings, str(conf))
 
 
 def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
@@ -174,11 +177,13 @@ def _own_name(root: corosync_conf.Section, known: KnownMembers) -> str:
     from quorate.model.migration.members import members_of
 
     members, _ = members_of(root, known)
-    own = os.uname().nodename
-    for name in (own, own.partition(".")[0]):
-        if any(each.name == name for each in members):
+    hostname = os.uname().nodename
+    for name in (hostname, hostname.partition(".")[0]):
+        if any(member.name == name for member in members):
             return name
-    return next((each.name for each in members if any(is_local(address) for address in each.addresses.values())), "")
+    return next(
+        (member.name for member in members if any(is_local(address) for address in member.addresses.values())), ""
+    )
 
 
 def _missing_agents(cib: Cib) -> Iterator[Difference]:
@@ -196,67 +201,72 @@ def _missing_agents(cib: Cib) -> Iterator[Difference]:
         yield Difference(place=name, what=say("migration.agent-missing", resources=tuple(users)))
 
 
-def told(look: ImportPlan) -> Iterator[str]:
-    settings = look.found.settings
+def told(plan: ImportPlan) -> Iterator[str]:
+    settings = plan.conversion.settings
     names = " ".join(node.name for node in settings.nodes)
     services = sum(
-        1 for each in look.source.cib.configuration.iterfind("resources//primitive") if each.get("class") != "stonith"
+        1
+        for primitive in plan.source.cib.configuration.iterfind("resources//primitive")
+        if primitive.get("class") != "stonith"
     )
     yield f"Cluster {settings.cluster}: nodes {names}; links: {len(settings.links)}; services: {services}. This is {settings.node}."
-    yield f"Read: {look.conf}, {look.source.name}."
-    if look.notes:
+    yield f"Read: {plan.conf}, {plan.source.name}."
+    if plan.notes:
         yield "\nDifferent here:"
-        yield from (f"  {note}" for note in look.notes)
-    faults = [*_faults(look)]
-    if faults:
+        yield from (f"  {note}" for note in plan.notes)
+    problems = [*_configuration_problems(plan)]
+    if problems:
         yield "\nTo be mended, there or here:"
-        yield from (f"  {fault}" for fault in faults)
+        yield from (f"  {problem}" for problem in problems)
 
 
-def _faults(look: ImportPlan) -> Iterator[str]:
-    errors, _, _ = findings(look.first.serialize(), time.time())
+def _configuration_problems(plan: ImportPlan) -> Iterator[str]:
+    errors, _, _ = findings(plan.first.serialize(), time.time())
     yield from errors
-    facts = Facts(settings=look.found.settings, cib=look.first, now=int(time.time()), tried=None)
+    facts = Facts(settings=plan.conversion.settings, cib=plan.first, now=int(time.time()), tried=None)
     for finding in examine(facts).findings:
         if finding.severity >= Severity.UNSAFE:
             yield f"{in_words(finding.what)}; {in_words(finding.remedy)} ({finding.code})"
 
 
-def shown(look: ImportPlan, target: Path) -> Sequence[str]:
+def shown(plan: ImportPlan, target: Path) -> Sequence[str]:
     """Return the lines of a dry run: what would be written, and all steps."""
-    settings = look.found.settings
+    settings = plan.conversion.settings
     return [
         f"\n{target} would be:",
-        *(f"  {line}".rstrip() for line in look.found.text.splitlines()),
-        f"\n{settings.key_file} would be {'made of the key that Corosync has' if look.key else 'missing: Corosync has none'}.",
-        f"{settings.state_dir}/cib would have the configuration of {look.source.name}, in maintenance mode.",
-        *_steps(look),
+        *(f"  {line}".rstrip() for line in plan.conversion.text.splitlines()),
+        f"\n{settings.key_file} would be {'made of the key that Corosync has' if plan.key else 'missing: Corosync has none'}.",
+        f"{settings.state_dir}/cib would have the configuration of {plan.source.name}, in maintenance mode.",
+        *_format_steps(plan),
         "\nNothing was changed.",
     ]
 
 
-def write(look: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
+def write(plan: ImportPlan, target: Path, forced: bool) -> Sequence[str]:
     """Write the imported files, and return the lines to print. Raises CommandFailed, in which case nothing was written."""
-    settings = look.found.settings
-    steps.check_place(settings, target)
-    against = list(steps.objections(settings, target, look.found.text, look.key))
-    if against and not forced:
-        raise CommandFailed(Exit.EXISTS, f"{'; '.join(against)}: --force replaces that (and keeps it as *.old)")
+    settings = plan.conversion.settings
+    steps.check_writable(settings, target)
+    conflicts = list(steps.find_conflicts(settings, target, plan.conversion.text, plan.key))
+    if conflicts and not forced:
+        raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     try:
-        steps.write_state(settings, look.source.cib, look.first)
-        steps.write_settings(settings, target, look.found.text, look.key)
+        steps.write_state(settings, plan.source.cib, plan.first)
+        steps.write_settings(settings, target, plan.conversion.text, plan.key)
     except OSError as error:
         raise CommandFailed(
             Exit.CANTCREAT, f"{error.filename or target} cannot be written ({error.strerror}); take it back with --undo"
         ) from None
-    key = f", {settings.key_file}" if look.key else ""
-    return [f"\nWritten: {target}{key}, {settings.state_dir}/cib. Nothing was started or stopped.", *_steps(look)]
+    key = f", {settings.key_file}" if plan.key else ""
+    return [
+        f"\nWritten: {target}{key}, {settings.state_dir}/cib. Nothing was started or stopped.",
+        *_format_steps(plan),
+    ]
 
 
-def _steps(look: ImportPlan) -> Iterator[str]:
+def _format_steps(plan: ImportPlan) -> Iterator[str]:
     rows = [("quorate import", "on every node: its files")]
-    if look.key is None and look.found.settings.engine == "heartbeat":
-        rows.append(("quorate keygen", f"on one node; copy {look.found.settings.key_file} to the others"))
+    if plan.key is None and plan.conversion.settings.engine == "heartbeat":
+        rows.append(("quorate keygen", f"on one node; copy {plan.conversion.settings.key_file} to the others"))
     rows += [(f"quorate import {name}", text) for name, text in STEPS.items() if name != "files"]
     yield "\nThe way, in this order; each step of the import is taken back by the same words with --undo:"
     yield from (f"  {number}. {command:<24}{text}" for number, (command, text) in enumerate(rows, start=1))

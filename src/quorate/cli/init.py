@@ -16,7 +16,7 @@ from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsErr
 from quorate.model.words import in_words
 from quorate.tools.failure import Exit, fail
 from quorate.tools.installation.places import start_command
-from quorate.tools.node_files import write_whole
+from quorate.tools.node_files import write_atomically
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address
 
@@ -106,7 +106,7 @@ def init(
             f"this machine's name, {this}, is not one of the nodes; say which one it is with --this " + "|".join(names),
         )
     places = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
-    text = first_configuration(
+    text = format_initial_config(
         cluster=cluster,
         this=this,
         members=members,
@@ -114,25 +114,25 @@ def init(
         port=port,
         token_ms=token_ms,
         baud=int(baud),
-        places={name: value for name, value in places.items() if value},
+        paths={name: value for name, value in places.items() if value},
         engine=engine,
     )
     try:
         settings = Settings.parse(text, str(target))
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake.key}: {in_words(mistake.advice)}", err=True)
+        for settings_error in error.mistakes:
+            click.echo(f"error: {settings_error.key}: {in_words(settings_error.advice)}", err=True)
         return Exit.CONFIG
     if engine == "corosync":
         code = corosync.write(settings, Path(corosync_conf) if corosync_conf else None, force)
         if code:
             return code
     try:
-        write_whole(target, text, mode=0o644)
+        write_atomically(target, text, mode=0o644)
     except OSError as error:
         return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or use --config")
     click.echo(f"{target}: written for node {this} of cluster {cluster}.")
-    for warning in (*settings.warnings(), *_strange_addresses(settings)):
+    for warning in (*settings.warnings(), *_nonlocal_address_warnings(settings)):
         click.echo(f"warning: {warning}")
     click.echo("Next, in this order:")
     for number, step in enumerate(_next_steps(settings), start=1):
@@ -140,7 +140,7 @@ def init(
     return Exit.OK
 
 
-def _strange_addresses(settings: Settings) -> Iterator[str]:
+def _nonlocal_address_warnings(settings: Settings) -> Iterator[str]:
     """Yield a warning for each of this node's link addresses that this machine does not have.
 
     Such an address is either a typo, or the file is being written on another machine.
@@ -163,7 +163,7 @@ def _next_steps(settings: Settings) -> Iterator[str]:
     yield f"{start_command():<18}  on each node; then `quorate doctor` again: fencing is configured in the running cluster"
 
 
-def first_configuration(
+def format_initial_config(
     *,
     cluster: str,
     this: str,
@@ -172,7 +172,7 @@ def first_configuration(
     port: int,
     token_ms: int,
     baud: int,
-    places: dict[str, str],
+    paths: dict[str, str],
     engine: str = "heartbeat",
 ) -> str:
     """Return the text of a new quorate.toml.
@@ -183,7 +183,7 @@ def first_configuration(
         f"cluster = {toml_text(cluster)}",
         f"node = {toml_text(this)}  # the only line that differs from node to node",
     ]
-    lines += [f"{name} = {toml_text(value)}" for name, value in places.items()]
+    lines += [f"{name} = {toml_text(value)}" for name, value in paths.items()]
     if engine != "heartbeat":
         lines.append(f"engine = {toml_text(engine)}")
     lines.append(f"token_ms = {token_ms}")
@@ -199,7 +199,7 @@ def first_configuration(
             f'name = "net{network}"',
             'kind = "udp"',
             f"port = {port}",
-            f"addresses = {_inline(table)}",
+            f"addresses = {_format_inline_table(table)}",
         ]
     for number, cable in enumerate(cables):
         lines += [
@@ -208,7 +208,7 @@ def first_configuration(
             f'name = "ser{number}"',
             'kind = "serial"',
             f"baud = {baud}",
-            f"devices = {_inline(cable)}",
+            f"devices = {_format_inline_table(cable)}",
         ]
     return "\n".join(lines) + "\n"
 
@@ -227,5 +227,5 @@ def _parse_serial(text: str) -> dict[str, str]:
     return ends
 
 
-def _inline(table: dict[str, str]) -> str:
+def _format_inline_table(table: dict[str, str]) -> str:
     return "{ " + ", ".join(f"{toml_text(key)} = {toml_text(value)}" for key, value in table.items()) + " }"

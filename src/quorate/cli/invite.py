@@ -7,8 +7,8 @@ import click
 from quorate.base.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.messages import enrolment
-from quorate.model.settings import SettingsError, text_of_file
-from quorate.tools.enrolment.invite import hold
+from quorate.model.settings import SettingsError, decode_file
+from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.node_files import read_settings
 from quorate.tools.staging import config_option
@@ -36,11 +36,11 @@ def invite(nodes: tuple[str, ...], minutes: int, port: int, config: str | None) 
     path = config_path(config)
     try:
         settings = read_settings(path)
-        text = text_of_file(path.read_bytes(), str(path))
-        return hold(settings, text, nodes, minutes, port)
+        text = decode_file(path.read_bytes(), str(path))
+        return run_invitation(settings, text, nodes, minutes, port)
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
+        for setting_error in error.mistakes:
+            click.echo(f"error: {setting_error}", err=True)
         return Exit.CONFIG
     except authkey.AuthKeyError as error:
         click.echo(f"error: {error}", err=True)

@@ -18,16 +18,16 @@ from pathlib import Path
 import click
 import msgspec
 
-from quorate.base.handshake import Forged
+from quorate.base.handshake import AuthenticationError
 from quorate.base.locations import config_path
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
-from quorate.tools.enrolment.keys import files, marks_at, place_of
-from quorate.tools.enrolment.talk import SECONDS, OtherVersion, Talk, TalkBroken
+from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
+from quorate.tools.enrolment.talk import TIMEOUT_SECONDS, EnrolmentChannel, OtherVersion, TalkBroken
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.places import start_command
-from quorate.tools.node_files import is_local, is_running, read_settings, write_whole
-from quorate.tools.when import CLOCK_MS_MAX, time_words
+from quorate.tools.node_files import is_local, is_running, read_settings, write_atomically
+from quorate.tools.when import CLOCK_SKEW_MS_MAX, format_duration
 
 _LINE_MAX = 1000  # characters of standard input
 
@@ -50,18 +50,18 @@ class Wishes(msgspec.Struct, frozen=True, kw_only=True):
     force: bool = False
 
 
-def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[str], bool], uname: str) -> JoinPlan:
+def plan_join(offer: enrolment.Configuration, options: Wishes, is_local: Callable[[str], bool], uname: str) -> JoinPlan:
     """Validate the offered configuration and plan what to write. Raises CommandFailed with the reason if it cannot be
     used.
     """
     try:
-        source = Settings.parse(offered.text, "quorate.toml of the other node")
-        node = wishes.node or _node_here(source, offered.invited, is_local, uname)
+        source = Settings.parse(offer.text, "quorate.toml of the other node")
+        node = options.node or _local_node_name(source, offer.invited, is_local, uname)
         if source.id_of(node) is None:
-            names = ", ".join(each.name for each in source.nodes)
+            names = ", ".join(member.name for member in source.nodes)
             raise CommandFailed(Exit.NOSUCH, f"{node} is no node of cluster {source.cluster}, which has {names}")
-        text = enrolment.text_for(offered.text, {"node": node, **wishes.places})
-        settings = Settings.parse(text, str(wishes.target))
+        text = enrolment.text_for(offer.text, {"node": node, **options.places})
+        settings = Settings.parse(text, str(options.target))
     except SettingsError as error:
         raise CommandFailed(
             Exit.CONFIG,
@@ -70,67 +70,67 @@ def judge(offered: enrolment.Configuration, wishes: Wishes, is_local: Callable[[
     except ValueError as error:
         raise CommandFailed(Exit.CONFIG, f"in the other node's quorate.toml {error}; correct it there") from None
     assert settings.node == node and settings.digest() == source.digest()
-    for path in (wishes.target, place_of(settings)):
+    for path in (options.target, key_path(settings)):
         if not _can_be_written(path):
             raise CommandFailed(
                 Exit.CANTCREAT, f"{path} cannot be written by this user; run as root, or name another place"
             )
-    former = _former(wishes.target)
+    former = _existing_settings(options.target)
     if former is not None and former.cluster != settings.cluster and is_running(former):
         raise CommandFailed(Exit.EXISTS, f"this node runs in cluster {former.cluster}; `quorate stop` it first")
-    against = list(_of_another(settings, wishes.target, former, offered.keys))
-    if against and not wishes.force:
-        raise CommandFailed(Exit.EXISTS, f"{'; '.join(against)}: --force replaces that (and keeps it as *.old)")
+    conflicts = list(_foreign_files(settings, options.target, former, offer.keys))
+    if conflicts and not options.force:
+        raise CommandFailed(Exit.EXISTS, f"{'; '.join(conflicts)}: --force replaces that (and keeps it as *.old)")
     return JoinPlan(
         settings=settings, text=text, former=former if former and former.cluster != settings.cluster else None
     )
 
 
-def check_clock(offered: enrolment.Configuration, wall_ms: int) -> None:
+def check_clock(offer: enrolment.Configuration, wall_ms: int) -> None:
     """Compare this machine's clock with the cluster's.
 
     Raises CommandFailed if they differ so much that histories and certificates would make no sense.
     """
-    apart = abs(offered.wall_ms - wall_ms) if offered.wall_ms else 0
-    if apart > CLOCK_MS_MAX:
+    skew_ms = abs(offer.wall_ms - wall_ms) if offer.wall_ms else 0
+    if skew_ms > CLOCK_SKEW_MS_MAX:
         raise CommandFailed(
             Exit.CONFIG,
-            f"this machine's clock is {time_words(apart)} {'behind' if offered.wall_ms > wall_ms else 'ahead of'} the cluster's; set it "
+            f"this machine's clock is {format_duration(skew_ms)} {'behind' if offer.wall_ms > wall_ms else 'ahead of'} the cluster's; set it "
             "(`timedatectl set-ntp true`) and type the line again",
         )
 
 
-def _node_here(source: Settings, invited: tuple[str, ...], is_local: Callable[[str], bool], uname: str) -> str:
+def _local_node_name(source: Settings, invited: tuple[str, ...], is_local: Callable[[str], bool], uname: str) -> str:
     """Return the invited node that has an address of this machine. If there are several, the host name decides."""
-    found = enrolment.nodes_here(source, invited, is_local)
-    if len(found) == 1:
-        return found[0]
-    if uname in found:
+    candidates = enrolment.nodes_here(source, invited, is_local)
+    if len(candidates) == 1:
+        return candidates[0]
+    if uname in candidates:
         return uname
-    names = "|".join(found or invited)
-    what = (
-        f"has the addresses of {' and '.join(found)}"
-        if found
+    names = "|".join(candidates or invited)
+    problem = (
+        f"has the addresses of {' and '.join(candidates)}"
+        if candidates
         else f"has no address of {' or '.join(invited) or 'any invited node'}"
     )
-    raise CommandFailed(Exit.USAGE, f"this machine {what}; say which node it is with --node {names}")
+    raise CommandFailed(Exit.USAGE, f"this machine {problem}; say which node it is with --node {names}")
 
 
-def _former(target: Path) -> Settings | None:
+def _existing_settings(target: Path) -> Settings | None:
     try:
         return read_settings(target)
     except SettingsError:
         return None
 
 
-def _of_another(settings: Settings, target: Path, former: Settings | None, keys: tuple[str, ...]) -> Iterator[str]:
+def _foreign_files(settings: Settings, target: Path, former: Settings | None, keys: tuple[str, ...]) -> Iterator[str]:
     """Yield a description of each existing file that does not belong to this cluster."""
     if former is not None and former.cluster != settings.cluster:
         yield f"{target} is of cluster {former.cluster}"
     elif former is None and os.path.lexists(target):
         yield f"{target} exists and is no usable configuration"
-    key_file = place_of(settings)
-    if os.path.lexists(key_file) and not set(marks_at(settings)) & set(keys):
+    key_file = key_path(settings)
+    if os.path.lexists(key_file) and not set(installed_fingerprints(settings)) & set(keys):
         yield f"{key_file} holds another key than the cluster's"
 
 
@@ -139,17 +139,17 @@ def _can_be_written(path: Path) -> bool:
     return directory.is_dir() and os.access(directory, os.W_OK | os.X_OK)
 
 
-def write(plan: JoinPlan, key: str, target: Path) -> None:
+def write_files(plan: JoinPlan, key: str, target: Path) -> None:
     """Write the key and then the configuration, so that a configuration never exists without its key.
 
     Raises OSError, and ValueError if `key` is malformed.
     """
-    for path, content, mode in (*files(plan.settings, key), (target, plan.text.encode(), 0o644)):
+    for path, content, mode in (*engine_files(plan.settings, key), (target, plan.text.encode(), 0o644)):
         if path.is_file() and path.read_bytes() != content:
             old = path.with_name(f"{path.name}.old")
             old.unlink(missing_ok=True)
             os.link(path, old)
-        write_whole(path, content, mode)
+        write_atomically(path, content, mode)
 
 
 class _Elsewhere(Exception):
@@ -168,93 +168,111 @@ async def fetch(
     If the source address is refused, retry from another local address for which the code is valid.
     """
     try:
-        return await _visit(address, port, code, decide, target, "")
-    except _Elsewhere as refused:
-        own = next((each for each in refused.addresses if (":" in each) == (":" in address) and is_local(each)), "")
-        if not own:
-            raise CommandFailed(Exit.UNAVAILABLE, str(refused)) from None
+        return await _connect_and_fetch(address, port, code, decide, target, "")
+    except _Elsewhere as refusal:
+        source_address = next(
+            (
+                candidate
+                for candidate in refusal.addresses
+                if (":" in candidate) == (":" in address) and is_local(candidate)
+            ),
+            "",
+        )
+        if not source_address:
+            raise CommandFailed(Exit.UNAVAILABLE, str(refusal)) from None
     try:
-        return await _visit(address, port, code, decide, target, own)
-    except _Elsewhere as refused:
-        raise CommandFailed(Exit.UNAVAILABLE, str(refused)) from None
+        return await _connect_and_fetch(address, port, code, decide, target, source_address)
+    except _Elsewhere as refusal:
+        raise CommandFailed(Exit.UNAVAILABLE, str(refusal)) from None
 
 
-async def _visit(
-    address: str, port: int, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path, own: str
+async def _connect_and_fetch(
+    address: str,
+    port: int,
+    code: bytes,
+    decide: Callable[[enrolment.Configuration], JoinPlan],
+    target: Path,
+    source_address: str,
 ) -> JoinPlan:
     """Connect to the inviting node and fetch the files. If `source_address` is "", the kernel chooses it."""
-    place = f"{address} port {port}"
+    endpoint = f"{address} port {port}"
     try:
-        async with asyncio.timeout(SECONDS):
+        async with asyncio.timeout(TIMEOUT_SECONDS):
             try:
-                reader, writer = await asyncio.open_connection(address, port, local_addr=(own, 0) if own else None)
+                reader, writer = await asyncio.open_connection(
+                    address, port, local_addr=(source_address, 0) if source_address else None
+                )
             except OSError as error:
                 raise CommandFailed(
                     Exit.DISCONNECT,
-                    f"{place} cannot be reached ({error.strerror or error}); is the invitation over? See `quorate invite` there",
+                    f"{endpoint} cannot be reached ({error.strerror or error}); is the invitation over? See `quorate invite` there",
                 ) from None
             try:
-                return await _converse(Talk(reader, writer), place, code, decide, target)
+                return await _run_exchange(EnrolmentChannel(reader, writer), endpoint, code, decide, target)
             finally:
                 writer.close()
     except TimeoutError:
-        raise CommandFailed(Exit.TIMEOUT, f"{place} does not answer; see whether a firewall is between") from None
-    except Forged:
+        raise CommandFailed(Exit.TIMEOUT, f"{endpoint} does not answer; see whether a firewall is between") from None
+    except AuthenticationError:
         raise CommandFailed(
-            Exit.INSUFFICIENT_PRIV, f"what answers at {place} does not know the code; nothing was written"
+            Exit.INSUFFICIENT_PRIV, f"what answers at {endpoint} does not know the code; nothing was written"
         ) from None
     except TalkBroken as error:
-        raise CommandFailed(Exit.PROTOCOL, f"{place}: {error}; nothing was written") from None
+        raise CommandFailed(Exit.PROTOCOL, f"{endpoint}: {error}; nothing was written") from None
 
 
-async def _converse(
-    talk: Talk, place: str, code: bytes, decide: Callable[[enrolment.Configuration], JoinPlan], target: Path
+async def _run_exchange(
+    channel: EnrolmentChannel,
+    endpoint: str,
+    code: bytes,
+    decide: Callable[[enrolment.Configuration], JoinPlan],
+    target: Path,
 ) -> JoinPlan:
     """Run the joining side of the protocol: authenticate, check the offer, receive the key and write the files."""
     try:
-        await talk.join(code)
-        await talk.send(enrolment.Proof())
-        offered = await talk.receive(enrolment.Configuration)
+        await channel.join(code)
+        await channel.send(enrolment.Proof())
+        offer = await channel.receive(enrolment.Configuration)
     except OtherVersion:
         raise
     except TalkBroken:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
-            f"{place} has not accepted the code; type the line again as `quorate invite` shows it there",
+            f"{endpoint} has not accepted the code; type the line again as `quorate invite` shows it there",
         ) from None
-    if isinstance(offered, enrolment.Refusal):
-        raise _Elsewhere(offered)
+    if isinstance(offer, enrolment.Refusal):
+        raise _Elsewhere(offer)
     try:
-        plan = decide(offered)
+        plan = decide(offer)
     except CommandFailed as failure:
-        await _tell(talk, _refusal(failure.message))
+        await _tell(channel, _refusal(failure.message))
         raise
-    await talk.send(enrolment.Choice(node=plan.settings.node))
-    key = await talk.receive(enrolment.Key)
+    await channel.send(enrolment.Choice(node=plan.settings.node))
+    key = await channel.receive(enrolment.Key)
     if isinstance(key, enrolment.Refusal):
         raise CommandFailed(Exit.NOSUCH, key.why)
     try:
-        write(plan, key.text, target)
+        write_files(plan, key.text, target)
     except ValueError as error:
-        await _tell(talk, _refusal(str(error)))
-        raise CommandFailed(Exit.PROTOCOL, f"{place}: {error}; nothing was written") from None
+        await _tell(channel, _refusal(str(error)))
+        raise CommandFailed(Exit.PROTOCOL, f"{endpoint}: {error}; nothing was written") from None
     except OSError as error:
         problem = f"{error.filename2 or error.filename or target} cannot be written ({error.strerror})"
-        await _tell(talk, _refusal(problem))
+        await _tell(channel, _refusal(problem))
         raise CommandFailed(Exit.CANTCREAT, f"{problem}; mend that, and invite this node again") from None
-    await _tell(talk, enrolment.Written())
+    await _tell(channel, enrolment.Written())
     return plan
 
 
-def _refusal(why: str) -> enrolment.Refusal:
+def _refusal(reason: str) -> enrolment.Refusal:
     """Build a refusal, with the reason truncated to a size that the inviting node accepts."""
-    return enrolment.Refusal(why=why.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
+    return enrolment.Refusal(why=reason.encode()[: enrolment.REQUEST_BYTES_MAX // 2].decode(errors="ignore"))
 
 
-async def _tell(talk: Talk, message: enrolment.Message) -> None:
+async def _tell(channel: EnrolmentChannel, message: enrolment.Message) -> None:
     """Send a message and ignore a broken connection. The local result stands even if the peer does not learn of it."""
     with contextlib.suppress(TalkBroken):
-        await talk.send(message)
+        await channel.send(message)
 
 
 @click.command()
@@ -299,9 +317,9 @@ def join(
 
     ADDRESS is the address of that node. `quorate invite` shows the code there. This command asks you for the code, or reads it from
     standard input. Do not give it as an argument: every user of this machine could see it."""
-    given = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
-    places = {name: os.path.abspath(value) for name, value in given.items() if value}
-    wishes = Wishes(target=config_path(config), node=node, places=places, force=force)
+    path_options = {"key_file": key_file, "state_dir": state_dir, "run_dir": run_dir}
+    paths = {name: os.path.abspath(value) for name, value in path_options.items() if value}
+    options = Wishes(target=config_path(config), node=node, places=paths, force=force)
     try:
         if not address:
             raise CommandFailed(
@@ -313,20 +331,20 @@ def join(
                 err=True,
             )
         try:
-            secret = enrolment.read_code(code or _asked_for())
+            secret = enrolment.read_code(code or _prompt_for_code())
         except ValueError as error:
             raise CommandFailed(Exit.USAGE, str(error)) from None
 
-        def decide(offered: enrolment.Configuration) -> JoinPlan:
-            check_clock(offered, int(time.time() * 1000))
-            return judge(offered, wishes, is_local, os.uname().nodename)
+        def decide(offer: enrolment.Configuration) -> JoinPlan:
+            check_clock(offer, int(time.time() * 1000))
+            return plan_join(offer, options, is_local, os.uname().nodename)
 
-        plan = asyncio.run(fetch(address, port, secret, decide, wishes.target))
+        plan = asyncio.run(fetch(address, port, secret, decide, options.target))
     except CommandFailed as failure:
         click.echo(f"error: {failure.message}", err=True)
         return failure.code
     click.echo(
-        f"{wishes.target} and {place_of(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
+        f"{options.target} and {key_path(plan.settings)}: written for node {plan.settings.node} of cluster {plan.settings.cluster}."
     )
     click.echo("Next, in this order:")
     for number, step in enumerate(_next_steps(plan), start=1):
@@ -334,7 +352,7 @@ def join(
     return Exit.OK
 
 
-def _asked_for() -> str:
+def _prompt_for_code() -> str:
     """Read the code from the terminal without echo, or else from the first line of standard input.
 
     Raises CommandFailed if there is none.

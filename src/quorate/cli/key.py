@@ -28,20 +28,20 @@ class _NoAnswer(Exception):
 def key(what: str, config: str | None) -> int:
     """Show which key each node has (status), or read this node's key file again (reload)."""
     try:
-        where = places.places(places.load_settings(places.config_path(config)))
+        paths = places.places(places.load_settings(places.config_path(config)))
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
     request = engine_control.KeysReload() if what == "reload" else engine_control.KeysAsked()
     try:
-        answer = _ask(where.engine_socket, request)
+        answer = _ask(paths.engine_socket, request)
     except _NoAnswer as error:
         click.echo(str(error), err=True)
         return ExitCode.ERROR
     if isinstance(answer, engine_control.Unsupported):
         click.echo(answer.cause, err=True)
         return ExitCode.ERROR
-    for line in report(answer):
+    for line in format_status(answer):
         click.echo(line)
     if answer.problem:
         click.echo(f"error: {answer.problem}; the running keys stay in use", err=True)
@@ -49,7 +49,7 @@ def key(what: str, config: str | None) -> int:
     return 0
 
 
-def report(status: engine_control.KeyStatus) -> list[str]:
+def format_status(status: engine_control.KeyStatus) -> list[str]:
     """Return the lines that describe the state of the keys, and the next step of a key rotation. An epoch is a key's
     generation number.
     """
@@ -62,20 +62,20 @@ def report(status: engine_control.KeyStatus) -> list[str]:
             lines.append(f"{peer.peer} sends with epoch {peer.sends}; epoch {newest} has not been seen on it")
         else:
             lines.append(f"{peer.peer} sends with epoch {peer.sends or peer.holds}")
-    heard = [peer for peer in status.peers if peer.is_heard]
+    reachable_peers = [peer for peer in status.peers if peer.is_heard]
     if len(status.accepts) == 1:
         return lines
     if status.leaving:
-        going = " and ".join(map(str, status.leaving))
+        retiring = " and ".join(map(str, status.leaving))
         lines.append(
-            f"epoch {going} is refused as soon as nobody that is heard sends with it: `quorate key reload` where it is used"
+            f"epoch {retiring} is refused as soon as nobody that is heard sends with it: `quorate key reload` where it is used"
         )
         return lines
-    if any(peer.holds != newest for peer in heard):
+    if any(peer.holds != newest for peer in reachable_peers):
         lines.append("next: copy the key file to those nodes and run `quorate key reload` there")
     elif status.sends != newest:
         lines.append("next: wait a moment; then, or if a node stays away, `quorate keygen --finish`")
-    elif any(peer.sends != newest for peer in heard):
+    elif any(peer.sends != newest for peer in reachable_peers):
         lines.append("next: wait a moment; where it stays so, copy the key file there and run `quorate key reload`")
     else:
         lines.append("next: `quorate keygen --finish`, copy the file to every node, `quorate key reload` on each")
@@ -85,7 +85,7 @@ def report(status: engine_control.KeyStatus) -> list[str]:
 def _ask(path: Path, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
     """Send a request to the engine's socket and return the answer. Raises _NoAnswer."""
     try:
-        answer = exchange(path, engine_control.encode(request), longest=_FRAME_MAX, seconds=_ANSWER_SECONDS)
+        answer = exchange(path, engine_control.encode(request), max_bytes=_FRAME_MAX, seconds=_ANSWER_SECONDS)
         if answer is not None:
             return engine_control.decode_answer(answer)
     except NotRunning as error:

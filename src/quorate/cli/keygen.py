@@ -17,7 +17,7 @@ from quorate.base.locations import config_path
 from quorate.model.files import authkey
 from quorate.model.settings import SettingsError
 from quorate.tools.failure import Exit, fail
-from quorate.tools.node_files import read_keys, read_settings, running_status, write_whole
+from quorate.tools.node_files import read_keys, read_settings, running_status, write_atomically
 
 
 @click.command()
@@ -42,8 +42,8 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
                 "one), the same for all nodes; change it while it runs with `corosync-cfgtool -R`",
             )
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
+        for settings_error in error.mistakes:
+            click.echo(f"error: {settings_error}", err=True)
         return fail(Exit.CONFIG, "so the place of the key is not known: correct that, or name the key file as PATH")
     if rotate or finish:
         return _change_key(target, finish)
@@ -67,48 +67,48 @@ def keygen(path: str | None, force: bool, rotate: bool, finish: bool) -> int:
 def _change_key(target: Path, finish: bool) -> int:
     """Begin a key rotation by adding the next key to the file, or finish it by removing the older key."""
     try:
-        found = read_keys(target)
+        keys = read_keys(target)
     except authkey.AuthKeyError as error:
         return fail(Exit.CONFIG, str(error))
-    epochs = " and ".join(str(key.epoch) for key in found)
+    epochs = " and ".join(str(key.epoch) for key in keys)
     if finish:
-        if len(found) < 2:
+        if len(keys) < 2:
             return fail(Exit.USAGE, f"{target}: no change is under way, there is one key, epoch {epochs}")
-        missing = _why_not_finish(target, found[0].epoch)
-        if missing:
-            return fail(Exit.TEMPFAIL, f"{target}: {missing}")
+        obstacle = _reason_to_keep_old_key(target, keys[0].epoch)
+        if obstacle:
+            return fail(Exit.TEMPFAIL, f"{target}: {obstacle}")
         return _write_keys(
             target,
-            [found[0]],
-            f"{target}: epoch {found[0].epoch} only. Copy it to every node and run `quorate key reload` there; `quorate key "
+            [keys[0]],
+            f"{target}: epoch {keys[0].epoch} only. Copy it to every node and run `quorate key reload` there; `quorate key "
             "status` shows when the former key is refused.",
         )
-    if len(found) > 1:
+    if len(keys) > 1:
         return fail(
             Exit.EXISTS,
             f"{target}: a change is under way, there are keys of epoch {epochs}; copy the file to every node, `quorate key "
             "reload` on each, and end it with --finish",
         )
-    epoch = authkey.next_epoch(found[0].epoch)
+    epoch = authkey.next_epoch(keys[0].epoch)
     key = authkey.AuthKey(epoch=epoch, secret=secrets.token_bytes(authkey.SECRET_BYTES))
     return _write_keys(
         target,
-        [key, found[0]],
-        f"{target}: next key, epoch {epoch}, beside epoch {found[0].epoch}. Bring it to every node (`quorate invite NODE`, "
+        [key, keys[0]],
+        f"{target}: next key, epoch {epoch}, beside epoch {keys[0].epoch}. Bring it to every node (`quorate invite NODE`, "
         "or copy it) and run `quorate key reload` there; when `quorate key status` says that all send with it, `quorate keygen --finish`.",
     )
 
 
-def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], done: str) -> int:
+def _write_keys(target: Path, keys: Sequence[authkey.AuthKey], success_message: str) -> int:
     try:
-        write_whole(target, authkey.render(keys), mode=0o600)
+        write_atomically(target, authkey.render(keys), mode=0o600)
     except OSError as error:
         return fail(Exit.CANTCREAT, f"{target} cannot be written ({error.strerror}); run as root or name another place")
-    click.echo(done)
+    click.echo(success_message)
     return Exit.OK
 
 
-def _why_not_finish(target: Path, newest: int) -> str:
+def _reason_to_keep_old_key(target: Path, newest: int) -> str:
     """Return why the older key cannot be removed yet, or "" if it can.
 
     Nodes that lack the newer key still need the file with both keys. Nothing is checked if this node is not running or
@@ -120,25 +120,25 @@ def _why_not_finish(target: Path, newest: int) -> str:
         return ""
     if os.path.realpath(settings.key_file) != os.path.realpath(target):
         return ""
-    told = running_status(settings)
-    if told is None or not told.key_epoch:
+    status = running_status(settings)
+    if status is None or not status.key_epoch:
         return ""
-    if told.key_epoch != newest:
-        return f"the engine has epoch {told.key_epoch} and not {newest}: run `quorate key reload` here, then wait for the others"
-    up = {node.name for node in told.nodes if node.in_view}
-    behind = [name for name in told.keys_behind if name in up]
-    if not behind:
+    if status.key_epoch != newest:
+        return f"the engine has epoch {status.key_epoch} and not {newest}: run `quorate key reload` here, then wait for the others"
+    up = {node.name for node in status.nodes if node.in_view}
+    lagging_nodes = [name for name in status.keys_behind if name in up]
+    if not lagging_nodes:
         return ""
     return (
-        f"{' '.join(behind)} does not use epoch {newest} yet, and needs this file with both keys: copy it there and run "
+        f"{' '.join(lagging_nodes)} does not use epoch {newest} yet, and needs this file with both keys: copy it there and run "
         "`quorate key reload` there (`quorate key status` shows when all have it)"
     )
 
 
 def _is_corosync() -> bool:
     """Return whether this node's engine is Corosync. Raises SettingsError in the same case as `_key_path`."""
-    place = config_path(None)
-    return place.exists() and read_settings(place).engine == "corosync"
+    config_file = config_path(None)
+    return config_file.exists() and read_settings(config_file).engine == "corosync"
 
 
 def _key_path() -> Path:
@@ -147,8 +147,8 @@ def _key_path() -> Path:
     Raises SettingsError if quorate.toml exists but is unusable, because falling back to the default could change the
     wrong file.
     """
-    place = config_path(None)
-    return Path(read_settings(place).key_file) if place.exists() else Path("/etc/quorate/authkey")
+    config_file = config_path(None)
+    return Path(read_settings(config_file).key_file) if config_file.exists() else Path("/etc/quorate/authkey")
 
 
 def _next_epoch(target: Path) -> int:

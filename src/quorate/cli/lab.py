@@ -23,7 +23,14 @@ from quorate.lab.stacks.configuration import FLOATING, first_configuration, nvpa
 
 
 FENCE_AGENT = "fence_laboratory"
-_KEPT = ("pcmk_host_list", "pcmk_host_map", "pcmk_host_check", "pcmk_delay_base", "pcmk_delay_max", "pcmk_action_limit")
+_KEPT_FENCE_PARAMETERS = (
+    "pcmk_host_list",
+    "pcmk_host_map",
+    "pcmk_host_check",
+    "pcmk_delay_base",
+    "pcmk_delay_max",
+    "pcmk_action_limit",
+)
 
 
 class RehearsalError(Exception):
@@ -31,12 +38,12 @@ class RehearsalError(Exception):
 
 
 def configuration_of(tree: etree._Element) -> etree._Element:
-    found = tree if tree.tag == "configuration" else tree.find("configuration")
-    if found is None:
+    configuration = tree if tree.tag == "configuration" else tree.find("configuration")
+    if configuration is None:
         raise RehearsalError(
             f"There is no <configuration> in the file, but <{tree.tag}>: make one with `cibadmin --query > FILE`"
         )
-    return found
+    return configuration
 
 
 def nodes_of(tree: etree._Element | None) -> tuple[str, ...]:
@@ -55,21 +62,21 @@ def rehearsed(tree: etree._Element, nodes: Sequence[str], real_agents: bool) -> 
     dummy services.
     """
     configuration = etree.fromstring(etree.tostring(configuration_of(tree)))
-    for known in _members(configuration):
-        if known.get("uname") not in nodes:
+    for member in _members(configuration):
+        if member.get("uname") not in nodes:
             raise RehearsalError(
-                f"The configuration has a node {known.get('uname')}, but --nodes does not: name them all"
+                f"The configuration has a node {member.get('uname')}, but --nodes does not: name them all"
             )
-        known.set("id", str(list(nodes).index(known.get("uname", "")) + 1))
+        member.set("id", str(list(nodes).index(member.get("uname", "")) + 1))
     for primitive in configuration.iter("primitive"):
         if primitive.get("class") == "stonith":
-            _switch(primitive, nodes)
+            _use_lab_fence_agent(primitive, nodes)
         elif not real_agents:
-            _stand_in(primitive)
+            _use_dummy_agent(primitive)
     return etree.tostring(configuration, encoding="unicode")
 
 
-def _switch(primitive: etree._Element, nodes: Sequence[str]) -> None:
+def _use_lab_fence_agent(primitive: etree._Element, nodes: Sequence[str]) -> None:
     """Make a fence device use the lab's agent. Parameters that the cluster reads are kept, and those of the original
     agent are dropped.
     """
@@ -77,7 +84,7 @@ def _switch(primitive: etree._Element, nodes: Sequence[str]) -> None:
     kept = {
         pair.get("name", ""): pair.get("value", "")
         for pair in primitive.findall("instance_attributes/nvpair")
-        if pair.get("name") in _KEPT
+        if pair.get("name") in _KEPT_FENCE_PARAMETERS
     }
     # It maps to plugs of the real device. In the lab, a plug is named after its node.
     if "pcmk_host_map" in kept:
@@ -90,12 +97,12 @@ def _switch(primitive: etree._Element, nodes: Sequence[str]) -> None:
     if "pcmk_host_list" not in kept:
         kept["pcmk_host_list"] = " ".join(nodes)
         kept.pop("pcmk_host_check", None)
-    _attributes(primitive, kept)
+    _replace_parameters(primitive, kept)
 
 
-def _stand_in(primitive: etree._Element) -> None:
-    above = [each.tag for each in primitive.iterancestors()]
-    promotable = "master" in above or any(
+def _use_dummy_agent(primitive: etree._Element) -> None:
+    ancestor_tags = [ancestor.tag for ancestor in primitive.iterancestors()]
+    promotable = "master" in ancestor_tags or any(
         pair.get("name") == "promotable" and pair.get("value", "").lower() in ("true", "yes", "on", "1", "y")
         for clone in primitive.iterancestors("clone")
         for pair in clone.findall("meta_attributes/nvpair")
@@ -103,10 +110,10 @@ def _stand_in(primitive: etree._Element) -> None:
     primitive.set("class", "ocf")
     primitive.set("provider", "heartbeat")
     primitive.set("type", "Stateful" if promotable else "Dummy")
-    _attributes(primitive, {})
+    _replace_parameters(primitive, {})
 
 
-def _attributes(primitive: etree._Element, values: dict[str, str]) -> None:
+def _replace_parameters(primitive: etree._Element, values: dict[str, str]) -> None:
     if "template" in primitive.attrib:
         del primitive.attrib["template"]
     for old in primitive.findall("instance_attributes"):
@@ -178,7 +185,7 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
     remember whether they run. Services that you add later are real ones. The nodes can read the files of this machine,
     but cannot change them. Each node has its own /etc, /var/lib, /var/log, /run and /tmp.
     """
-    configuration = _done(lambda: etree.parse(str(cib)).getroot()) if cib else None
+    configuration = _call_or_fail(lambda: etree.parse(str(cib)).getroot()) if cib else None
     names = tuple(nodes.split(",")) if nodes else nodes_of(configuration) or ("n1", "n2", "n3")
     stack = demonstration.STACKS[engine]()
     fail_on_problem(needs() or stack.missing())
@@ -204,12 +211,12 @@ def up(name: str, nodes: str | None, cib: Path | None, real_agents: bool, engine
         except BaseException:
             laboratory.close()
             raise
-        _say_what_next(name, plan)
+        _print_next_steps(name, plan)
 
-    _done(start)
+    _call_or_fail(start)
 
 
-def _say_what_next(name: str, plan: Plan) -> None:
+def _print_next_steps(name: str, plan: Plan) -> None:
     addresses = ", ".join(f"{node} is {plan.address(node)}" for node in plan.nodes)
     click.echo(f"The laboratory {name} is up: {addresses}, and {FLOATING} is free for a service. Look around with:")
     option, first = "" if name == NAME_DEFAULT else f" --name {name}", plan.nodes[0]
@@ -220,9 +227,9 @@ def _say_what_next(name: str, plan: Plan) -> None:
         (f"off{option} {first}", "its power is cut; on: it boots"),
         (f"down{option}", "ends the laboratory"),
     )
-    width = max(len(words) for words, _ in hints)
-    for words, what in hints:
-        click.echo(f"  {typed()} lab {words:<{width}}  # {what}")
+    width = max(len(arguments) for arguments, _ in hints)
+    for arguments, explanation in hints:
+        click.echo(f"  {typed()} lab {arguments:<{width}}  # {explanation}")
 
 
 @lab.command("list")
@@ -231,17 +238,17 @@ def list_() -> None:
     fail_on_problem(needs())
     up = left_up()
     for name in up:
-        laboratory = _done(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
+        laboratory = _call_or_fail(lambda name=name: Laboratory.named(name))  # type: ignore[misc]
         states = laboratory.order("state")["nodes"]
         click.echo(
-            f"{name}: " + ", ".join(f"{node} {_state(state, laboratory.plan)}" for node, state in states.items())
+            f"{name}: " + ", ".join(f"{node} {_format_state(state, laboratory.plan)}" for node, state in states.items())
         )
         laboratory.leave()
     if not up:
         click.echo(f"No laboratory is up: start one with `{typed()} lab up`", err=True)
 
 
-def _state(state: dict[str, Any], plan: Plan) -> str:
+def _format_state(state: dict[str, Any], plan: Plan) -> str:
     cut = " and ".join(plan.networks[number] for number in state["cut"])
     return ("on" if state["on"] else "off") + (f" (unplugged: {cut})" if cut else "")
 
@@ -253,9 +260,9 @@ def _state(state: dict[str, Any], plan: Plan) -> str:
 def enter(name: str, node: str, command: tuple[str, ...]) -> None:
     """Open a shell on NODE, or run COMMAND there."""
     command = command[command[:1] == ("--",) :]  # Accept a leading `--`, as `ssh` and `docker exec` do.
-    laboratory = _laboratory(name, node)
+    laboratory = _open_laboratory(name, node)
     argv = [
-        *_done(lambda: laboratory.enter_command(node)),
+        *_call_or_fail(lambda: laboratory.enter_command(node)),
         "sh",
         "-c",
         'cd; exec "$@"',
@@ -265,36 +272,36 @@ def enter(name: str, node: str, command: tuple[str, ...]) -> None:
     os.execvpe(argv[0], argv, {**laboratory.environment(), "TERM": os.environ.get("TERM", "dumb"), "PS1": f"{node}# "})
 
 
-def _on_nodes(name: str, help: str, told: str, act: Callable[[Laboratory, str], None]) -> None:
+def _add_node_command(name: str, help: str, message: str, operation: Callable[[Laboratory, str], None]) -> None:
     """Register a subcommand that applies `operation` to each given node and prints `message` for it."""
 
     @lab.command(name, help=help)
     @chosen
     @click.argument("nodes", metavar="NODE...", nargs=-1, required=True)
     def command(name: str, nodes: tuple[str, ...]) -> None:
-        laboratory = _laboratory(name, *nodes)
+        laboratory = _open_laboratory(name, *nodes)
 
-        def on_each() -> None:
+        def apply_to_nodes() -> None:
             for node in nodes:
-                act(laboratory, node)
-                click.echo(told.format(node=node), err=True)
+                operation(laboratory, node)
+                click.echo(message.format(node=node), err=True)
 
-        _done(on_each)
+        _call_or_fail(apply_to_nodes)
 
 
-_on_nodes(
+_add_node_command(
     "off",
     "Cut the power of each NODE, as if somebody pulled its plug. It stays off until `on`.",
     "{node} has no power. It stays off until you switch it on, also if the cluster orders a reboot.",
     Laboratory.unplug,
 )
-_on_nodes(
+_add_node_command(
     "on", "Switch on the power of each NODE, so that it boots.", "{node} has power, and boots.", Laboratory.power_on
 )
-_on_nodes(
+_add_node_command(
     "cut", "Unplug all network cables of each NODE.", "The network cables of {node} are unplugged.", Laboratory.cut
 )
-_on_nodes(
+_add_node_command(
     "heal",
     "Plug the network cables of each NODE in again.",
     "The network cables of {node} are plugged in.",
@@ -306,16 +313,16 @@ _on_nodes(
 @named
 def down(name: str) -> None:
     """Stop a test cluster and delete everything that belongs to it."""
-    _laboratory(name).close()
+    _open_laboratory(name).close()
     click.echo(f"The laboratory {name} is down.", err=True)
 
 
-def _laboratory(name: str, *nodes: str) -> Laboratory:
+def _open_laboratory(name: str, *nodes: str) -> Laboratory:
     fail_on_problem(needs())
     up = left_up()
     if nodes and name == NAME_DEFAULT and len(up) == 1:
         name = up[0]  # It is the only one that can be meant.
-    laboratory = _done(lambda: Laboratory.named(name))
+    laboratory = _call_or_fail(lambda: Laboratory.named(name))
     if unknown := next((node for node in nodes if node not in laboratory.plan.nodes), None):
         raise click.UsageError(
             f"there is no node {unknown} in the laboratory {name}, but {', '.join(laboratory.plan.nodes)}"
@@ -328,9 +335,9 @@ def fail_on_problem(problem: str | None) -> None:
         raise click.ClickException(problem)
 
 
-def _done(act: Callable[[], T]) -> T:
+def _call_or_fail(function: Callable[[], T]) -> T:
     """Call `function`, and turn the errors that it is expected to raise into command-line errors."""
     try:
-        return act()
+        return function()
     except (LaboratoryError, StackError, RehearsalError, etree.XMLSyntaxError, OSError) as error:
         raise click.ClickException(str(error)) from None

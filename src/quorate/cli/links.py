@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from quorate.tools.overview import describe_links
+from quorate.tools.overview import format_links
 
 from .status import colorize, fetch_status
 
@@ -15,5 +15,5 @@ from .status import colorize, fetch_status
 def links() -> None:
     """Show the state of the heartbeat links to each other node."""
     reply = fetch_status()
-    click.echo(colorize(describe_links(reply.links)), nl=False)
+    click.echo(colorize(format_links(reply.links)), nl=False)
     sys.exit(0 if all(link.up for link in reply.links) else 1)

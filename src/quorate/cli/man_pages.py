@@ -17,7 +17,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.tools.invocation import COMMANDS
 from quorate.tools.options import CommandOption, OptionTable
-from quorate.tools.pacemaker_commands import module_of
+from quorate.tools.pacemaker_commands import command_module
 from quorate.tools.shell import levels
 
 from .main import SUBCOMMANDS
@@ -49,13 +49,13 @@ class Page(msgspec.Struct, frozen=True, kw_only=True):
 
 def pages() -> list[Page]:
     """Return the pages of all commands, sorted by name."""
-    return sorted([*(_page(name) for name in COMMANDS), _quorate()], key=lambda page: page.name)
+    return sorted([*(_page(name) for name in COMMANDS), _quorate_page()], key=lambda page: page.name)
 
 
 def _page(name: str) -> Page:
     if name == "crm":
-        return _crm()
-    module = module_of(name)
+        return _crm_page()
+    module = command_module(name)
     table = getattr(module, "TABLE", None)
     if isinstance(table, OptionTable):
         shown = tuple(option for option in table.options if not option.hidden)
@@ -85,24 +85,26 @@ def _usage_options(text: str) -> Iterator[CommandOption]:
             yield CommandOption(names=names, text=match[4], value=(match[3] or "").strip("<>"))
         elif match := _LONG_LINE.match(line):
             yield CommandOption(names=(match[1],), text=match[3], value=match[2] or "")
-    told = {match[1] for line in text.splitlines() if (match := _USAGE_LINE.match(line))}
-    for letter in dict.fromkeys("".join(_IN_BRACKETS.findall(text))):
-        if letter not in told:
-            yield CommandOption(names=(letter,), text=f"See the usage, -{letter}")
+    described_flags = {match[1] for line in text.splitlines() if (match := _USAGE_LINE.match(line))}
+    for flag in dict.fromkeys("".join(_IN_BRACKETS.findall(text))):
+        if flag not in described_flags:
+            yield CommandOption(names=(flag,), text=f"See the usage, -{flag}")
 
 
-def _crm() -> Page:
+def _crm_page() -> Page:
     from quorate.tools.shell.main import USAGE
 
     root = levels.level(levels.ROOT)
-    words = {name: levels.level(name).summary for name in levels.top_levels()}
-    words |= {command.name: command.summary for command in root.commands if not command.hidden}
-    behind, details = {}, []
+    subcommands = {name: levels.level(name).summary for name in levels.top_levels()}
+    subcommands |= {command.name: command.summary for command in root.commands if not command.hidden}
+    nested_subcommands, details = {}, []
     for name in levels.top_levels():
         level = levels.level(name)
         shown = [command for command in level.commands if not command.hidden]
-        behind[name] = {alias: command.summary for command in shown for alias in (command.name, *command.aliases)}
-        behind[name] |= {below: levels.level(below).summary for below in level.sublevels}
+        nested_subcommands[name] = {
+            alias: command.summary for command in shown for alias in (command.name, *command.aliases)
+        }
+        nested_subcommands[name] |= {below: levels.level(below).summary for below in level.sublevels}
         for command in shown:
             example = f" Example: crm {command.example}" if command.example else ""
             details.append((f"{name} {command.name} {command.usage}".rstrip(), f"{command.summary}.{example}"))
@@ -111,20 +113,27 @@ def _crm() -> Page:
         summary="The shell of the cluster",
         usage="[OPTION ...] [LEVEL ...] [COMMAND [ARGUMENT ...]]",
         options=tuple(_usage_options(USAGE)),
-        words=words,
-        behind=behind,
+        words=subcommands,
+        behind=nested_subcommands,
         details=tuple(details),
     )
 
 
-def _quorate() -> Page:
+def _quorate_page() -> Page:
     commands = SUBCOMMANDS
-    words = {name: text for name, (_, _, text) in commands.items()}
-    behind = {name: below for name, (module, attribute, _) in commands.items() if (below := _below(module, attribute))}
+    subcommands = {name: text for name, (_, _, text) in commands.items()}
+    nested_subcommands = {
+        name: below
+        for name, (module, attribute, _) in commands.items()
+        if (below := _subcommands_of(module, attribute))
+    }
     details = [
-        each
-        for name, text in words.items()
-        for each in ((name, text), *((f"{name} {below}", help) for below, help in behind.get(name, {}).items()))
+        detail
+        for name, text in subcommands.items()
+        for detail in (
+            (name, text),
+            *((f"{name} {below}", help) for below, help in nested_subcommands.get(name, {}).items()),
+        )
     ]
     options = (
         CommandOption(names=("h", "help"), text="Show help options"),
@@ -135,41 +144,45 @@ def _quorate() -> Page:
         summary="Run and administer a high-availability cluster",
         usage="[OPTION ...] COMMAND [ARGUMENT ...]",
         options=options,
-        words=words,
-        behind=behind,
+        words=subcommands,
+        behind=nested_subcommands,
         details=tuple(details),
     )
 
 
-def _below(module: str, attribute: str) -> dict[str, str]:
+def _subcommands_of(module: str, attribute: str) -> dict[str, str]:
     """Return the subcommands of a click command as name -> short help. Empty if it is not a group."""
     command = getattr(importlib.import_module(module), attribute)
-    return {name: each.get_short_help_str(200) for name, each in getattr(command, "commands", {}).items()}
+    return {name: subcommand.get_short_help_str(200) for name, subcommand in getattr(command, "commands", {}).items()}
 
 
-def man(page: Page) -> str:
+def format_man_page(page: Page) -> str:
     first, _, rest = page.summary.partition("\n")
     lines = [
-        f'.TH {_roff(page.name).upper()} {SECTION} "" quorate "Cluster administration"',
+        f'.TH {_escape_roff(page.name).upper()} {SECTION} "" quorate "Cluster administration"',
         ".SH NAME",
-        f"{_roff(page.name)} \\- {_roff(first)}",
+        f"{_escape_roff(page.name)} \\- {_escape_roff(first)}",
         ".SH SYNOPSIS",
-        f".B {_roff(page.name)}",
-        _roff(page.usage),
+        f".B {_escape_roff(page.name)}",
+        _escape_roff(page.usage),
     ]
     if rest.strip():
-        lines += [".SH DESCRIPTION", _roff(" ".join(rest.split()))]
+        lines += [".SH DESCRIPTION", _escape_roff(" ".join(rest.split()))]
     if page.details:
         lines.append(".SH COMMANDS")
         for head, text in page.details:
-            lines += [".TP", f".B {_roff(head)}", _roff(text)]
+            lines += [".TP", f".B {_escape_roff(head)}", _escape_roff(text)]
     lines.append(".SH OPTIONS")
     group = ""
     for option in page.options:
         if option.group not in (group, "Options"):
             group = option.group
-            lines.append(f'.SS "{_roff(group)}"')
-        lines += [".TP", f".B {_roff(', '.join(_spelled(option)))}", _roff(" ".join(option.text.split()))]
+            lines.append(f'.SS "{_escape_roff(group)}"')
+        lines += [
+            ".TP",
+            f".B {_escape_roff(', '.join(_format_spellings(option)))}",
+            _escape_roff(" ".join(option.text.split())),
+        ]
     lines.append(".SH ENVIRONMENT")
     for name, text in ENVIRONMENT:
         lines += [".TP", f".B {name}", text]
@@ -180,18 +193,18 @@ def man(page: Page) -> str:
         "explains them.",
     ]
     if page.notes:
-        lines += [".SH NOTES", ".nf", *(_roff(line) for line in page.notes.splitlines()), ".fi"]
+        lines += [".SH NOTES", ".nf", *(_escape_roff(line) for line in page.notes.splitlines()), ".fi"]
     return "\n".join(lines) + "\n"
 
 
-def _spelled(option: CommandOption) -> list[str]:
+def _format_spellings(option: CommandOption) -> list[str]:
     """Return the option as in `-N NODE` and `--node=NODE`, without legacy aliases."""
     shorts = [f"-{n}" + (f" {option.value}" if option.value else "") for n in option.names if len(n) == 1][:1]
     longs = [f"--{n}" + (f"={option.value}" if option.value else "") for n in option.names if len(n) > 1][:1]
     return [*shorts, *longs]
 
 
-def _roff(text: str) -> str:
+def _escape_roff(text: str) -> str:
     plain = text.replace("\\", "\\e").replace("-", "\\-")
     return f"\\&{plain}" if plain.startswith((".", "'")) else plain
 
@@ -206,7 +219,7 @@ def _names(option: CommandOption) -> list[str]:
     return [name for name in option.names[:2] if name[0].isalnum()]
 
 
-def bash(page: Page) -> str:
+def format_bash_completion(page: Page) -> str:
     function = "_quorate_" + page.name.replace("-", "_")
     lines = [f"# Completion of {page.name} for bash", f"{function}()", "{", "    local cur=${COMP_WORDS[COMP_CWORD]}"]
     lines += [
@@ -224,29 +237,29 @@ def bash(page: Page) -> str:
             "    case $first in",
             f'        "") COMPREPLY=($(compgen -W "{" ".join(page.words)}" -- "$cur")) ;;',
         ]
-        for name, found in page.behind.items():
+        for name, subcommands in page.behind.items():
             lines.append(
-                f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(found)}" -- "$cur")) ;;'
+                f'        {name}) [ $COMP_CWORD -eq $((i + 1)) ] && COMPREPLY=($(compgen -W "{" ".join(subcommands)}" -- "$cur")) ;;'
             )
         lines.append("    esac")
     lines += ["}", f"complete -o default -F {function} {page.name}"]
     return "\n".join(lines) + "\n"
 
 
-def zsh(page: Page) -> str:
+def format_zsh_completion(page: Page) -> str:
     lines = [f"#compdef {page.name}", ""]
     if page.words:
         lines += [
             "local -a words_here",
             "if (( CURRENT == 2 )); then",
-            f"    words_here=({_described(page.words)})",
+            f"    words_here=({_format_zsh_commands(page.words)})",
             "    _describe -t commands command words_here",
             "fi",
         ]
-    for number, (name, found) in enumerate(page.behind.items()):
+    for number, (name, subcommands) in enumerate(page.behind.items()):
         lines += [
             f"{'if' if number == 0 else 'elif'} [[ $words[2] == {name} ]] && (( CURRENT == 3 )); then",
-            f"    words_here=({_described(found)})",
+            f"    words_here=({_format_zsh_commands(subcommands)})",
             "    _describe -t commands command words_here",
         ]
     if page.behind:
@@ -256,32 +269,32 @@ def zsh(page: Page) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _described(words: dict[str, str]) -> str:
-    return " ".join(f"'{_quiet(name)}:{_quiet(text)}'" for name, text in words.items())
+def _format_zsh_commands(summaries: dict[str, str]) -> str:
+    return " ".join(f"'{_strip_special_chars(name)}:{_strip_special_chars(text)}'" for name, text in summaries.items())
 
 
 def _zsh_option(option: CommandOption, name: str) -> str:
     flag = f"--{name}{'=' if option.value else ''}" if len(name) > 1 else f"-{name}"
-    value = f":{_quiet(option.value)}:" if option.value else ""
+    value = f":{_strip_special_chars(option.value)}:" if option.value else ""
     text = " ".join(option.text.split())
-    return f"'{flag}[{_quiet(text).replace('[', '(').replace(']', ')')}]{value}'"
+    return f"'{flag}[{_strip_special_chars(text).replace('[', '(').replace(']', ')')}]{value}'"
 
 
-def _quiet(text: str) -> str:
+def _strip_special_chars(text: str) -> str:
     return text.replace("'", "").replace(":", "").replace("\\", "")
 
 
-def fish(page: Page) -> str:
+def format_fish_completion(page: Page) -> str:
     lines = [f"# Completion of {page.name} for fish"]
     for name, text in page.words.items():
-        lines.append(f"complete -c {page.name} -n __fish_use_subcommand -f -a {name} -d '{_quiet(text)}'")
-    for first, found in page.behind.items():
-        for name, text in found.items():
+        lines.append(f"complete -c {page.name} -n __fish_use_subcommand -f -a {name} -d '{_strip_special_chars(text)}'")
+    for first, subcommands in page.behind.items():
+        for name, text in subcommands.items():
             seen = f"'__fish_seen_subcommand_from {first}'"
-            lines.append(f"complete -c {page.name} -n {seen} -f -a {name} -d '{_quiet(text)}'")
+            lines.append(f"complete -c {page.name} -n {seen} -f -a {name} -d '{_strip_special_chars(text)}'")
     for option in page.options:
         names = [f"-l {n}" if len(n) > 1 else f"-s {n}" for n in _names(option)]
-        text = _quiet(" ".join(option.text.split()))
+        text = _strip_special_chars(" ".join(option.text.split()))
         lines.append(
             f"complete -c {page.name} {' '.join(names)}{' -r' if option.value and not option.optional else ''} -d '{text}'"
         )
@@ -290,20 +303,20 @@ def fish(page: Page) -> str:
 
 def files() -> dict[str, str]:
     """Return the contents of all generated files, by path relative to `share`."""
-    found: dict[str, str] = {}
+    contents: dict[str, str] = {}
     for page in pages():
-        found[f"man/man{SECTION}/{page.name}.{SECTION}"] = man(page)
-        found[f"bash-completion/completions/{page.name}"] = bash(page)
-        found[f"zsh/site-functions/_{page.name}"] = zsh(page)
-        found[f"fish/vendor_completions.d/{page.name}.fish"] = fish(page)
-    return found
+        contents[f"man/man{SECTION}/{page.name}.{SECTION}"] = format_man_page(page)
+        contents[f"bash-completion/completions/{page.name}"] = format_bash_completion(page)
+        contents[f"zsh/site-functions/_{page.name}"] = format_zsh_completion(page)
+        contents[f"fish/vendor_completions.d/{page.name}.fish"] = format_fish_completion(page)
+    return contents
 
 
 def main(directory: str) -> None:
     for path, text in files().items():
-        place = Path(directory) / path
-        place.parent.mkdir(parents=True, exist_ok=True)
-        place.write_text(text)
+        target = Path(directory) / path
+        target.parent.mkdir(parents=True, exist_ok=True)
+        target.write_text(text)
 
 
 if __name__ == "__main__":

@@ -10,20 +10,29 @@ import click
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import mentions
 from quorate.model.fencing.advice import unfenceable_nodes
-from quorate.model.settings import Settings, text_of_file
+from quorate.model.settings import Settings, decode_file
 from quorate.model.settings import changes as change
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.text import written
+from quorate.model.settings.text import update_text
 from quorate.model.words import in_words
-from quorate.tools.changes.cluster import ChangedCluster, end_of, known_settings, show_table
-from quorate.tools.changes.proposal import Wishes, changing, check_removable, confirmed, propose, told
-from quorate.tools.enrolment.invite import hold
+from quorate.tools.changes.cluster import ChangedCluster, known_settings, link_endpoint, show_table
+from quorate.tools.changes.proposal import (
+    ChangeOptions,
+    ask_confirmation,
+    change_command,
+    check_removable,
+    propose,
+    run_reporting_errors,
+)
+from quorate.tools.enrolment.invite import run_invitation
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.overview import node_state
 from quorate.tools.staging import config_option
 
-_INVITED_MINUTES = 10
-_inviting = click.option("--invite/--no-invite", default=True, help="Wait until the new machine has fetched its files.")
+_INVITATION_MINUTES = 10
+_invite_option = click.option(
+    "--invite/--no-invite", default=True, help="Wait until the new machine has fetched its files."
+)
 
 
 @click.group()
@@ -36,21 +45,21 @@ def node() -> None:
 @config_option
 def list_nodes(as_json: bool, config: str | None) -> int:
     """Show each node with its id, votes, addresses and state."""
-    return told(lambda: show_table(_rows(config), as_json))
+    return run_reporting_errors(lambda: show_table(_rows(config), as_json))
 
 
 def _rows(config: str | None) -> list[dict[str, object]]:
     agreed, status = known_settings(config)
-    states = {} if status is None else {each.name: node_state(each) for each in status.nodes}
+    states = {} if status is None else {member.name: node_state(member) for member in status.nodes}
     return [
         {
-            "node": each.name,
-            "id": each.id,
-            "votes": each.votes,
-            "state": states.get(each.name, "not known" if status is None else "absent"),
-            **{link.name: end_of(link, each.name) for link in agreed.links},
+            "node": member.name,
+            "id": member.id,
+            "votes": member.votes,
+            "state": states.get(member.name, "not known" if status is None else "absent"),
+            **{link.name: link_endpoint(link, member.name) for link in agreed.links},
         }
-        for each in agreed.nodes
+        for member in agreed.nodes
     ]
 
 
@@ -58,72 +67,72 @@ def _rows(config: str | None) -> list[dict[str, object]]:
 @click.argument("name")
 @click.argument("addresses", metavar="ADDRESS[,ADDRESS...]")
 @click.option("--votes", type=int, default=1, show_default=True, help="How many votes the node has.")
-@_inviting
-@changing
-def add(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str, votes: int, invite: bool) -> int:
+@_invite_option
+@change_command
+def add(cluster: ChangedCluster, wishes: ChangeOptions, name: str, addresses: str, votes: int, invite: bool) -> int:
     """Add the node NAME.
 
     Give its address on each link. The command prints what to type on the new node."""
-    agreed = change.node_added(cluster.agreed, name, addresses.split(","), votes)
-    if propose(cluster, wishes, agreed, warnings=_unfenced(cluster, agreed, name)):
-        _welcome(cluster, agreed, name, invite)
+    agreed = change.add_node(cluster.agreed, name, addresses.split(","), votes)
+    if propose(cluster, wishes, agreed, warnings=_fencing_warnings(cluster, agreed, name)):
+        _invite_node(cluster, agreed, name, invite)
     return Exit.OK
 
 
-def _unfenced(cluster: ChangedCluster, agreed: Agreed, name: str) -> Iterator[str]:
+def _fencing_warnings(cluster: ChangedCluster, agreed: Agreed, name: str) -> Iterator[str]:
     """Yield a warning if no fence device covers the new node, with the commands that fix it."""
     cib = _cib(cluster)
     nodes = cib.section("nodes")
     assert nodes is not None
     known = {element.get("uname") for element in nodes.iterchildren("node")}
     if name not in known:
-        identity = next(node.id for node in agreed.nodes if node.name == name)
-        nodes.append(nodes.makeelement("node", {"id": str(identity), "uname": name}))
+        node_id = next(node.id for node in agreed.nodes if node.name == name)
+        nodes.append(nodes.makeelement("node", {"id": str(node_id), "uname": name}))
         cib.touch()
-    for found in unfenceable_nodes(cib, int(time.time()), has_watchdogs=agreed.watchdog_ms > 0):
-        if found.node == name:
-            yield f"{name} cannot be fenced yet: {in_words(found.why)}; {in_words(found.remedy)}: {' ; '.join(found.lines)}"
+    for unfenceable in unfenceable_nodes(cib, int(time.time()), has_watchdogs=agreed.watchdog_ms > 0):
+        if unfenceable.node == name:
+            yield f"{name} cannot be fenced yet: {in_words(unfenceable.why)}; {in_words(unfenceable.remedy)}: {' ; '.join(unfenceable.lines)}"
 
 
 def _cib(cluster: ChangedCluster) -> Cib:
     return Cib.parse(cluster.status().cib or b"")
 
 
-def _welcome(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -> None:
+def _invite_node(cluster: ChangedCluster, agreed: Agreed, name: str, invite: bool) -> None:
     """Wait for the new machine to fetch its files or, if `invite` is false, print how to invite it later."""
     if not invite:
         click.echo(f"Next: `quorate invite {name}` prints the line for the new machine.")
     else:
-        text = written(text_of_file(cluster.path.read_bytes(), str(cluster.path)), agreed)
-        hold(Settings.parse(text, str(cluster.path)), text, [name], _INVITED_MINUTES)
+        text = update_text(decode_file(cluster.path.read_bytes(), str(cluster.path)), agreed)
+        run_invitation(Settings.parse(text, str(cluster.path)), text, [name], _INVITATION_MINUTES)
 
 
 @node.command()
 @click.argument("name")
 @click.argument("addresses", metavar="[ADDRESS[,ADDRESS...]]", required=False)
-@_inviting
-@changing
-def replace(cluster: ChangedCluster, wishes: Wishes, name: str, addresses: str | None, invite: bool) -> int:
+@_invite_option
+@change_command
+def replace(cluster: ChangedCluster, wishes: ChangeOptions, name: str, addresses: str | None, invite: bool) -> int:
     """Replace the machine of the node NAME with a new one that has an empty disk."""
     agreed = cluster.agreed
-    _require(agreed, name)
-    if name in cluster.here:
+    _require_node(agreed, name)
+    if name in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; stop it first: quorate stop --node {name}")
-    cluster.check_gone(name, wishes.force)
+    cluster.check_replaceable(name, wishes.force)
     if addresses:
-        agreed = change.node_moved(agreed, name, addresses.split(","))
-    if agreed.says_the_same(cluster.agreed):
+        agreed = change.set_node_addresses(agreed, name, addresses.split(","))
+    if agreed.is_equivalent(cluster.agreed):
         click.echo(f"A new machine takes the place of {name}, with its name, id and addresses.")
         click.echo("The former one must never be started again: it has the cluster's key, and this name.")
-        if wishes.dry_run or not confirmed(wishes, f"Invite the new {name}?"):
+        if wishes.dry_run or not ask_confirmation(wishes, f"Invite the new {name}?"):
             return Exit.OK
     elif not propose(cluster, wishes, agreed):
         return Exit.OK
-    _welcome(cluster, agreed, name, invite)
+    _invite_node(cluster, agreed, name, invite)
     return Exit.OK
 
 
-def _require(agreed: Agreed, name: str) -> None:
+def _require_node(agreed: Agreed, name: str) -> None:
     names = [node.name for node in agreed.nodes]
     if name not in names:
         raise CommandFailed(Exit.NOSUCH, f"there is no node {name}; there are {', '.join(names)}")
@@ -132,27 +141,27 @@ def _require(agreed: Agreed, name: str) -> None:
 @node.command()
 @click.argument("name")
 @click.option("--stop", is_flag=True, help="If the node runs, move its services away and stop it first.")
-@changing
-def remove(cluster: ChangedCluster, wishes: Wishes, name: str, stop: bool) -> int:
+@change_command
+def remove(cluster: ChangedCluster, wishes: ChangeOptions, name: str, stop: bool) -> int:
     """Remove the node NAME from the cluster for good."""
-    agreed = change.node_removed(cluster.agreed, name)
+    agreed = change.remove_node(cluster.agreed, name)
     if name == cluster.settings.node:
         others = ", ".join(node.name for node in agreed.nodes)
         remedy = f"type this on one that stays ({others}), or `quorate leave --forget` here"
         raise CommandFailed(Exit.USAGE, f"{name} is this very node; {remedy}")
-    is_up = name in cluster.here
+    is_up = name in cluster.online_nodes
     if is_up and not stop:
         raise CommandFailed(Exit.TEMPFAIL, f"{name} is up; --stop empties and stops it first")
     if is_up:
         check_removable(cluster, name)
-    left = mentions(_cib(cluster), name)
+    references = mentions(_cib(cluster), name)
     if not propose(cluster, wishes, agreed, before=(lambda: _stop(cluster, name)) if is_up else None):
         return Exit.OK
-    meant = [each for each in left if each.is_meant]
-    if meant:
+    definite = [mention for mention in references if mention.is_meant]
+    if definite:
         click.echo(f"These still name {name}; `crm configure edit` shows them:")
-        for each in meant:
-            click.echo(f"  {in_words(each.what)} {each.id}")
+        for mention in definite:
+            click.echo(f"  {in_words(mention.what)} {mention.id}")
     return Exit.OK
 
 
@@ -164,15 +173,18 @@ def _stop(cluster: ChangedCluster, name: str) -> None:
 @node.command()
 @click.argument("former", metavar="OLD")
 @click.argument("name", metavar="NEW")
-@changing
-def rename(cluster: ChangedCluster, wishes: Wishes, former: str, name: str) -> int:
+@change_command
+def rename(cluster: ChangedCluster, wishes: ChangeOptions, former: str, name: str) -> int:
     """Rename the node OLD to NEW. The node must be stopped."""
-    agreed = change.node_renamed(cluster.agreed, former, name)
-    if former in cluster.here:
+    agreed = change.rename_node(cluster.agreed, former, name)
+    if former in cluster.online_nodes:
         raise CommandFailed(Exit.TEMPFAIL, f"{former} is up; stop it first: quorate stop --node {former}")
-    others = [each for each in mentions(_cib(cluster), former) if not each.is_meant]
-    warnings = [f"{each.id}: {in_words(each.what)} is left as it is; see whether the node is meant" for each in others]
-    warnings += _owners(agreed, former, name)
+    uncertain = [mention for mention in mentions(_cib(cluster), former) if not mention.is_meant]
+    warnings = [
+        f"{mention.id}: {in_words(mention.what)} is left as it is; see whether the node is meant"
+        for mention in uncertain
+    ]
+    warnings += _lock_owner_warnings(agreed, former, name)
     if propose(cluster, wishes, agreed, warnings=warnings):
         click.echo(
             f"{former} is {name} from its next start on; give the machine that name, too: hostnamectl set-hostname {name}"
@@ -180,7 +192,7 @@ def rename(cluster: ChangedCluster, wishes: Wishes, former: str, name: str) -> i
     return Exit.OK
 
 
-def _owners(agreed: Agreed, former: str, name: str) -> Iterator[str]:
+def _lock_owner_warnings(agreed: Agreed, former: str, name: str) -> Iterator[str]:
     """Yield a warning for each lock arbiter that knows the node by its old name.
 
     A lock service grants the lock only to the names in its own file, and the renamed node first asks for it when the

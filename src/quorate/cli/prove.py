@@ -13,16 +13,16 @@ import click
 import msgspec
 
 from quorate.analysis.proof import pictures
-from quorate.analysis.proof.cases import cases, pairs
-from quorate.analysis.proof.children import carried_out
+from quorate.analysis.proof.cases import all_cases, pair_cases
+from quorate.analysis.proof.children import run_forked
 from quorate.analysis.proof.configured import guests
-from quorate.analysis.proof.inputs import Inputs, NothingToProve, read, read_other
-from quorate.analysis.proof.proof import NO_FAULT, Proof, formed, prove
-from quorate.analysis.proof.remedies import Remedy, remedies
-from quorate.analysis.proof.runs import CaseRun, decoded, encoded, play
-from quorate.analysis.proof.text import comparison, differences, lines, remark, row
+from quorate.analysis.proof.inputs import Inputs, NothingToProve, read_inputs, read_other
+from quorate.analysis.proof.proof import NO_FAULT, Proof, form_cluster, prove
+from quorate.analysis.proof.remedies import Remedy, find_remedies
+from quorate.analysis.proof.runs import CaseRun, decode_run, encode_run, simulate_case
+from quorate.analysis.proof.text import differences, format_comparison, format_proof, format_row, remark
 from quorate.analysis.proof.times import Times
-from quorate.analysis.proof.verdicts import Verdict, Word, store_effects
+from quorate.analysis.proof.verdicts import FaultOutcome, Verdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.harmless import one_line
 from quorate.model.settings import SettingsError
@@ -37,15 +37,18 @@ def exit_code(inputs: Inputs, proof: Proof) -> int:
     A single fault that ends badly, or would if the services ran on other nodes, is unsafe. A double fault that does is
     only a warning.
     """
-    found = proof.verdicts
+    verdicts = proof.verdicts
     if any(
-        each.word is Word.UNSAFE or (each.count == 1 and (each.is_grave or each.worst.unfenced or each.worst.astray))
-        for each in found
+        verdict.word is FaultOutcome.UNSAFE
+        or (verdict.count == 1 and (verdict.is_grave or verdict.worst.unfenced or verdict.worst.astray))
+        for verdict in verdicts
     ):
         return UNSAFE
-    if inputs.not_simulated or any(each.problem for each in proof.verdicts):
+    if inputs.not_simulated or any(verdict.problem for verdict in proof.verdicts):
         return UNSEEN
-    return WARNED if inputs.crowded or any(each.word >= Word.AT_RISK for each in proof.verdicts) else SOUND
+    return (
+        WARNED if inputs.crowded or any(verdict.word >= FaultOutcome.AT_RISK for verdict in proof.verdicts) else SOUND
+    )
 
 
 @click.command(
@@ -97,94 +100,96 @@ def command(
     if sum((case is not None, old is not None, is_json)) > 1:
         raise click.UsageError("--show, --against and --json exclude each other")
     try:
-        inputs = read(config, file)
+        inputs = read_inputs(config, file)
         if case is not None:
-            proof, run, told = story(inputs, case)
-            _draw(picture, lambda: pictures.time_line(proof, run))
+            proof, run, output = show_case(inputs, case)
+            _write_picture(picture, lambda: pictures.time_line(proof, run))
         elif old is not None:
-            return _compared(inputs, read_other(inputs, old))
+            return _compare(inputs, read_other(inputs, old))
         else:
             proof = prove(inputs.settings, inputs.cib, in_pairs=in_pairs, recorded=inputs.recorded)
-            found = {} if in_pairs else remedies(inputs, proof)
-            _draw(picture, lambda: pictures.table(proof))
-            told = (
-                [as_json(inputs, proof, found, exit_code(inputs, proof))]
+            fixes = {} if in_pairs else find_remedies(inputs, proof)
+            _write_picture(picture, lambda: pictures.table(proof))
+            output = (
+                [as_json(inputs, proof, fixes, exit_code(inputs, proof))]
                 if is_json
-                else lines(inputs, proof, found, verbose=verbose)
+                else format_proof(inputs, proof, fixes, verbose=verbose)
             )
     except SettingsError as error:
-        return _nothing(str(mistake) for mistake in error.mistakes)
+        return _report_errors(str(problem) for problem in error.mistakes)
     except NothingToProve as error:
-        return _nothing(error.args)
-    click.echo("\n".join(told) if is_json else "\n".join(map(one_line, told)))
+        return _report_errors(error.args)
+    click.echo("\n".join(output) if is_json else "\n".join(map(one_line, output)))
     return exit_code(inputs, proof)
 
 
-def _draw(file: str | None, made: Callable[[], bytes]) -> None:
+def _write_picture(file: str | None, render: Callable[[], bytes]) -> None:
     """Write the picture, if a file is given. Raises NothingToProve if it cannot be written."""
     if file is None:
         return
     try:
         with open(file, "wb") as target:
-            target.write(made())
+            target.write(render())
     except OSError as error:
         raise NothingToProve(f"{file}: {error.strerror}") from None
 
 
-def _compared(new: Inputs, old: Inputs) -> int:
-    proofs = [prove(each.settings, each.cib, recorded=each.recorded) for each in (old, new)]
-    click.echo("\n".join(map(one_line, comparison(*proofs))))
+def _compare(new: Inputs, old: Inputs) -> int:
+    proofs = [prove(inputs.settings, inputs.cib, recorded=inputs.recorded) for inputs in (old, new)]
+    click.echo("\n".join(map(one_line, format_comparison(*proofs))))
     worse, _ = differences(*proofs)
-    if any(each.is_grave and each.count == 1 for each in worse):
+    if any(verdict.is_grave and verdict.count == 1 for verdict in worse):
         return UNSAFE
-    if not all(each.is_played for proof in proofs for each in proof.verdicts):
+    if not all(verdict.is_simulated for proof in proofs for verdict in proof.verdicts):
         return UNSEEN
     return WARNED if worse else SOUND
 
 
-def _nothing(sentences: Iterable[str]) -> int:
-    for sentence in sentences:
-        click.echo(f"error: {one_line(sentence)}", err=True)
+def _report_errors(messages: Iterable[str]) -> int:
+    for message in messages:
+        click.echo(f"error: {one_line(message)}", err=True)
     return UNSEEN
 
 
-def story(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
+def show_case(inputs: Inputs, case: str) -> tuple[Proof, CaseRun, list[str]]:
     """Simulate one case, and return its proof, its worst run and the output lines. Raises NothingToProve for an unknown
     case.
     """
     proof = prove(
         inputs.settings,
         inputs.cib,
-        chosen=lambda fault: fault.id == case,
+        select=lambda fault: fault.id == case,
         in_pairs="-" in case,
         recorded=inputs.recorded,
     )
-    found = [each for each in proof.verdicts if each.id == case]
-    if not found:
+    matching = [verdict for verdict in proof.verdicts if verdict.id == case]
+    if not matching:
         raise NothingToProve(f"there is no fault {case!r} here; `quorate prove --json` lists them")
-    each = found[0]
-    run = each.worst if each.text == NO_FAULT else _again(inputs, each)
-    return proof, run, [*_told(inputs, each, run, proof)]
+    verdict = matching[0]
+    run = verdict.worst if verdict.text == NO_FAULT else _again(inputs, verdict)
+    return proof, run, [*_told(inputs, verdict, run, proof)]
 
 
-def _again(inputs: Inputs, each: Verdict) -> CaseRun:
+def _again(inputs: Inputs, verdict: Verdict) -> CaseRun:
     """Simulate the worst run of a verdict again, this time recording its timeline."""
 
     def work() -> bytes:
-        cluster, _ = formed(inputs.settings, inputs.cib, inputs.recorded)
-        known = cases(cluster)
+        cluster, _ = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
+        single_faults = all_cases(cluster)
         fault = next(
-            fault for fault in (pairs(known, cluster.nodes) if "-" in each.id else known) if fault.id == each.id
+            fault
+            for fault in (pair_cases(single_faults, cluster.nodes) if "-" in verdict.id else single_faults)
+            if fault.id == verdict.id
         )
-        return encoded(play(cluster, fault, each.worst.seed, traced=True))
+        return encode_run(simulate_case(cluster, fault, verdict.worst.seed, traced=True))
 
-    return next(decoded(data) for _, data in carried_out([work], 1))
+    return next(decode_run(data) for _, data in run_forked([work], 1))
 
 
-def _told(inputs: Inputs, each: Verdict, run: CaseRun, proof: Proof) -> Iterator[str]:
-    yield row(each, proof)
+def _told(inputs: Inputs, verdict: Verdict, run: CaseRun, proof: Proof) -> Iterator[str]:
+    yield format_row(verdict, proof)
     digests = f"configuration {inputs.cib.config_digest()[:12]}, settings {inputs.settings.digest()[:12]}"
-    yield f"{each.id}, seed {run.seed}, {digests}, run {run.digest:08x}"
+    yield f"{verdict.id}, seed {run.seed}, {digests}, run {run.digest:08x}"
     width = max((len(line.who) for line in run.story), default=0)
     for line in run.story:
         yield f"{line.ms / 1000:+8.1f} s  {line.who:<{width}}  {line.text}"
@@ -199,41 +204,41 @@ def as_json(inputs: Inputs, proof: Proof, remedies: dict[str, Remedy], exit_code
             "remote_nodes": [*remote_nodes(inputs.cib), *guests(inputs.cib).values()],
             "exit_code": exit_code,
             "services": [
-                {"name": name, "times": "measured" if times.knows(name) else "assumed"} for name in proof.services
+                {"name": name, "times": "measured" if times.is_measured(name) else "assumed"} for name in proof.services
             ],
-            "faults": [_fault(each, proof, remedies.get(each.id)) for each in proof.verdicts],
+            "faults": [_fault(verdict, proof, remedies.get(verdict.id)) for verdict in proof.verdicts],
             "store": [
                 {
-                    "fault": each.fault.id,
-                    "lost": each.lost,
-                    "seconds": None if each.ms is None else round(each.ms / 1000, 1),
+                    "fault": effect.fault.id,
+                    "lost": effect.lost,
+                    "seconds": None if effect.ms is None else round(effect.ms / 1000, 1),
                 }
-                for each in store_effects(inputs.settings.store.nodes, proof.verdicts)
+                for effect in store_effects(inputs.settings.store.nodes, proof.verdicts)
             ],
             "promises": msgspec.to_builtins(inputs.promises),
             "not_simulated": list(inputs.not_simulated),
-            "too_full": [each.plain() for each in inputs.crowded],
-            "powerless_devices": [{"devices": list(each.devices), "why": each.text} for each in inputs.powerless],
+            "too_full": [node.to_dict() for node in inputs.crowded],
+            "powerless_devices": [{"devices": list(broken.devices), "why": broken.text} for broken in inputs.powerless],
         },
         indent=2,
     )
 
 
-def _fault(each: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
+def _fault(verdict: Verdict, proof: Proof, remedy: Remedy | None) -> dict[str, Any]:
     return {
-        "id": each.id,
-        "fault": each.text,
-        "kind": each.kind,
-        "faults_at_once": each.count,
-        "verdict": each.word.name.lower().replace("_", "-") if each.is_played else "not-played",
-        "seconds": round(each.seconds, 1),
-        "services": list(each.services),
-        "outages": {name: round(ms / 1000, 1) for name, ms in each.worst.away_ms.items()},
-        "fenced": sorted(each.worst.fenced),
-        "self_fenced": list(each.worst.struck),
-        "runs": each.runs,
-        "runs_so": each.times,
-        "why": in_words(remark(each, proof)),
+        "id": verdict.id,
+        "fault": verdict.text,
+        "kind": verdict.kind,
+        "faults_at_once": verdict.count,
+        "verdict": verdict.word.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",
+        "seconds": round(verdict.seconds, 1),
+        "services": list(verdict.services),
+        "outages": {name: round(ms / 1000, 1) for name, ms in verdict.worst.away_ms.items()},
+        "fenced": sorted(verdict.worst.fenced),
+        "self_fenced": list(verdict.worst.struck),
+        "runs": verdict.runs,
+        "runs_so": verdict.times,
+        "why": in_words(remark(verdict, proof)),
         "remedy": list(remedy.lines) if remedy is not None else [],
-        "problem": each.problem,
+        "problem": verdict.problem,
     }

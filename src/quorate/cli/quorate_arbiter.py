@@ -23,7 +23,7 @@ from quorate.host.arbiters import tls
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 
-from .wrapper import carry_out, read_or_end
+from .wrapper import carry_out, load_or_exit
 
 CERTIFICATE_DAYS = 30
 VALID_DAYS = 3650  # the validity of the certificate that `init` creates
@@ -65,7 +65,7 @@ _config = click.option(
 @_config
 def run(path: Path) -> int:
     """Serve until stopped by a signal."""
-    configuration = read_or_end(load, path)
+    configuration = load_or_exit(load, path)
     from quorate.arbiter_servers.lock_service import server
     from quorate.arbiter_servers.lock_service.store import StoreError
 
@@ -82,7 +82,7 @@ def run(path: Path) -> int:
 @_config
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
-    configuration = read_or_end(load, path)
+    configuration = load_or_exit(load, path)
     errors = list(_errors(configuration))
     warnings = [] if errors else list(_warnings(configuration))
     for text in errors:
@@ -122,10 +122,10 @@ def _errors(configuration: ArbiterConfig) -> Iterator[str]:
             server.bind(address, 0).close()
         except OSError as error:
             yield f"{key}.address: {address} is no address of this machine ({error.strerror}); choose one that `ip address` shows"
-    place = Path(configuration.state_dir)
-    parent = next((each for each in (place, *place.parents) if each.exists()), Path("/"))
+    state_dir = Path(configuration.state_dir)
+    parent = next((directory for directory in (state_dir, *state_dir.parents) if directory.exists()), Path("/"))
     if configuration.store == "sqlite" and not os.access(parent, os.W_OK | os.X_OK):
-        yield f"state_dir: {place} cannot be made or written; run as its owner or choose another"
+        yield f"state_dir: {state_dir} cannot be made or written; run as its owner or choose another"
 
 
 def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
@@ -138,7 +138,8 @@ def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
         yield "listen.insecure: tokens can be read on the way; give certificate and key"
     etcd = configuration.etcd
     if etcd.user and any(
-        urlsplit(each).scheme == "http" and not _is_here(urlsplit(each).hostname or "") for each in etcd.endpoints
+        urlsplit(endpoint).scheme == "http" and not _is_loopback(urlsplit(endpoint).hostname or "")
+        for endpoint in etcd.endpoints
     ):
         yield "etcd.endpoints: the password can be read on the way; use https"
     for key, path in (
@@ -158,7 +159,7 @@ def _warnings(configuration: ArbiterConfig) -> Iterator[str]:
                 yield f"plain.clients: {client.name} is a network of {count} addresses: anyone in it may take the lock"
 
 
-def _is_here(host: str) -> bool:
+def _is_loopback(host: str) -> bool:
     return host == "localhost" or host == "::1" or host.startswith("127.")
 
 
@@ -211,24 +212,24 @@ def init(path: Path, client: str, address: str, state_dir: str, names: tuple[str
         SqliteStore(Path(configuration.state_dir), is_first=True).close()
     except StoreError as error:
         click.echo(f"warning: {error}", err=True)
-    click.echo(f"{path}: written. {_first_certificate(configuration.listen, names)}", err=True)
+    click.echo(f"{path}: written. {_ensure_certificate(configuration.listen, names)}", err=True)
     click.echo(f"The token of {client}, for its token_file (mode 0600), shown only now:", err=True)
     click.echo(token)
     return 0
 
 
-def _first_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
+def _ensure_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
     """Create a self-signed certificate unless one exists, and return a message that says what to do next."""
     if Path(listen.certificate).exists() or Path(listen.key).exists():
         return f"It uses {listen.certificate}, which was there; next: `quorate-arbiter check`."
-    known = [socket.gethostname()] + ([] if listen.address in ("0.0.0.0", "::") else [listen.address])
-    chosen = names or tuple(known)
+    default_names = [socket.gethostname()] + ([] if listen.address in ("0.0.0.0", "::") else [listen.address])
+    subject_names = names or tuple(default_names)
     try:
-        write_certificate(Path(listen.certificate), Path(listen.key), chosen)
+        write_certificate(Path(listen.certificate), Path(listen.key), subject_names)
     except (OSError, ValueError) as error:
-        return f"No certificate could be made for {', '.join(chosen)} ({error}): give it certificate and key, then `quorate-arbiter check`."
+        return f"No certificate could be made for {', '.join(subject_names)} ({error}): give it certificate and key, then `quorate-arbiter check`."
     return (
-        f"{listen.certificate}: made for {', '.join(chosen)}; copy it to the nodes (server_ca, for the resource ca_file). "
+        f"{listen.certificate}: made for {', '.join(subject_names)}; copy it to the nodes (server_ca, for the resource ca_file). "
         "Next: `quorate-arbiter check`."
     )
 
@@ -240,11 +241,11 @@ def write_certificate(certificate: Path, key: Path, names: Sequence[str]) -> Non
     """
     from quorate.host.web.certificate import make  # the running service needs no X.509 library
 
-    made = make(
+    pair = make(
         "quorate-arbiter", VALID_DAYS, clock.wall(), names=names, signs_others=True
     )  # clients also use it as their certificate authority
-    atomic_file.create(key, made.key.encode(), 0o600)
-    atomic_file.create(certificate, made.certificate.encode(), 0o644)
+    atomic_file.create(key, pair.key.encode(), 0o600)
+    atomic_file.create(certificate, pair.certificate.encode(), 0o644)
 
 
 @arbiter.command()

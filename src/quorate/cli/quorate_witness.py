@@ -25,7 +25,7 @@ from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 from quorate.model.untrusted import decode_json
 
-from .wrapper import carry_out, read_or_end
+from .wrapper import carry_out, load_or_exit
 
 
 def load(path: Path) -> WitnessConfig:
@@ -35,12 +35,12 @@ def load(path: Path) -> WitnessConfig:
             mode = os.fstat(file.fileno()).st_mode
             data = file.read(FILE_BYTES_MAX + 1)
     except OSError as error:
-        what, remedy = f"cannot be read ({error.strerror})", "`quorate-witness example` prints one to begin with"
+        problem, remedy = f"cannot be read ({error.strerror})", "`quorate-witness example` prints one to begin with"
     else:
         if not mode & 0o077:
             return config.parse(data, str(path))
-        what, remedy = "others may read it, and it names power switches", f"chmod 600 {path}"
-    raise SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
+        problem, remedy = "others may read it, and it names power switches", f"chmod 600 {path}"
+    raise SettingsError([Mistake(source=str(path), line=0, key="", what=problem, remedy=remedy)])
 
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
@@ -65,7 +65,7 @@ _config = click.option(
 @_config
 def run(path: Path) -> int:
     """Serve until stopped by a signal."""
-    configuration = read_or_end(load, path)
+    configuration = load_or_exit(load, path)
     from quorate.arbiter_servers.lock_service.store import StoreError
     from quorate.arbiter_servers.witness import server
     from quorate.arbiter_servers.witness.power import Switchboard
@@ -87,7 +87,7 @@ def run(path: Path) -> int:
 @_config
 def check(path: Path) -> int:
     """Explain what is wrong with the configuration file on this machine."""
-    configuration = read_or_end(load, path)
+    configuration = load_or_exit(load, path)
     errors = list(_errors(configuration))
     for text in errors:
         click.echo(f"error: {path}: {text}", err=True)
@@ -120,9 +120,9 @@ def _errors(configuration: WitnessConfig) -> Iterator[str]:
 
 def _warnings(configuration: WitnessConfig) -> Iterator[str]:
     for cluster in configuration.clusters:
-        bare = [node.name for node in cluster.nodes if not node.power]
-        if bare:
-            yield f"cluster {cluster.name}: no power switch for {', '.join(bare)}: the witness cannot cut them"
+        without_device = [node.name for node in cluster.nodes if not node.power]
+        if without_device:
+            yield f"cluster {cluster.name}: no power switch for {', '.join(without_device)}: the witness cannot cut them"
 
 
 @witness.command()
@@ -135,11 +135,11 @@ def example() -> int:
 @witness.command()
 def token() -> int:
     """Make a token for one node, and the line for the configuration file."""
-    made = access.new_token()
+    secret = access.new_token()
     click.echo("The token, for the node's token_file (mode 0600):", err=True)
-    click.echo(made)
+    click.echo(secret)
     click.echo("In witness.toml, under that node:", err=True)
-    click.echo(f'token_sha256 = "{access.token_hash(made)}"')
+    click.echo(f'token_sha256 = "{access.token_hash(secret)}"')
     return 0
 
 
@@ -149,9 +149,9 @@ def show(path: Path) -> int:
     """Show the grants and power cuts, the newest last."""
     from quorate.arbiter_servers.witness import record
 
-    configuration = read_or_end(load, path)
+    configuration = load_or_exit(load, path)
     try:
-        lines = record.last(Path(configuration.state_dir))
+        lines = record.last_lines(Path(configuration.state_dir))
     except FileNotFoundError:
         click.echo("nothing has been granted or cut")
         return 0
@@ -160,10 +160,10 @@ def show(path: Path) -> int:
         return ExitCode.ERROR
     for line in lines:
         try:
-            told = decode_json(line)
-            at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.pop("at")))
-            head = f"{at} {told.pop('cluster')} {told.pop('what')}"
-            click.echo(one_line(f"{head} " + " ".join(f"{key}={value}" for key, value in told.items())))
+            entry = decode_json(line)
+            timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(entry.pop("at")))
+            head = f"{timestamp} {entry.pop('cluster')} {entry.pop('what')}"
+            click.echo(one_line(f"{head} " + " ".join(f"{key}={value}" for key, value in entry.items())))
         except (ValueError, KeyError, AttributeError, TypeError):
             click.echo(one_line(line))
     return 0

@@ -22,8 +22,8 @@ from quorate.model.reports import ExitCode
 
 from .wrapper import config_option
 
-_LOOK_SECONDS = 0.1
-_STEP_NS = 300 * SECOND  # no step of a reload takes this long
+_POLL_SECONDS = 0.1
+_STEP_TIMEOUT_NS = 300 * SECOND  # no step of a reload takes this long
 _OLD = (
     "The quorate that runs here cannot be replaced while it runs: it is older than `quorate reload`. Upgrade this node with maintenance "
     "once (docs/upgrade.md)"
@@ -47,30 +47,32 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
     node is lost, and while another node is reloaded. If the installed version cannot take over, it says why and changes nothing."""
     from quorate.supervisor import reloading, trial  # these load the whole program
 
-    from .good_moment import GoodMoment
+    from .good_moment import ReloadLock
 
     path = places.config_path(config).absolute()
     try:
         run = places.places(node_settings(path)).run
-        running = reloading.told(run)
-        holder = _holder(run)
+        running = reloading.read_status(run)
+        supervisor_pid = _supervisor_pid(run)
         if last_exit.waiting_supervisor(run):
             raise ReloadFailed(
                 "quorate waits for a heartbeat link on this node, and runs nothing; restart it: systemctl restart quorate"
             )
-        if running is None or running.process != holder:
+        if running is None or running.process != supervisor_pid:
             raise ReloadFailed(
-                _OLD if holder else "quorate does not run on this node; start it: systemctl start quorate"
+                _OLD if supervisor_pid else "quorate does not run on this node; start it: systemctl start quorate"
             )
-        chosen = trial.examine(path, running.format)
-        moment = GoodMoment(places.places(chosen), chosen, lambda text: click.echo(text, err=True))
-        moment.claim() if force else moment.take(timeout_s)
+        checked_settings = trial.examine(path, running.format)
+        reload_lock = ReloadLock(
+            places.places(checked_settings), checked_settings, lambda text: click.echo(text, err=True)
+        )
+        reload_lock.claim() if force else reload_lock.acquire(timeout_s)
         try:
-            problems = _carry_out(run, running.process)
-            moment.settle()
+            problems = _request_reload(run, running.process)
+            reload_lock.wait_for_probes()
         finally:
-            moment.release()
-    except (places.PlaceError, settings.SettingsError, trial.Unfit) as error:
+            reload_lock.release()
+    except (places.PlaceError, settings.SettingsError, trial.TrialError) as error:
         click.echo(f"{error}\nNothing has changed.", err=True)
         return ExitCode.CONFIG
     except TimeoutError as error:
@@ -81,18 +83,18 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
         return ExitCode.ERROR
     for problem in problems:
         click.echo(f"Not done: {problem}", err=True)
-    click.echo(_outcome(chosen.node, running.version))
+    click.echo(_format_outcome(checked_settings.node, running.version))
     return ExitCode.ERROR if problems else 0
 
 
-def _outcome(node: str, before: str) -> str:
+def _format_outcome(node: str, before: str) -> str:
     """Return the message that says which version runs after a reload. Two builds may have the same version number."""
     return f"{node} runs version {__version__}" + (
         ", as before, from the build that is installed now" if before == __version__ else f" (before: {before})"
     )
 
 
-def _carry_out(run: Path, process: int) -> tuple[str, ...]:
+def _request_reload(run: Path, pid: int) -> tuple[str, ...]:
     """Ask the supervisor to reload, and wait for it to finish. Return the steps that were not done, with the reasons.
 
     Raises ReloadFailed if nothing was done or the outcome is unknown.
@@ -101,37 +103,37 @@ def _carry_out(run: Path, process: int) -> tuple[str, ...]:
 
     request = os.urandom(8).hex()
     try:
-        reloading.ask(run, reloading.ReloadRequest(request, sys.executable, takes_sockets=True))
+        reloading.request_reload(run, reloading.ReloadRequest(request, sys.executable, takes_sockets=True))
     except OSError as error:
         remedy = "run as root" if isinstance(error, PermissionError) else "nothing has changed; free some space there"
         raise ReloadFailed(f"{run}: cannot be written: {error.strerror}; {remedy}") from None
     step, since, has_begun = "", clock.now(), False
-    while clock.now() < since + _STEP_NS:
-        told = reloading.told(run)
-        if told is not None and told.request == request:
-            has_begun = has_begun or told.has_begun
-            if told.is_over and has_begun:
-                return told.problems
-            if told.is_over:
-                raise ReloadFailed(f"This node is not reloaded, and nothing has changed: {'; '.join(told.problems)}")
-            if told.step != step:
-                step, since = told.step, clock.now()
-        if not _lives(process):
+    while clock.now() < since + _STEP_TIMEOUT_NS:
+        status = reloading.read_status(run)
+        if status is not None and status.request == request:
+            has_begun = has_begun or status.has_begun
+            if status.is_over and has_begun:
+                return status.problems
+            if status.is_over:
+                raise ReloadFailed(f"This node is not reloaded, and nothing has changed: {'; '.join(status.problems)}")
+            if status.step != step:
+                step, since = status.step, clock.now()
+        if not _is_running(pid):
             raise ReloadFailed("quorate has ended on this node meanwhile: see its log")
-        time.sleep(_LOOK_SECONDS)
+        time.sleep(_POLL_SECONDS)
     raise ReloadFailed(
-        f"The reload has not gone on for {_STEP_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log"
+        f"The reload has not gone on for {_STEP_TIMEOUT_NS // SECOND} s ({step or 'the supervisor does not answer'}): see the log"
     )
 
 
-def _lives(process: int) -> bool:
-    return os.path.exists(f"/proc/{process}")
+def _is_running(pid: int) -> bool:
+    return os.path.exists(f"/proc/{pid}")
 
 
-def _holder(run: Path) -> int:
+def _supervisor_pid(run: Path) -> int:
     """Return the PID of the supervisor, of any version, that holds this run directory, or 0 if there is none."""
     try:
-        holder = int((run / "supervisor.lock").read_text(errors="replace"))
+        pid = int((run / "supervisor.lock").read_text(errors="replace"))
     except (OSError, ValueError):
         return 0
-    return holder if _lives(holder) else 0
+    return pid if _is_running(pid) else 0

@@ -27,11 +27,11 @@ def remote_key_command(name: str, config: str | None) -> int:
         click.echo(f"error: {name!r} cannot be the name of a node; take letters, digits, - and .", err=True)
         return ExitCode.USAGE
     try:
-        chosen = places.load_settings(places.config_path(config))
-        if name in [node.name for node in chosen.nodes]:
+        node_settings = places.load_settings(places.config_path(config))
+        if name in [node.name for node in node_settings.nodes]:
             click.echo(f"error: {name} is a member of the cluster; a remote node needs a name of its own", err=True)
             return ExitCode.USAGE
-        key = remote_key_of(chosen, name)
+        key = remote_key_of(node_settings, name)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(f"error: {error}", err=True)
         return ExitCode.CONFIG

@@ -17,15 +17,15 @@ import click
 from quorate import __version__
 from quorate.analysis.replay import sources, terminal
 from quorate.analysis.replay.player import CheckpointError, Player, ReplayedEvent
-from quorate.analysis.replay.sources import Film, FoundRecordings, find
-from quorate.analysis.replay.terminal import clock, say
+from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment, find_recordings
+from quorate.analysis.replay.terminal import format_time_of_day, print_lines
 from quorate.base.locations import config_file
 from quorate.core import effects as fx
 from quorate.core.events import Situation
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.recording import DIRECTORY
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from quorate.tools import overview, pacemaker_commands
 from quorate.tools.client import ANSWER_SECONDS, AnswerT, raw_settings
 from quorate.tools.failure import CommandFailed, Exit
@@ -34,9 +34,9 @@ from quorate.tools.invocation import Invocation
 # Format what a replayed node knew at a moment, what it was allowed to do, and why.
 
 
-SAID_NS = 10 * SECOND  # the node's log messages are shown this far back
-SAID_MAX = 20
-LOOKING = (
+LOG_WINDOW_NS = 10 * SECOND  # the node's log messages are shown this far back
+LOG_LINES_MAX = 20
+READ_ONLY_COMMANDS = (
     "crm_mon",
     "crm_node",
     "crm_resource",
@@ -47,7 +47,7 @@ LOOKING = (
     "corosync-quorumtool",
     "corosync-cfgtool",
 )
-_RIGHTS = {
+_DENIED_PERMISSIONS = {
     "all": "may do nothing",
     "keep": "may not keep its services",
     "fence": "may not fence",
@@ -64,10 +64,10 @@ _REASONS = {
     "files": "the files of the nodes differ in who votes",
     "epoch-not-durable": "not enough nodes have the state on their disks yet",
 }
-_ABOUT = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
+_REASONS_WITH_NAMES = {"unsettled": "services may still run on", "unheard": "no answer yet from the arbiter"}
 
 
-class PlayedWire:
+class ReplayConnection:
     """A connection through which any command can query a replayed manager. It is read-only, and time stands still."""
 
     client = "quorate"
@@ -85,10 +85,10 @@ class PlayedWire:
         return self._serial
 
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
-        found = self._player.ask(request)
-        if not isinstance(found, answer):
+        reply = self._player.ask(request)
+        if not isinstance(reply, answer):
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "a recording can be looked at, not changed")
-        return found
+        return reply
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "a recording can be looked at, not changed")
@@ -97,71 +97,77 @@ class PlayedWire:
         return
 
 
-def run_command(player: Player, words: Sequence[str]) -> tuple[int, str]:
+def run_command(player: Player, argv: Sequence[str]) -> tuple[int, str]:
     """Run a command such as crm_mon as if it had been typed on the node at the replayed moment. Return its exit code
     and output.
     """
-    if words[0] not in LOOKING or any(map(_acts, words)):
-        raise CommandFailed(Exit.USAGE, f"{' '.join(words)!r} does not only look; these do: {', '.join(LOOKING)}")
-    said = io.StringIO()
+    if argv[0] not in READ_ONLY_COMMANDS or any(map(_is_active_option, argv)):
+        raise CommandFailed(
+            Exit.USAGE, f"{' '.join(argv)!r} does not only look; these do: {', '.join(READ_ONLY_COMMANDS)}"
+        )
+    output = io.StringIO()
     wall = player.wall_ns / SECOND
     call = Invocation(
-        name=words[0],
-        args=list(words[1:]),
-        out=said,
-        err=said,
+        name=argv[0],
+        args=list(argv[1:]),
+        out=output,
+        err=output,
         user="root",
         wall=lambda: wall,
-        wire=PlayedWire(player),
+        wire=ReplayConnection(player),
         asks_agents=False,
     )
-    return pacemaker_commands.execute(call), said.getvalue()
+    return pacemaker_commands.execute(call), output.getvalue()
 
 
-def _acts(word: str) -> bool:
+def _is_active_option(argument: str) -> bool:
     """Return whether the argument is an option, possibly abbreviated, that runs agents on this machine or waits."""
-    name = word[2:].partition("=")[0] if word.startswith("--") else ""
+    name = argument[2:].partition("=")[0] if argument.startswith("--") else ""
     return bool(name) and any(long.startswith(name) for long in pacemaker_commands.LONG_RUNNING)
 
 
 def _knowledge_lines(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
     """Yield lines that describe what the manager knew at this moment. `steps` are the most recent events."""
-    wire = PlayedWire(player)
+    wire = ReplayConnection(player)
     reply = wire.ask(protocol.StatusQuery(serial=wire.next_serial(), cib=False), protocol.StatusReply)
-    yield from overview.describe(reply).splitlines()
-    yield from ("", *_may_not(player.manager.situation))
-    yield from _fencing(reply.fences)
+    yield from overview.format_status(reply).splitlines()
+    yield from ("", *_format_denied_permissions(player.manager.situation))
+    yield from _format_pending_fencings(reply.fences)
     yield from (
         "",
         *run_command(player, ("crm_mon", "-1", "-r", "--include=none,resources"))[1].strip("\n").splitlines(),
     )
-    said = list(_said(player, steps))
-    if said:
-        yield from ("", "What it said in the last seconds:", *said[-SAID_MAX:])
+    log_lines = list(_format_recent_log(player, steps))
+    if log_lines:
+        yield from ("", "What it said in the last seconds:", *log_lines[-LOG_LINES_MAX:])
 
 
-def _may_not(situation: Situation) -> Iterator[str]:
-    for right, reason in situation.rights.why:
+def _format_denied_permissions(situation: Situation) -> Iterator[str]:
+    for permission, reason in situation.rights.why:
         kind, _, names = reason.partition(":")
-        why = (
-            f"{_ABOUT[kind]} {names.replace(',', ', ')}"
-            if kind in _ABOUT
+        explanation = (
+            f"{_REASONS_WITH_NAMES[kind]} {names.replace(',', ', ')}"
+            if kind in _REASONS_WITH_NAMES
             else _REASONS.get(reason, f"the arbiter objects: {reason}")
         )
-        yield f"It {_RIGHTS.get(right, right)}: {why}"
+        yield f"It {_DENIED_PERMISSIONS.get(permission, permission)}: {explanation}"
 
 
-def _fencing(fences: Sequence[protocol.FenceRecord]) -> Iterator[str]:
-    for each in fences:
-        if each.state == "pending":
-            yield f"Fencing: {each.action} of {each.target} by {each.executor or 'nobody yet'} is under way; cause: {each.cause}"
+def _format_pending_fencings(fences: Sequence[protocol.FenceRecord]) -> Iterator[str]:
+    for fence in fences:
+        if fence.state == "pending":
+            yield f"Fencing: {fence.action} of {fence.target} by {fence.executor or 'nobody yet'} is under way; cause: {fence.cause}"
 
 
-def _said(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
+def _format_recent_log(player: Player, steps: Sequence[ReplayedEvent]) -> Iterator[str]:
     for step in steps:
         for effect in step.effects:
-            if isinstance(effect, fx.Report) and effect.severity != "debug" and step.wall_ns > player.wall_ns - SAID_NS:
-                yield f"  {clock(step.wall_ns)} {effect.severity}: {sentence(effect.code, effect.fields)}"
+            if (
+                isinstance(effect, fx.Report)
+                and effect.severity != "debug"
+                and step.wall_ns > player.wall_ns - LOG_WINDOW_NS
+            ):
+                yield f"  {format_time_of_day(step.wall_ns)} {effect.severity}: {format_report(effect.code, effect.fields)}"
 
 
 STATE_DEFAULT = "/var/lib/quorate"
@@ -169,7 +175,7 @@ SILENT_NS = 30 * SECOND
 _STEPS_KEPT = 2_000
 
 
-def own_recording(environ: Mapping[str, str]) -> Path:
+def local_recording_dir(environ: Mapping[str, str]) -> Path:
     """Return the directory with this node's recordings."""
     try:
         settings = raw_settings(config_file(environ))
@@ -180,95 +186,102 @@ def own_recording(environ: Mapping[str, str]) -> Path:
 
 def lines(path: Path, at: str | None, only: str | None, command: str | None) -> Iterator[str]:
     """Yield the lines of the command's output. Raises CommandFailed."""
-    found = find(path)
-    if only is not None and only not in found.films:
+    recordings = find_recordings(path)
+    if only is not None and only not in recordings.films:
         raise CommandFailed(
-            Exit.NOSUCH, f"there is no recording of {only}; there are: {', '.join(sorted(found.films))}"
+            Exit.NOSUCH, f"there is no recording of {only}; there are: {', '.join(sorted(recordings.films))}"
         )
-    yield from (f"Left out: {problem}" for problem in found.problems)
-    reference, at_ns = _moment(found, at, only)
-    begins = min(films[0].opening.wall_ns for films in found.films.values())
-    if at_ns < begins:
-        raise CommandFailed(Exit.NOSUCH, f"the recording begins at {terminal.day(begins)}, after {terminal.day(at_ns)}")
-    yield f"{terminal.day(at_ns)} by the clock of {reference}"
-    played: list[bool] = []
-    for node, film, moment_ns in _films(found, reference, at_ns, only):
+    yield from (f"Left out: {problem}" for problem in recordings.problems)
+    reference, at_ns = _resolve_time(recordings, at, only)
+    start_ns = min(segments[0].opening.wall_ns for segments in recordings.films.values())
+    if at_ns < start_ns:
+        raise CommandFailed(
+            Exit.NOSUCH,
+            f"the recording begins at {terminal.format_date_time(start_ns)}, after {terminal.format_date_time(at_ns)}",
+        )
+    yield f"{terminal.format_date_time(at_ns)} by the clock of {reference}"
+    replayed: list[bool] = []
+    for node, segment, moment_ns in _segments_at(recordings, reference, at_ns, only):
         yield ""
-        if film is None:
+        if segment is None:
             yield f"== {node}: nothing is recorded of that time"
         else:
-            played.append((yield from _of_node(film, moment_ns, command, is_last=film is found.films[node][-1])))
-    if not any(played):
-        raise CommandFailed(Exit.DATAERR if played else Exit.NOSUCH, "no recording of that time can be played")
+            replayed.append(
+                (yield from _format_node(segment, moment_ns, command, is_last=segment is recordings.films[node][-1]))
+            )
+    if not any(replayed):
+        raise CommandFailed(Exit.DATAERR if replayed else Exit.NOSUCH, "no recording of that time can be played")
 
 
-def _moment(found: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
+def _resolve_time(recordings: FoundRecordings, at: str | None, only: str | None) -> tuple[str, int]:
     """Return the reference node and the moment to show, by that node's clock.
 
     Clocks may differ, so the reference is the first node whose recording covers that time.
     """
-    last = {node: sources.ends_ns(films[-1]) for node, films in sorted(found.films.items())}
+    last = {node: sources.ends_ns(segments[-1]) for node, segments in sorted(recordings.films.items())}
     latest = only or max(last, key=lambda node: last[node])
     if at is None:
         return latest, last[latest]
-    at_ns = terminal.moment(at, last[latest])
-    having = (
+    at_ns = terminal.parse_time_ns(at, last[latest])
+    covering_nodes = (
         node
         for node in last
-        if only in (None, node) and found.films[node][0].opening.wall_ns <= at_ns <= last[node] + SECOND
+        if only in (None, node) and recordings.films[node][0].opening.wall_ns <= at_ns <= last[node] + SECOND
     )
-    return next(having, latest), at_ns
+    return next(covering_nodes, latest), at_ns
 
 
-def _films(
-    found: FoundRecordings, reference: str, at_ns: int, only: str | None
-) -> Iterator[tuple[str, Film | None, int]]:
+def _segments_at(
+    recordings: FoundRecordings, reference: str, at_ns: int, only: str | None
+) -> Iterator[tuple[str, RecordingSegment | None, int]]:
     """Yield each node with its segment that covers a moment, and with that moment by the node's own clock."""
-    first = sources.covering(found.films[reference], at_ns)
-    known = sources.messages(first) if first is not None else {}
-    for node, films in sorted(found.films.items()):
+    first = sources.segment_at(recordings.films[reference], at_ns)
+    reference_messages = sources.messages(first) if first is not None else {}
+    for node, segments in sorted(recordings.films.items()):
         if only is not None and node != only:
             continue
-        moment_ns = at_ns if node == reference else at_ns + sources.ahead_ns(known, films, at_ns)
-        yield node, sources.covering(films, moment_ns), moment_ns
+        moment_ns = at_ns if node == reference else at_ns + sources.clock_offset_ns(reference_messages, segments, at_ns)
+        yield node, sources.segment_at(segments, moment_ns), moment_ns
 
 
-def _of_node(film: Film, until_ns: int, command: str | None, *, is_last: bool) -> Generator[str, None, bool]:
+def _format_node(
+    segment: RecordingSegment, until_ns: int, command: str | None, *, is_last: bool
+) -> Generator[str, None, bool]:
     """Yield the output for one node, and return whether its recording could be replayed."""
-    opening = film.opening
+    opening = segment.opening
     if opening.release != __version__:
         yield f"== {opening.node}: recorded by release {opening.release}, played by {__version__}: what it would do may differ"
     try:
-        player = Player(film)
+        player = Player(segment)
     except CheckpointError as error:
-        yield f"== {opening.node}: {film.name} cannot be played: {error}"
+        yield f"== {opening.node}: {segment.name} cannot be played: {error}"
         return False
     steps: deque[ReplayedEvent] = deque(player.steps(until_ns), maxlen=_STEPS_KEPT)
-    yield f"== {opening.node} at {terminal.clock(player.wall_ns)}: {exactness(player)}"
+    yield f"== {opening.node} at {terminal.format_time_of_day(player.wall_ns)}: {format_exactness(player)}"
     if player.problem:
         yield f"! {player.problem}"
     elif is_last and until_ns - player.wall_ns > SILENT_NS:
-        yield f"! nothing of it is recorded after {terminal.clock(player.wall_ns)}: perhaps it had lost its power"
+        yield f"! nothing of it is recorded after {terminal.format_time_of_day(player.wall_ns)}: perhaps it had lost its power"
     if player.is_between_views:
         yield "! the membership is changing: the node has not agreed on a state with the others yet, so quorum and DC are not final"
     if command is None:
         yield from _knowledge_lines(player, list(steps))
     else:
-        yield from run_command(player, _words(command))[1].rstrip("\n").split("\n")
+        yield from run_command(player, _split_command(command))[1].rstrip("\n").split("\n")
     return player.events > 0 or not player.problem
 
 
-def _words(command: str) -> list[str]:
+def _split_command(command: str) -> list[str]:
     try:
-        words = shlex.split(command)
+        argv = shlex.split(command)
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, f"--command {command}: {error}") from None
-    if not words:
+    if not argv:
         raise CommandFailed(Exit.USAGE, "--command needs a command, such as 'crm_mon -1'")
-    return words
+    return argv
 
 
-def exactness(player: Player) -> str:
+def format_exactness(player: Player) -> str:
     if player.differing:
         return f"NOT EXACT: {player.differing} of {player.events} events have other effects than they had then"
     return f"exact, each of {player.events} events has the effects that it had then"
@@ -285,4 +298,4 @@ def replay(recording: str | None, at: str | None, node: str | None, command: str
     """Show what each node knew at a moment, what it could do, and why.
 
     RECORDING is a report (an archive or a directory), or a directory with recordings. The default is the recording of this node."""
-    say(lines(Path(recording) if recording is not None else own_recording(os.environ), at, node, command))
+    print_lines(lines(Path(recording) if recording is not None else local_recording_dir(os.environ), at, node, command))

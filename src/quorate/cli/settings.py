@@ -6,10 +6,16 @@ import click
 import msgspec
 
 from quorate.model.settings.agreed import differences
-from quorate.model.settings.text import text_of
+from quorate.model.settings.text import format_shared_part
 from quorate.model.words import in_words
 from quorate.tools.changes.cluster import ChangedCluster
-from quorate.tools.changes.proposal import Wishes, changing, confirmed, propose, told
+from quorate.tools.changes.proposal import (
+    ChangeOptions,
+    ask_confirmation,
+    change_command,
+    propose,
+    run_reporting_errors,
+)
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.staging import config_option
 
@@ -20,20 +26,20 @@ def settings(context: click.Context) -> int:
     """Show the settings that the nodes share, and compare them with each quorate.toml.
 
     If somebody has edited a quorate.toml, you can adopt or discard the edit."""
-    return told(lambda: _show(None)) if context.invoked_subcommand is None else Exit.OK
+    return run_reporting_errors(lambda: _show(None)) if context.invoked_subcommand is None else Exit.OK
 
 
 @settings.command()
 @config_option
 def show(config: str | None) -> int:
     """Print the settings that the nodes share, in the format of quorate.toml."""
-    return told(lambda: _show(config))
+    return run_reporting_errors(lambda: _show(config))
 
 
 def _show(config: str | None) -> int:
     agreed = ChangedCluster(config).agreed
     click.echo(f"# agreed by all nodes, change number {agreed.epoch}")
-    click.echo(text_of(agreed), nl=False)
+    click.echo(format_shared_part(agreed), nl=False)
     return Exit.OK
 
 
@@ -41,24 +47,24 @@ def _show(config: str | None) -> int:
 @config_option
 def diff(config: str | None) -> int:
     """Show where a quorate.toml differs from the shared settings. The exit code is 1 if one differs."""
-    return told(lambda: _diff(config))
+    return run_reporting_errors(lambda: _diff(config))
 
 
 def _diff(config: str | None) -> int:
     """Print how each node's quorate.toml differs from the agreed settings, and return the exit code."""
     cluster = ChangedCluster(config)
-    answers = cluster.answers(cluster.agreed)
+    answers = cluster.query_fitness(cluster.agreed)
     differ = False
-    for name, each in answers.found.items():
-        what = (
+    for name, report in answers.by_node.items():
+        changes = (
             ("it cannot be used",)
-            if each.file is None
+            if report.file is None
             else ()
-            if each.is_behind
-            else differences(cluster.agreed.bare, each.file)
+            if report.is_behind
+            else differences(cluster.agreed.bare, report.file)
         )
-        differ |= bool(what)
-        for text in what:
+        differ |= bool(changes)
+        for text in changes:
             click.echo(f"{name}: {in_words(text)}")
     for name, problem in answers.problems.items():
         click.echo(f"warning: {name}: {problem}", err=True)
@@ -71,17 +77,17 @@ def _diff(config: str | None) -> int:
 
 @settings.command()
 @click.argument("node", required=False)
-@changing
-def adopt(cluster: ChangedCluster, wishes: Wishes, node: str | None) -> int:
+@change_command
+def adopt(cluster: ChangedCluster, wishes: ChangeOptions, node: str | None) -> int:
     """Use the quorate.toml of NODE (default: this node) as the settings of all nodes."""
     name = node or cluster.settings.node
-    answers = cluster.answers(cluster.agreed)
-    found = answers.found.get(name)
-    if found is None:
+    answers = cluster.query_fitness(cluster.agreed)
+    report = answers.by_node.get(name)
+    if report is None:
         raise CommandFailed(Exit.NOSUCH, f"{name}: {answers.problems.get(name, 'there is no such node that is up')}")
-    file = found.file
+    file = report.file
     if file is None:
-        raise CommandFailed(Exit.CONFIG, "\n".join(f"{name}: {each}" for each in found.objections))
+        raise CommandFailed(Exit.CONFIG, "\n".join(f"{name}: {objection}" for objection in report.objections))
     present = cluster.agreed
     propose(
         cluster,
@@ -93,14 +99,14 @@ def adopt(cluster: ChangedCluster, wishes: Wishes, node: str | None) -> int:
 
 
 @settings.command()
-@changing
-def discard(cluster: ChangedCluster, wishes: Wishes) -> int:
+@change_command
+def discard(cluster: ChangedCluster, options: ChangeOptions) -> int:
     """Write the shared settings into quorate.toml on all online nodes. The old file is kept as *.old."""
     code = _diff(str(cluster.path))
     if code == Exit.OK:
         click.echo("Nothing to do: every file says what was agreed.")
         return Exit.OK
-    if wishes.dry_run or not confirmed(wishes, "Write these files anew?"):
+    if options.dry_run or not ask_confirmation(options, "Write these files anew?"):
         return Exit.OK
     cluster.write_files()
     click.echo("Written.")

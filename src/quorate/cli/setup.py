@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.tools.failure import Exit, fail
 from quorate.tools.installation import prefix
-from quorate.tools.installation.accounts import make, missing
+from quorate.tools.installation.accounts import create_account, missing_accounts
 from quorate.tools.installation.places import (
     MARK,
     OWN_COMMANDS,
@@ -28,7 +28,7 @@ from quorate.tools.installation.places import (
     links,
     units,
 )
-from quorate.tools.node_files import write_whole
+from quorate.tools.node_files import write_atomically
 
 # Installs and removes symbolic links and systemd units. Files that are not quorate's own are never touched.
 
@@ -47,67 +47,71 @@ class SetupWork(msgspec.Struct, frozen=True):
     root: Path = Path("/")
     dry: bool = False
 
-    def place(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
-        done = SetupResult()
+    def install(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
+        result = SetupResult()
         for link in links:
-            at = inside(self.root, link.place)
-            if _leads_to(at, link.target):
-                done.kept += 1
-            elif os.path.lexists(at) and not (at.is_symlink() and not at.exists()):
-                done.foreign.append(link.place)
+            path = inside(self.root, link.place)
+            if _is_link_to(path, link.target):
+                result.kept += 1
+            elif os.path.lexists(path) and not (path.is_symlink() and not path.exists()):
+                result.foreign.append(link.place)
             else:  # the path is free, or is a dangling link
-                done.changed.append(link.place)
-                self._link(at, link.target)
+                result.changed.append(link.place)
+                self._link(path, link.target)
         for unit in units:
-            self._place_unit(unit, done)
-        return done
+            self._install_unit(unit, result)
+        return result
 
-    def _link(self, at: Path, target: Path) -> None:
+    def _link(self, path: Path, target: Path) -> None:
         if not self.dry:
-            at.parent.mkdir(parents=True, exist_ok=True)
-            at.unlink(missing_ok=True)
-            at.symlink_to(target)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.unlink(missing_ok=True)
+            path.symlink_to(target)
 
-    def _place_unit(self, unit: Unit, done: SetupResult) -> None:
-        at = inside(self.root, unit.place)
-        if at.exists() and (present := at.read_text(errors="replace")) != unit.text and not present.startswith(MARK):
-            done.foreign.append(unit.place)
-        elif at.exists() and present == unit.text:
-            done.kept += 1
-        elif not at.exists() and (packaged := self._packaged(unit)) is not None:
-            done.foreign.append(packaged)
+    def _install_unit(self, unit: Unit, result: SetupResult) -> None:
+        path = inside(self.root, unit.place)
+        if (
+            path.exists()
+            and (present := path.read_text(errors="replace")) != unit.text
+            and not present.startswith(MARK)
+        ):
+            result.foreign.append(unit.place)
+        elif path.exists() and present == unit.text:
+            result.kept += 1
+        elif not path.exists() and (packaged := self._packaged_unit_path(unit)) is not None:
+            result.foreign.append(packaged)
         else:
-            done.changed.append(unit.place)
+            result.changed.append(unit.place)
             if not self.dry:
-                write_whole(at, unit.text, 0o644)
+                write_atomically(path, unit.text, 0o644)
 
-    def _packaged(self, unit: Unit) -> Path | None:
+    def _packaged_unit_path(self, unit: Unit) -> Path | None:
         """Return the path of a packaged unit of the same name, if there is one."""
-        places = (directory / unit.place.name for directory in UNITS_OF_PACKAGES)
-        return next((place for place in places if inside(self.root, place).exists()), None)
+        paths = (directory / unit.place.name for directory in UNITS_OF_PACKAGES)
+        return next((path for path in paths if inside(self.root, path).exists()), None)
 
     def remove(self, links: Iterable[Symlink], units: Iterable[Unit]) -> SetupResult:
-        done = SetupResult()
-        for place, is_own in (
-            *((link.place, _leads_to(inside(self.root, link.place), link.target)) for link in links),
-            *((unit.place, _is_written(inside(self.root, unit.place))) for unit in units),
+        result = SetupResult()
+        for path, is_own in (
+            *((link.place, _is_link_to(inside(self.root, link.place), link.target)) for link in links),
+            *((unit.place, _is_written_by_setup(inside(self.root, unit.place))) for unit in units),
         ):
             if is_own:
-                done.changed.append(place)
+                result.changed.append(path)
                 if not self.dry:
-                    inside(self.root, place).unlink()
-        return done
+                    inside(self.root, path).unlink()
+        return result
 
 
-def _leads_to(at: Path, target: Path) -> bool:
+def _is_link_to(path: Path, target: Path) -> bool:
     """Return whether `path` is a link whose text is `target`. The link is not resolved, because the target may be a
     link too.
     """
-    return at.is_symlink() and os.readlink(at) == str(target)
+    return path.is_symlink() and os.readlink(path) == str(target)
 
 
-def _is_written(at: Path) -> bool:
-    return at.exists() and at.read_text(errors="replace").startswith(MARK)
+def _is_written_by_setup(path: Path) -> bool:
+    return path.exists() and path.read_text(errors="replace").startswith(MARK)
 
 
 _HOMES = ("/home/", "/root/")
@@ -135,30 +139,31 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
 
     You need it after an installation with pip, pipx or uv. It starts nothing, and does not change files of other programs."""
     try:
-        installed = prefix()
-        if not remove and not (there := inside(root, installed)).joinpath("share/quorate").is_dir():
+        install_prefix = prefix()
+        if not remove and not (prefix_in_root := inside(root, install_prefix)).joinpath("share/quorate").is_dir():
             return fail(
-                Exit.ERROR, f"{there}: quorate is not installed there; install it first, because this only links it"
+                Exit.ERROR,
+                f"{prefix_in_root}: quorate is not installed there; install it first, because this only links it",
             )
-        wanted, services = links(installed, root), units(installed, root)
-        if remove and not dry_run and (running := _running(services, root)):
+        symlinks, services = links(install_prefix, root), units(install_prefix, root)
+        if remove and not dry_run and (running := _running_service(services, root)):
             return fail(
                 Exit.ERROR, f"{running} runs, and nothing was removed: stop it first, with `systemctl stop {running}`"
             )
         work = SetupWork(root=root.absolute(), dry=dry_run)
-        if not dry_run and _is_read_only(root, wanted, remove):
-            return fail(Exit.ERROR, READ_ONLY.format(program=installed / "bin/quorate"))
-        done = work.remove(wanted, services) if remove else work.place(wanted, services)
-        if any(place.parent == UNITS for place in done.changed) and not dry_run:
+        if not dry_run and _is_read_only(root, symlinks, remove):
+            return fail(Exit.ERROR, READ_ONLY.format(program=install_prefix / "bin/quorate"))
+        done = work.remove(symlinks, services) if remove else work.install(symlinks, services)
+        if any(path.parent == UNITS for path in done.changed) and not dry_run:
             _reload_systemd(root)
-        wanting = [] if remove else missing(root)
+        accounts_to_create = [] if remove else missing_accounts(root)
     except PermissionError as error:
-        told = f"{error.filename}: cannot be changed by this user; run it as root (`--dry-run` needs no rights)"
-        return fail(Exit.INSUFFICIENT_PRIV, told)
+        message = f"{error.filename}: cannot be changed by this user; run it as root (`--dry-run` needs no rights)"
+        return fail(Exit.INSUFFICIENT_PRIV, message)
     except (OSError, subprocess.CalledProcessError) as error:
         return fail(Exit.ERROR, f"{error}")
-    for account in wanting:
-        if not dry_run and (problem := make(account, root)):
+    for account in accounts_to_create:
+        if not dry_run and (problem := create_account(account, root)):
             click.echo(
                 f"warning: {account.name} could not be made: {problem}; make it: {shlex.join(account.command)}",
                 err=True,
@@ -166,90 +171,90 @@ def setup(dry_run: bool, remove: bool, quiet: bool, root: Path) -> int:
         elif not quiet:
             click.echo(f"{'would make' if dry_run else 'made'} in {account.file}: {account.name}")
     if not quiet:
-        _tell(done, installed, dry_run, remove)
-    _tell_foreign(done, installed, root)
-    if not remove and services and str(installed).startswith(_HOMES):
+        _tell(done, install_prefix, dry_run, remove)
+    _print_conflicts(done, install_prefix, root)
+    if not remove and services and str(install_prefix).startswith(_HOMES):
         click.echo(
-            f"warning: {installed} is in a home directory, where the lock service and the witness cannot read it, because they run as "
+            f"warning: {install_prefix} is in a home directory, where the lock service and the witness cannot read it, because they run as "
             "users of their own; for them, install into /opt (pipx: PIPX_HOME=/opt/pipx; uv: UV_TOOL_DIR=/opt/uv)",
             err=True,
         )
     return Exit.OK
 
 
-def _is_read_only(root: Path, wanted: list[Symlink], remove: bool) -> bool:
+def _is_read_only(root: Path, symlinks: list[Symlink], remove: bool) -> bool:
     """Return whether something in /usr must change although /usr is read-only."""
     usr = root.absolute() / "usr"
     if not usr.is_dir() or not os.statvfs(usr).f_flag & os.ST_RDONLY:
         return False
     plan = SetupWork(root=root.absolute(), dry=True)
-    done = plan.remove(wanted, []) if remove else plan.place(wanted, [])
-    return any(place.is_relative_to("/usr") for place in done.changed)
+    result = plan.remove(symlinks, []) if remove else plan.install(symlinks, [])
+    return any(path.is_relative_to("/usr") for path in result.changed)
 
 
-def _tell(done: SetupResult, installed: Path, dry_run: bool, remove: bool) -> None:
+def _tell(result: SetupResult, install_prefix: Path, dry_run: bool, remove: bool) -> None:
     verb = ("would remove" if remove else "would make") if dry_run else ("removed" if remove else "made")
     by_directory: dict[Path, list[str]] = {}
-    for place in done.changed:
-        by_directory.setdefault(place.parent, []).append(place.name)
+    for path in result.changed:
+        by_directory.setdefault(path.parent, []).append(path.name)
     for directory, names in by_directory.items():
         click.echo(f"{verb} in {directory}: {' '.join(names)}")
-    if not done.changed:
-        click.echo("nothing to remove" if remove else f"everything of {installed} is in place")
+    if not result.changed:
+        click.echo("nothing to remove" if remove else f"everything of {install_prefix} is in place")
     elif not remove and not dry_run:
         click.echo(
             "Nothing was started. Next: `quorate init` writes a first configuration, `quorate doctor` says what is missing."
         )
 
 
-def _tell_foreign(done: SetupResult, installed: Path, root: Path) -> None:
+def _print_conflicts(result: SetupResult, install_prefix: Path, root: Path) -> None:
     """Report other programs' files that occupy quorate's paths, grouped by package if dpkg or rpm knows it."""
     owners: dict[str, list[str]] = {}
-    for place, owner in _owners(done.foreign, root).items():
-        owners.setdefault(owner, []).append(place.name)
+    for path, owner in _owners(result.foreign, root).items():
+        owners.setdefault(owner, []).append(path.name)
     for owner, names in owners.items():
         click.echo(
-            f"note: {owner} has {' '.join(names)}. They stay as they are; quorate's own are in {installed}, and take these places "
+            f"note: {owner} has {' '.join(names)}. They stay as they are; quorate's own are in {install_prefix}, and take these places "
             "at the next `quorate setup` after the others are gone",
             err=True,
         )
 
 
-def _owners(places: list[Path], root: Path) -> dict[Path, str]:
-    known = {}
+def _owners(paths: list[Path], root: Path) -> dict[Path, str]:
+    owners = {}
     database = root / "var/lib/dpkg"
-    if places and database.is_dir() and shutil.which("dpkg-query"):
-        asked = ["dpkg-query", f"--admindir={database}", "-S", *map(str, places)]
+    if paths and database.is_dir() and shutil.which("dpkg-query"):
+        argv = ["dpkg-query", f"--admindir={database}", "-S", *map(str, paths)]
         for line in subprocess.run(
-            asked, capture_output=True, text=True, errors="replace", check=False
+            argv, capture_output=True, text=True, errors="replace", check=False
         ).stdout.splitlines():
             package, _, path = line.partition(": ")
-            known[Path(path)] = f"the package {package.partition(':')[0]}"
+            owners[Path(path)] = f"the package {package.partition(':')[0]}"
     # without this check, rpm would create a database
-    elif places and any((root / each).is_dir() for each in RPM_DATABASES) and shutil.which("rpm"):
-        known = _owners_by_rpm(places, root)
-    return {place: known.get(place, "another program") for place in places}
+    elif paths and any((root / rpm_database).is_dir() for rpm_database in RPM_DATABASES) and shutil.which("rpm"):
+        owners = _owners_by_rpm(paths, root)
+    return {file: owners.get(file, "another program") for file in paths}
 
 
-def _owners_by_rpm(places: list[Path], root: Path) -> dict[Path, str]:
+def _owners_by_rpm(paths: list[Path], root: Path) -> dict[Path, str]:
     """Ask rpm which packages own these files.
 
     It prints one line for each file: the package name, or a sentence. Its database may be locked if rpm itself has
     called `quorate setup`.
     """
-    asked = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, places)]
+    argv = ["rpm", f"--root={root.absolute()}", "--query", "--queryformat", "%{NAME}\\n", "--file", *map(str, paths)]
     try:
         lines = subprocess.run(
-            asked, capture_output=True, text=True, errors="replace", check=False, timeout=10
+            argv, capture_output=True, text=True, errors="replace", check=False, timeout=10
         ).stdout.splitlines()
     except subprocess.TimeoutExpired:
         return {}
-    if len(lines) != len(places):
+    if len(lines) != len(paths):
         return {}
-    return {place: f"the package {name}" for place, name in zip(places, lines, strict=True) if " " not in name}
+    return {path: f"the package {name}" for path, name in zip(paths, lines, strict=True) if " " not in name}
 
 
-def _running(services: Iterable[Unit], root: Path) -> str:
+def _running_service(services: Iterable[Unit], root: Path) -> str:
     """Return the name of one of the services that is running, or ""."""
     if root != Path("/") or not os.path.isdir("/run/systemd/system"):
         return ""

@@ -27,11 +27,11 @@ def simulate(arguments: tuple[str, ...]) -> None:
         from quorate.simulation.campaigns.daily import campaign as daily
         from quorate.simulation.campaigns.daily.mutants import BUGS
 
-        raise SystemExit(daily.main([each for each in arguments if each != DAILY], crm, BUGS))
+        raise SystemExit(daily.main([argument for argument in arguments if argument != DAILY], crm, BUGS))
     if LIFE in arguments:
         from quorate.simulation.campaigns.life import campaign as life
 
-        raise SystemExit(life.main([each for each in arguments if each != LIFE]))
+        raise SystemExit(life.main([argument for argument in arguments if argument != LIFE]))
     if SERVICES in arguments:
         from quorate.simulation.campaigns.watching import campaign as services
 
@@ -39,11 +39,11 @@ def simulate(arguments: tuple[str, ...]) -> None:
     if STORAGE in arguments:
         from quorate.simulation.campaigns.storage import campaign as storage
 
-        raise SystemExit(storage.main([each for each in arguments if each != STORAGE]))
+        raise SystemExit(storage.main([argument for argument in arguments if argument != STORAGE]))
     if STORE in arguments:
         from quorate.simulation.campaigns.store import campaign as store
 
-        raise SystemExit(store.main([each for each in arguments if each != STORE]))
+        raise SystemExit(store.main([argument for argument in arguments if argument != STORE]))
     from quorate.simulation.campaigns.random_faults import command
 
     raise SystemExit(command.main(list(arguments)))

@@ -10,7 +10,7 @@ import click
 from quorate.model.messages import protocol
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import from_process
-from quorate.tools.overview import as_json, ask, describe
+from quorate.tools.overview import format_json, format_status, query_status
 from quorate.tools.terminal import ALARM, GREEN, RED, YELLOW, paint, rule
 
 COLOURS = (
@@ -32,7 +32,7 @@ def colorize(text: str) -> str:
 
 def fetch_status(*, cib: bool = False) -> protocol.StatusReply:
     try:
-        return ask(dict(os.environ), cib=cib)
+        return query_status(dict(os.environ), cib=cib)
     except CommandFailed as failure:
         click.echo(f"quorate: {failure.message}", err=True)
         sys.exit(failure.code)
@@ -43,5 +43,5 @@ def fetch_status(*, cib: bool = False) -> protocol.StatusReply:
 def status(as_data: bool) -> None:
     """Show the members of the cluster, the quorum, and what this node may do."""
     reply = fetch_status(cib=True)
-    click.echo(as_json(reply) if as_data else colorize(describe(reply)), nl=False)
+    click.echo(format_json(reply) if as_data else colorize(format_status(reply)), nl=False)
     sys.exit(0 if reply.quorate and all(link.up for link in reply.links) else 1)

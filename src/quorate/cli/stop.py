@@ -41,16 +41,16 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
 
     The command first checks whether the cluster would lose quorum or a service. It returns when the node has left the cluster."""
     try:
-        chosen = places.load_settings(places.config_path(config))
-        where = places.places(chosen)
-        remote = node is not None and node != chosen.node
-        if not remote and (supervisor := last_exit.waiting_supervisor(where.run)):
+        node_settings = places.load_settings(places.config_path(config))
+        paths = places.places(node_settings)
+        remote = node is not None and node != node_settings.node
+        if not remote and (supervisor := last_exit.waiting_supervisor(paths.run)):
             os.kill(supervisor, signal.SIGTERM)
-            return 0 if wait_until_left(where.run, timeout_s) else ExitCode.TIMEOUT
-        if not is_worth_it(where.manager_socket, chosen, node or chosen.node, force, timeout_s):
+            return 0 if wait_until_left(paths.run, timeout_s) else ExitCode.TIMEOUT
+        if not confirm_stop(paths.manager_socket, node_settings, node or node_settings.node, force, timeout_s):
             click.echo("nothing was done; to stop all the same: quorate stop --force", err=True)
             return ExitCode.UNSAFE
-        reply = ask(where.manager_socket, protocol.Shutdown(serial=1, request=_request_id(), node=node), timeout_s)
+        reply = ask(paths.manager_socket, protocol.Shutdown(serial=1, request=_request_id(), node=node), timeout_s)
     except (places.PlaceError, settings.SettingsError) as error:
         click.echo(str(error), err=True)
         return ExitCode.CONFIG
@@ -60,13 +60,13 @@ def stop(config: str | None, node: str | None, timeout_s: int, force: bool) -> i
     if isinstance(reply, protocol.Reply) and reply.rc != 0:
         click.echo(reply.message, err=True)
         return reply.rc
-    if wait_until_gone(where.manager_socket, str(node), timeout_s) if remote else wait_until_left(where.run, timeout_s):
+    if wait_until_gone(paths.manager_socket, str(node), timeout_s) if remote else wait_until_left(paths.run, timeout_s):
         return 0
     click.echo(f"the node has not left within {timeout_s} s; see its log, or `crm_mon -1` on another node", err=True)
     return ExitCode.TIMEOUT
 
 
-def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:
+def confirm_stop(path: Path, node_settings: settings.Settings, leaving: str, forced: bool, timeout_s: int) -> bool:
     """Return whether to stop the node `leaving`: either no quorum or service would be lost, or the user confirms or
     forces the stop.
 
@@ -79,18 +79,18 @@ def is_worth_it(path: Path, chosen: settings.Settings, leaving: str, forced: boo
     if not isinstance(status, protocol.StatusReply) or status.cib is None:
         return True  # the manager is exiting, or has nothing to lose yet
     cib = Cib.parse(status.cib)
-    cost = cost_of_leaving(cib, status, chosen, [leaving], clock.wall())
+    cost = cost_of_leaving(cib, status, node_settings, [leaving], clock.wall())
     if cost.arbiters:
         from .arbiters import faults
 
-        cost = cost_of_leaving(cib, status, chosen, [leaving], clock.wall(), silent=faults(chosen))
+        cost = cost_of_leaving(cib, status, node_settings, [leaving], clock.wall(), silent=faults(node_settings))
     if cost.is_harmless:
         if cost.arbiters:
-            click.echo(f"note: {in_words(cost.said)}", err=True)
+            click.echo(f"note: {in_words(cost.message)}", err=True)
         return True
     if not forced and sys.stdin.isatty():
-        return click.confirm(f"{in_words(cost.said)}; go on", err=True)
-    click.echo(f"warning: {in_words(cost.said)}", err=True)
+        return click.confirm(f"{in_words(cost.message)}; go on", err=True)
+    click.echo(f"warning: {in_words(cost.message)}", err=True)
     return forced
 
 
@@ -105,7 +105,7 @@ def wait_until_gone(path: Path, node: str, timeout_s: int) -> bool:
         except NotRunning:
             status = None
         if isinstance(status, protocol.StatusReply) and not any(
-            each.name == node and each.in_view for each in status.nodes
+            member.name == node and member.in_view for member in status.nodes
         ):
             return True
         time.sleep(_POLL_SECONDS)

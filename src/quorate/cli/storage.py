@@ -16,14 +16,14 @@ from quorate.model.storage_sets import Share
 from quorate.tools.backends import open_backend
 from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.monitor.storage_sets import Cache, Path, SetState, Whereabouts, states
+from quorate.tools.monitor.storage_sets import Cache, Path, SetLocation, SetState, states
 from quorate.tools.staging import echo
 from quorate.tools.storage import wanted
 from quorate.tools.storage.create import create as create_set
 from quorate.tools.storage.give_back import give_back as give_sets_back
 
 from . import storage_changes
-from .storage_changes import HELP, from_here, told
+from .storage_changes import HELP, current_invocation, told
 
 if TYPE_CHECKING:
     _Choice = click.Choice[str]
@@ -34,7 +34,7 @@ else:
 # The status of the storage sets, as text and as JSON values.
 
 
-_CACHES = {
+_CACHE_DESCRIPTIONS = {
     Cache.NONE: "no write cache: an answer means that the data is on the disks",
     Cache.WRITE_BACK: "write cache on (write-back): an answer means that both controllers have the data in {}",
     Cache.WRITE_THROUGH: "write cache OFF (write-through): an answer means that the data is on the disks",
@@ -42,27 +42,27 @@ _CACHES = {
 }
 
 
-def status_lines(found: Sequence[SetState]) -> list[str]:
-    if not found:
+def format_status(set_states: Sequence[SetState]) -> list[str]:
+    if not set_states:
         return ["There is no storage set; `quorate storage create --help` says how to make one"]
-    width = max(len(each.each.name) for each in found)
-    return [line for each in found for line in _of_set(each, width)]
+    width = max(len(state.storage_set.name) for state in set_states)
+    return [line for state in set_states for line in _format_set(state, width)]
 
 
-def _of_set(state: SetState, width: int) -> list[str]:
+def _format_set(state: SetState, width: int) -> list[str]:
     """Return the status lines of one set. `width` is the width of the name column."""
-    blanks = " " * (width + 2)
-    about = [f"{volume}: {_paths(paths, volume in state.unsure)}" for volume, paths in state.paths.items()]
-    about += [f"{share.name}: {_files(share, state)}" for share in state.each.shares]
-    about += [f"port {port}: {_links(links)}" for port, links in state.ports.items()]
-    about.append(_CACHES[state.cache].format(state.each.journal))
-    about += [f"! {state.worry}"] if state.worry else []
-    if state.whereabouts is Whereabouts.AWAY:
-        about.append(f"give it back: quorate storage give-back {state.each.name}")
-    return [f"{state.each.name:<{width}}  {state.sentence}", *(f"{blanks}{line}" for line in about)]
+    indent = " " * (width + 2)
+    details = [f"{volume}: {_format_paths(paths, volume in state.unsure)}" for volume, paths in state.paths.items()]
+    details += [f"{share.name}: {_format_share(share, state)}" for share in state.storage_set.shares]
+    details += [f"port {port}: {_format_links(links)}" for port, links in state.ports.items()]
+    details.append(_CACHE_DESCRIPTIONS[state.cache].format(state.storage_set.journal))
+    details += [f"! {state.worry}"] if state.worry else []
+    if state.whereabouts is SetLocation.AWAY:
+        details.append(f"give it back: quorate storage give-back {state.storage_set.name}")
+    return [f"{state.storage_set.name:<{width}}  {state.sentence}", *(f"{indent}{line}" for line in details)]
 
 
-def _files(share: Share, state: SetState) -> str:
+def _format_share(share: Share, state: SetState) -> str:
     missing = state.unserved[share.name]
     if missing:
         return f"no client reaches the files, because {missing[0]} does not run; see why: quorate explain {missing[0]}"
@@ -71,62 +71,62 @@ def _files(share: Share, state: SetState) -> str:
     return f"clients ({share.clients or 'all'}) reach the files in {share.directory}"
 
 
-def _paths(paths: Sequence[Path], is_unsure: bool) -> str:
+def _format_paths(paths: Sequence[Path], is_unsure: bool) -> str:
     """Describe the controllers through which clients reach an iSCSI volume."""
     if is_unsure:
         return "not known whether clients reach it"
     if not paths:
         return "no client reaches it"
-    return "clients reach it by " + " and ".join(_path(path) for path in paths)
+    return "clients reach it by " + " and ".join(_format_path(path) for path in paths)
 
 
-def _path(path: Path) -> str:
+def _format_path(path: Path) -> str:
     remark = path.worry or ("best" if path.is_best else "")
     return f"{path.node} ({remark})" if remark else path.node
 
 
-def _links(links: Mapping[str, bool | None]) -> str:
-    words = {True: "up", False: "DOWN", None: "not known"}
-    return ", ".join(f"{words[link]} on {node}" for node, link in links.items())
+def _format_links(links: Mapping[str, bool | None]) -> str:
+    labels = {True: "up", False: "DOWN", None: "not known"}
+    return ", ".join(f"{labels[link]} on {node}" for node, link in links.items())
 
 
-def _values(path: Path) -> dict[str, object]:
+def _path_as_json(path: Path) -> dict[str, object]:
     return {"node": path.node, "best": path.is_best, "worry": path.worry or None}
 
 
-def status_values(found: Sequence[SetState]) -> dict[str, object]:
+def status_as_json(set_states: Sequence[SetState]) -> dict[str, object]:
     """Return the document that `quorate storage status --json` prints."""
     return {
         "sets": [
             {
-                "set": state.each.name,
-                "resource": state.each.resource,
+                "set": state.storage_set.name,
+                "resource": state.storage_set.resource,
                 "state": state.whereabouts.value,
                 "node": state.node or None,
-                "home": state.each.home or None,
-                "said": state.sentence,
-                "disks": list(state.each.disks),
-                "journal": state.each.journal or None,
+                "home": state.storage_set.home or None,
+                "said": state.location_text,
+                "disks": list(state.storage_set.disks),
+                "journal": state.storage_set.journal or None,
                 "cache": state.cache.value,
                 "worry": state.worry or None,
                 "ports": {port: dict(links) for port, links in state.ports.items()},
                 "unsure": sorted(state.unsure),
-                "volumes": {name: [_values(path) for path in paths] for name, paths in state.paths.items()},
+                "volumes": {name: [_path_as_json(path) for path in paths] for name, paths in state.paths.items()},
                 "files": {
-                    each.name: {
-                        "directory": each.directory,
-                        "clients": each.clients,
-                        "missing": list(state.unserved[each.name]),
+                    share.name: {
+                        "directory": share.directory,
+                        "clients": share.clients,
+                        "missing": list(state.unserved[share.name]),
                     }
-                    for each in state.each.shares
+                    for share in state.storage_set.shares
                 },
             }
-            for state in found
+            for state in set_states
         ]
     }
 
 
-class _Exports(_Choice):
+class _ExportChoice(_Choice):
     """The type of `--export`. It still accepts `drbd`, as release 0.1.0 did, but does not offer it.
 
     Moving a DRBD-exported set has never been tested while a client is writing.
@@ -141,8 +141,8 @@ def storage() -> None:
     """Create, show, change and give back the RAID sets of two controllers that share disks."""
 
 
-for each in storage_changes.COMMANDS:
-    storage.add_command(each)
+for subcommand in storage_changes.COMMANDS:
+    storage.add_command(subcommand)
 
 
 @storage.command(context_settings=HELP)
@@ -163,7 +163,7 @@ for each in storage_changes.COMMANDS:
     help="A volume on the set. Use the option once for each volume.",
 )
 @click.option("--home", metavar="CONTROLLER", help="The controller where the set normally runs.")
-@click.option("--export", type=_Exports(["iscsi", "nfs"]), required=True, help="How clients use the volumes.")
+@click.option("--export", type=_ExportChoice(["iscsi", "nfs"]), required=True, help="How clients use the volumes.")
 @click.option(
     "--port",
     "ports",
@@ -209,27 +209,27 @@ def create(
     """Add the storage set SET, with its volumes and exports, to the configuration.
 
     The command shows what would change and what the cluster would do. Then it asks you. It writes nothing on the disks."""
-    kind = wanted.Export(export)
+    export_type = wanted.Export(export)
     if not home:
-        raise wanted.refused("a set needs a home, the controller where it belongs: --home CONTROLLER")
-    place = wanted.address_of(address, kind)
-    if kind is wanted.Export.DRBD:
-        told = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
-        click.echo(f"warning: --export drbd is no longer offered: {told}", err=True)
-    asked = wanted.Wanted(
-        name=wanted.set_of(name),
-        disks=wanted.disks_of(disks),
-        volumes=wanted.volumes_of(volumes),
+        raise wanted.refusal("a set needs a home, the controller where it belongs: --home CONTROLLER")
+    virtual_ip = wanted.parse_address(address, export_type)
+    if export_type is wanted.Export.DRBD:
+        warning = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
+        click.echo(f"warning: --export drbd is no longer offered: {warning}", err=True)
+    request = wanted.SetRequest(
+        name=wanted.parse_set_name(name),
+        disks=wanted.parse_disks(disks),
+        volumes=wanted.parse_volumes(volumes),
         home=home,
-        export=kind,
-        ports=wanted.ports_of(ports),
-        journal=wanted.device_of(journal) if journal else "",
-        portals=wanted.portals_of(portals, kind),
-        address=place,
-        clients=clients or (str(place.network) if place is not None else ""),
+        export=export_type,
+        ports=wanted.parse_ports(ports),
+        journal=wanted.parse_device_path(journal) if journal else "",
+        portals=wanted.parse_portals(portals, export_type),
+        address=virtual_ip,
+        clients=clients or (str(virtual_ip.network) if virtual_ip is not None else ""),
         file_system=file_system,
     )
-    return create_set(from_here(), asked, dry_run=dry_run, yes=yes)
+    return create_set(current_invocation(), request, dry_run=dry_run, yes=yes)
 
 
 @storage.command(context_settings=HELP)
@@ -237,16 +237,16 @@ def create(
 @told
 def status(as_json: bool) -> int:
     """Show each set: where it runs, its home controller, its ports, its exports and its write cache."""
-    call = from_here()
+    call = current_invocation()
     backend = open_backend(call)
     try:
-        found = states(resources.look(backend, call.now()))
+        set_states = states(resources.load_working_set(backend, call.now()))
     finally:
         backend.close()
     if as_json:
-        click.echo(json.dumps(status_values(found), indent=2))
+        click.echo(json.dumps(status_as_json(set_states), indent=2))
     else:
-        echo(status_lines(found))
+        echo(format_status(set_states))
     return Exit.OK
 
 
@@ -268,7 +268,7 @@ def give_back(name: str | None, everything: bool, dry_run: bool) -> int:
     """
     if (name is None) == (not everything):
         raise CommandFailed(Exit.USAGE, "name one set, or all with --all; `quorate storage status` shows them")
-    call = from_here()
+    call = current_invocation()
     backend = open_backend(call)
     try:
         return give_sets_back(backend, name, call.now, dry_run=dry_run)

@@ -19,16 +19,16 @@ from quorate.model.storage_sets import storage_of, strict_name
 from quorate.tools.backends import Backend, open_backend
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.difference import difference
-from quorate.tools.history.restore import foreseen
+from quorate.tools.history.restore import preview_actions
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.monitor.storage_sets import SetState
 from quorate.tools.shell.session import Session
 from quorate.tools.staging import echo, show_change
 from quorate.tools.storage import admission, disks, layout, renaming, volumes
 from quorate.tools.storage.create import check_names
-from quorate.tools.storage.ending import bound_to, end
-from quorate.tools.storage.wanted import refused, volumes_of
-from quorate.tools.storage.works import Devices, carry_out, served_here, state_of
+from quorate.tools.storage.ending import remove_resources, with_dependents
+from quorate.tools.storage.wanted import parse_volumes, refusal
+from quorate.tools.storage.works import Devices, find_set_state, require_local_set, run_steps
 
 # Shared by all `quorate storage` commands: how they are invoked, and how they report failures.
 
@@ -43,9 +43,9 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
     """
 
     @functools.wraps(command)
-    def run(*given: _P.args, **named: _P.kwargs) -> int:
+    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
         try:
-            return int(command(*given, **named))
+            return int(command(*args, **kwargs))
         except CommandFailed as failure:
             for reason in failure.message.splitlines():
                 click.echo(f"error: {reason}", err=True)
@@ -54,7 +54,7 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
     return run
 
 
-def from_here() -> Invocation:
+def current_invocation() -> Invocation:
     return from_process("quorate", sys.argv[1:])
 
 
@@ -71,10 +71,10 @@ def _backend(call: Invocation) -> Iterator[Backend]:
         backend.close()
 
 
-def _served(call: Invocation, name: str) -> SetState:
+def _local_set_state(call: Invocation, name: str) -> SetState:
     """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     with _backend(call) as backend:
-        return served_here(backend, name, call.now())
+        return require_local_set(backend, name, call.now())
 
 
 @click.command(context_settings=HELP)
@@ -89,9 +89,9 @@ def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
 
     If OLD-DISK still works, it stays in use until its data is copied. Run this on the controller that serves SET.
     """
-    call = from_here()
-    works, after = disks.replaced(_served(call, name), old, new, Devices(), call.environ)
-    return carry_out(works, after, dry_run=dry_run, yes=yes)
+    call = current_invocation()
+    steps, final_notes = disks.plan_replacement(_local_set_state(call, name), old, new, Devices(), call.environ)
+    return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -102,9 +102,9 @@ def replace(name: str, old: str, new: str, dry_run: bool, yes: bool) -> int:
 @told
 def spare(name: str, new: str, dry_run: bool, yes: bool) -> int:
     """Add DISK to SET as a spare, which takes the place of a disk that fails."""
-    call = from_here()
-    works, after = disks.spare(_served(call, name), new, Devices(), call.environ)
-    return carry_out(works, after, dry_run=dry_run, yes=yes)
+    call = current_invocation()
+    steps, final_notes = disks.plan_spare(_local_set_state(call, name), new, Devices(), call.environ)
+    return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -121,14 +121,14 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
     If the command was interrupted, or SET has moved, run it again without DISK on the controller that serves SET. It
     finishes the remaining steps.
     """
-    call = from_here()
-    works, after = disks.grown(_served(call, name), new, Devices(), call.environ)
-    return carry_out(
-        works,
-        after,
+    call = current_invocation()
+    steps, final_notes = disks.plan_growth(_local_set_state(call, name), new, Devices(), call.environ)
+    return run_steps(
+        steps,
+        final_notes,
         dry_run=dry_run,
         yes=yes,
-        again=f"on the controller that serves {name}: quorate storage grow {name}",
+        resume_hint=f"on the controller that serves {name}: quorate storage grow {name}",
     )
 
 
@@ -141,9 +141,9 @@ def grow(name: str, new: tuple[str, ...], dry_run: bool, yes: bool) -> int:
 @told
 def extend(name: str, volume: str, size: str, dry_run: bool, yes: bool) -> int:
     """Extend VOLUME to SIZE, or by +SIZE. Clients can work meanwhile."""
-    call = from_here()
-    works, after = volumes.extended(_served(call, name), volume, size, Devices())
-    return carry_out(works, after, dry_run=dry_run, yes=yes)
+    call = current_invocation()
+    steps, final_notes = volumes.plan_extension(_local_set_state(call, name), volume, size, Devices())
+    return run_steps(steps, final_notes, dry_run=dry_run, yes=yes)
 
 
 @click.command("add-volume", context_settings=HELP)
@@ -157,32 +157,42 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 
     With NFS, clients pause for a few seconds. A volume that was removed with `remove-volume` comes back with its data.
     """
-    call = from_here()
-    state, (new,) = _served(call, name), volumes_of([volume])
-    works = volumes.added(state, new, Devices())
+    call = current_invocation()
+    state, (new,) = _local_set_state(call, name), parse_volumes([volume])
+    steps = volumes.plan_creation(state, new, Devices())
     session = Session(call)
 
     def commit() -> None:
-        if not state.each.shares:
-            admission.copy_password(call, staged, state.each.volumes[0].front, f"front-{state.each.name}-{new.name}")
+        if not state.storage_set.shares:
+            admission.copy_password(
+                call, staged, state.storage_set.volumes[0].front, f"front-{state.storage_set.name}-{new.name}"
+            )
         staged.commit()
 
     try:
         staged = session.staged
-        check_names(storage_of(staged.original.root), state.each.name, [new.name], is_iscsi=not state.each.shares)
-        if state.each.shares:
-            works += volumes.prepared(state, new, volumes.kind_of(staged, state.each.shares[-1])) if works else []
-            volumes.stage(staged, state, new)
-            after = f"Clients mount it as {layout.directory(state.each.name, new.name)}."
+        check_names(
+            storage_of(staged.original.root), state.storage_set.name, [new.name], is_iscsi=not state.storage_set.shares
+        )
+        if state.storage_set.shares:
+            steps += (
+                volumes.plan_file_system(state, new, volumes.file_system_type(staged, state.storage_set.shares[-1]))
+                if steps
+                else []
+            )
+            volumes.stage_nfs_volume(staged, state, new)
+            final_notes = f"Clients mount it as {layout.mount_point(state.storage_set.name, new.name)}."
         else:
-            beside = staged.cib.find_id(state.each.volumes[0].front)
-            assert beside is not None
-            nodes = [each.get("uname", "") for each in staged.configuration.iterfind("nodes/node")]
-            for line in volumes.front(state, new, beside, nodes):
+            sibling_export = staged.cib.find_id(state.storage_set.volumes[0].front)
+            assert sibling_export is not None
+            nodes = [node.get("uname", "") for node in staged.configuration.iterfind("nodes/node")]
+            for line in volumes.iscsi_export_definition(state, new, sibling_export, nodes):
                 staged.create(line)
-            after = f"Clients find the volume at both controllers as {state.each.name}-{strict_name(new.name)}."
-        show_change(difference(staged.original, staged.cib), foreseen(staged.cib, call.now()))
-        return carry_out(works, [after], dry_run=dry_run, yes=yes, last=commit)
+            final_notes = (
+                f"Clients find the volume at both controllers as {state.storage_set.name}-{strict_name(new.name)}."
+            )
+        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
+        return run_steps(steps, [final_notes], dry_run=dry_run, yes=yes, commit=commit)
     finally:
         session.close()
 
@@ -195,26 +205,26 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 @told
 def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
     """Stop exporting VOLUME to clients. Its data stays on SET."""
-    call = from_here()
+    call = current_invocation()
     with _backend(call) as backend:
-        state = state_of(backend, name, call.now())
-    after = [
-        f"The data is still there. To bring it back: quorate storage add-volume {state.each.name} {volume}",
-        f"To delete it for ever, on the controller that serves {state.each.name}: lvremove {layout.group_of(state.each.name)}/{volume}",
+        state = find_set_state(backend, name, call.now())
+    final_notes = [
+        f"The data is still there. To bring it back: quorate storage add-volume {state.storage_set.name} {volume}",
+        f"To delete it for ever, on the controller that serves {state.storage_set.name}: lvremove {layout.volume_group_name(state.storage_set.name)}/{volume}",
     ]
-    if share := next((each for each in state.each.shares if each.name == volume), None):
-        names, also = volumes.removal(state, share)
-        return end(call, names, after, dry_run=dry_run, yes=yes, also=also)
-    found = next((each for each in state.each.volumes if each.name == volume), None)
-    if found is None:
-        raise refused(
-            f"{state.each.name} exports no volume {volume}; it has {', '.join(state.each.exported) or 'none'}"
+    if share := next((share for share in state.storage_set.shares if share.name == volume), None):
+        names, extra_change = volumes.plan_nfs_removal(state, share)
+        return remove_resources(call, names, final_notes, dry_run=dry_run, yes=yes, extra_change=extra_change)
+    iscsi_volume = next((candidate for candidate in state.storage_set.volumes if candidate.name == volume), None)
+    if iscsi_volume is None:
+        raise refusal(
+            f"{state.storage_set.name} exports no volume {volume}; it has {', '.join(state.storage_set.exported_names) or 'none'}"
         )
-    if len(state.each.volumes) == 1:
-        raise refused(
-            f"{volume} is the last volume of {state.each.name}: remove the set, quorate storage delete {state.each.name}"
+    if len(state.storage_set.volumes) == 1:
+        raise refusal(
+            f"{volume} is the last volume of {state.storage_set.name}: remove the set, quorate storage delete {state.storage_set.name}"
         )
-    return end(call, [found.clone or found.front], after, dry_run=dry_run, yes=yes)
+    return remove_resources(call, [iscsi_volume.clone or iscsi_volume.front], final_notes, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -236,13 +246,13 @@ def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, 
     one network, such as 10.0.1.0/24. Clients that stay on the list keep working. With iSCSI, the others lose their
     connections at once. With NFS, all clients pause for a few seconds.
     """
-    call = from_here()
+    call = current_invocation()
     with _backend(call) as backend:
-        state = state_of(backend, name, call.now())
+        state = find_set_state(backend, name, call.now())
     if not chosen and not everybody:
-        echo(admission.shown(state))
+        echo(admission.format_access(state))
         return 0
-    return admission.let_in(call, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
+    return admission.set_allowed_clients(call, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -259,11 +269,11 @@ def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool
     connected stay connected. Log each of them in again soon: without the password, a client cannot reconnect.
     """
     if (not user) == (not nobody):
-        raise refused("give the user's name, or --none for no password")
-    call = from_here()
+        raise refusal("give the user's name, or --none for no password")
+    call = current_invocation()
     with _backend(call) as backend:
-        state = state_of(backend, name, call.now())
-    return admission.ask_for_password(call, state, user or "", dry_run=dry_run, yes=yes)
+        state = find_set_state(backend, name, call.now())
+    return admission.set_chap_credentials(call, state, user or "", dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -278,8 +288,8 @@ def rename(name: str, new: str, dry_run: bool, yes: bool) -> int:
     The set stops and starts again, so clients pause for a few seconds. They continue with the names and addresses that
     they know. Run this on the controller that serves SET.
     """
-    call = from_here()
-    return renaming.rename(call, _served(call, name), new, Devices(), dry_run=dry_run, yes=yes)
+    call = current_invocation()
+    return renaming.rename(call, _local_set_state(call, name), new, Devices(), dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -292,15 +302,17 @@ def delete(name: str, dry_run: bool, yes: bool) -> int:
 
     The set comes back if you create it with the same disks and volumes.
     """
-    call = from_here()
+    call = current_invocation()
     with _backend(call) as backend:
-        state, root = state_of(backend, name, call.now()), backend.cib().root
+        state, root = find_set_state(backend, name, call.now()), backend.cib().root
     volumes.check_can_stop(state)
-    after = [
+    final_notes = [
         "The data is still on the disks. The set comes back if you create it with the same disks and volumes.",
-        f"To erase it for ever: mdadm --zero-superblock {' '.join(state.each.disks)}",
+        f"To erase it for ever: mdadm --zero-superblock {' '.join(state.storage_set.disks)}",
     ]
-    return end(call, bound_to(root, state.each.resource), after, dry_run=dry_run, yes=yes)
+    return remove_resources(
+        call, with_dependents(root, state.storage_set.resource), final_notes, dry_run=dry_run, yes=yes
+    )
 
 
 COMMANDS: tuple[click.Command, ...] = (

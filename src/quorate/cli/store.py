@@ -16,10 +16,10 @@ from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.words import plural
-from quorate.tools.node_files import has_left, read_settings
-from quorate.tools.staging import config_option, told
+from quorate.tools.node_files import has_exited, read_settings
+from quorate.tools.staging import config_option, report_errors
 from quorate.tools.store import backups, patroni
-from quorate.tools.store.client import StoreConnection, failure, sentence
+from quorate.tools.store.client import StoreConnection, format_refusal, reply_error
 
 _HELP = {"help_option_names": ["-h", "--help"]}
 RELEASE_SECONDS = 15.0  # how long `leave` waits for the other node to continue alone
@@ -34,39 +34,45 @@ def store() -> None:
 @store.command(context_settings=_HELP)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--patroni", "for_patroni", is_flag=True, help="Print the lines that patroni.yml needs.")
-@told
+@report_errors
 def status(as_json: bool, for_patroni: bool) -> int:
     """Show whether the store works, and why not. Exit code 0: values can be changed; 75: not now."""
     if for_patroni:
-        return patroni.show()
+        return patroni.show_config()
     with StoreConnection(os.environ) as connection:
-        looks = connection.looks()
-        why = sentence(requests.Unavailable(looks.why, about=looks.other, because=looks.because)) if looks.why else ""
+        state = connection.looks()
+        problem = (
+            format_refusal(requests.Unavailable(state.why, about=state.other, because=state.because))
+            if state.why
+            else ""
+        )
         if as_json:
-            fields = {name: getattr(looks, name) for name in looks.__struct_fields__ if name != "because"}
-            click.echo(json.dumps({**fields, "text": why}))
-            return Exit.TEMPFAIL if why else 0
-        works = f"works on {looks.node} and {looks.other}" if looks.mode == "both" else f"works on {looks.node} alone"
-        click.echo(f"The store {'does not accept changes: ' + why if why else works}")
-        keys = f"{plural(looks.keys, 'key')}, {looks.claims} of them by quorate claim"
-        click.echo(f"{keys}; {plural(looks.leases, 'lease')}; revision {looks.revision}")
-        for path in looks.kept:
+            fields = {name: getattr(state, name) for name in state.__struct_fields__ if name != "because"}
+            click.echo(json.dumps({**fields, "text": problem}))
+            return Exit.TEMPFAIL if problem else 0
+        mode_text = (
+            f"works on {state.node} and {state.other}" if state.mode == "both" else f"works on {state.node} alone"
+        )
+        click.echo(f"The store {'does not accept changes: ' + problem if problem else mode_text}")
+        keys = f"{plural(state.keys, 'key')}, {state.claims} of them by quorate claim"
+        click.echo(f"{keys}; {plural(state.leases, 'lease')}; revision {state.revision}")
+        for path in state.kept:
             click.echo(
                 f"Values that do not count any more are in {path}. Look whether something is missing, then delete it"
             )
-        return Exit.TEMPFAIL if why else 0
+        return Exit.TEMPFAIL if problem else 0
 
 
 @store.command(context_settings=_HELP)
 @click.argument("file")
-@told
+@report_errors
 def backup(file: str) -> int:
     """Write the values of the store into FILE ("-": standard output), as JSON.
 
     Keys with a lease are left out, because they belong to running programs.
     """
     with StoreConnection(os.environ) as connection:
-        data, count = backups.taken(connection, time.time())
+        data, count = backups.create_backup(connection, time.time())
     if file == "-":
         click.echo(data, nl=False)
         return 0
@@ -78,26 +84,26 @@ def backup(file: str) -> int:
 @store.command(context_settings=_HELP)
 @click.argument("file", type=click.Path(path_type=Path))
 @config_option
-@told
+@report_errors
 def restore(file: Path, config: str | None) -> int:
     """Restore the values in FILE, written by `quorate store backup`, atomically on both nodes.
 
     Other keys are deleted, except those with a lease. The previous values are saved in a file.
     """
     values = backups.read(file)
-    state = Path(read_settings(config_path(config)).state_dir)
+    state_dir = Path(read_settings(config_path(config)).state_dir)
     with StoreConnection(os.environ) as connection:
-        data, _ = backups.taken(connection, time.time())
-        former = state / f"store-before-{int(time.time())}.json"
-        backups.write(former, data)
+        data, _ = backups.create_backup(connection, time.time())
+        previous_backup = state_dir / f"store-before-{int(time.time())}.json"
+        backups.write(previous_backup, data)
         backups.restore(connection, values)
-    click.echo(f"{plural(len(values), 'key')} restored from {file}. The values of before are in {former}")
+    click.echo(f"{plural(len(values), 'key')} restored from {file}. The values of before are in {previous_backup}")
     return 0
 
 
 @store.command(name="accept-loss", context_settings=_HELP)
 @click.argument("node")
-@told
+@report_errors
 def accept_loss(node: str) -> int:
     """Open the store with the values of this node, although NODE may have had newer ones.
 
@@ -105,12 +111,12 @@ def accept_loss(node: str) -> int:
     because that disk has no record of this decision.
     """
     with StoreConnection(os.environ) as connection:
-        began = time.clock_gettime(time.CLOCK_BOOTTIME)
-        former = connection.ask(requests.Accept(node))
-        if not isinstance(former, requests.StoreState):
-            raise failure(former)
-        while connection.looks().generation == former.generation:  # wait until the decision is on the disk
-            if time.clock_gettime(time.CLOCK_BOOTTIME) - began > ACCEPT_SECONDS:
+        start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
+        old_state = connection.ask(requests.Accept(node))
+        if not isinstance(old_state, requests.StoreState):
+            raise reply_error(old_state)
+        while connection.looks().generation == old_state.generation:  # wait until the decision is on the disk
+            if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > ACCEPT_SECONDS:
                 click.echo("The decision is not on the disk of this node yet. See: quorate store status", err=True)
                 return Exit.TEMPFAIL
             time.sleep(0.1)
@@ -119,25 +125,25 @@ def accept_loss(node: str) -> int:
 
 
 @store.command(context_settings=_HELP)
-@told
+@report_errors
 def leave() -> int:
     """Take this node out of the store, so that the other node continues alone. Do this before another node replaces
     this one in [store], and before this node is downgraded to an older release of quorate.
     """
     with StoreConnection(os.environ) as connection:
-        began = time.clock_gettime(time.CLOCK_BOOTTIME)
+        start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
         while True:
-            looks = connection.ask(requests.Part())
-            if not isinstance(looks, requests.StoreState):
-                raise failure(looks)
-            if looks.is_released:
+            state = connection.ask(requests.Part())
+            if not isinstance(state, requests.StoreState):
+                raise reply_error(state)
+            if state.is_released:
                 click.echo(
-                    f"{looks.other} goes on alone. Now remove {looks.node} from [store] in quorate.toml on all nodes"
+                    f"{state.other} goes on alone. Now remove {state.node} from [store] in quorate.toml on all nodes"
                 )
                 return 0
-            if time.clock_gettime(time.CLOCK_BOOTTIME) - began > RELEASE_SECONDS:
+            if time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > RELEASE_SECONDS:
                 click.echo(
-                    f"This node has left the store, but {looks.other} does not go on yet. On {looks.other}: quorate store status",
+                    f"This node has left the store, but {state.other} does not go on yet. On {state.other}: quorate store status",
                     err=True,
                 )
                 return Exit.TEMPFAIL
@@ -146,17 +152,17 @@ def leave() -> int:
 
 @store.command(context_settings=_HELP)
 @config_option
-@told
+@report_errors
 def forget(config: str | None) -> int:
     """Move the store's files on this node aside, so that it starts with the values of the other node.
 
     Do this before the first start of a node whose disk or virtual machine was restored from an older image, because it
     cannot know what has happened since. quorate must be stopped on this node.
     """
-    kept = _put_aside(read_settings(config_path(config)))
+    new_path = _move_files_aside(read_settings(config_path(config)))
     click.echo(
-        f"The store's files are in {kept} now. Delete them when the other node works"
-        if kept
+        f"The store's files are in {new_path} now. Delete them when the other node works"
+        if new_path
         else "This node has no values of a store"
     )
     return 0
@@ -168,19 +174,19 @@ def forget(config: str | None) -> int:
 DIRECTORY = "store"
 
 
-def _put_aside(settings: Settings) -> str:
+def _move_files_aside(settings: Settings) -> str:
     """Rename the store's directory. Return its new path, or "" if it did not exist.
 
     Raises CommandFailed while quorate is running, because the store would keep writing to the files.
     """
-    if not has_left(settings):
+    if not has_exited(settings):
         raise CommandFailed(Exit.UNSAFE, "quorate runs on this node. First: quorate stop")
-    place = Path(settings.state_dir) / DIRECTORY
-    aside = place.with_name(f"{DIRECTORY}.forgotten-{int(time.time())}")
+    directory = Path(settings.state_dir) / DIRECTORY
+    new_path = directory.with_name(f"{DIRECTORY}.forgotten-{int(time.time())}")
     try:
-        place.rename(aside)
+        directory.rename(new_path)
     except FileNotFoundError:
         return ""
     except OSError as error:
-        raise CommandFailed(Exit.CANTCREAT, f"{place}: {error.strerror}") from None
-    return str(aside)
+        raise CommandFailed(Exit.CANTCREAT, f"{directory}: {error.strerror}") from None
+    return str(new_path)

@@ -13,16 +13,20 @@ from .alert import send_request
 from .wrapper import config_option
 
 
-def _word_and_node(context: click.Context, parameter: click.Parameter, given: tuple[str, str]) -> tuple[str, str]:
+def _parse_decision_and_node(
+    context: click.Context, parameter: click.Parameter, arguments: tuple[str, str]
+) -> tuple[str, str]:
     """Return (decision, node). Accept the two arguments in either order, because users type both."""
-    word, node = given if given[0] in answers.WORDS else given[::-1]
-    if word not in answers.WORDS:
-        raise click.BadParameter(f"say {' or '.join(answers.WORDS)}, and the node: quorate takeover now {given[0]}")
-    return word, node
+    decision, node = arguments if arguments[0] in answers.DECISIONS else arguments[::-1]
+    if decision not in answers.DECISIONS:
+        raise click.BadParameter(
+            f"say {' or '.join(answers.DECISIONS)}, and the node: quorate takeover now {arguments[0]}"
+        )
+    return decision, node
 
 
 @click.command()
-@click.argument("said", nargs=2, metavar="now|no NODE", callback=_word_and_node)
+@click.argument("said", nargs=2, metavar="now|no NODE", callback=_parse_decision_and_node)
 @click.option("--force", is_flag=True, help="Start it even if something shows that the node is alive.")
 @config_option
 def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
@@ -31,13 +35,13 @@ def takeover(said: tuple[str, str], force: bool, config: str | None) -> int:
     Use it while the failover waits for a delay or for a decision. The last decision counts, until NODE boots again. It
     does not replace fencing or an arbiter: they must still allow the failover.
     """
-    word, node = said
+    decision, node = said
     request = protocol.TakeoverAsked(
         serial=1,
         request=f"takeover-{os.urandom(8).hex()}",
         node=node,
-        word=word,
+        word=decision,
         client="quorate takeover",
         forced=force,
     )
-    return send_request(config, request, f"{word}: taken to the log")
+    return send_request(config, request, f"{decision}: taken to the log")

@@ -50,12 +50,12 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
         )
     check_user(user)
     now = time.time_ns()
-    if any(each.name == name and each.ends_at > now // 10**9 for each in _tokens()):
+    if any(stored.name == name and stored.ends_at > now // 10**9 for stored in _tokens()):
         raise CommandFailed(
             Exit.EXISTS, f"There is a token {name} already; revoke it first: quorate token revoke {name}"
         )
     text = random_token(TOKEN_PREFIX)
-    made = Token(
+    new_token = Token(
         name=name,
         user=user,
         scope=scope,
@@ -64,9 +64,9 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
         ends_at=now // 10**9 + days * DAY,
     )
     try:
-        distribute(made.secret(0))
+        distribute(new_token.secret(0))
     except CommandFailed as failure:
-        if not _is_kept(made):
+        if not _is_stored(new_token):
             raise
         click.echo(failure.message, err=True)  # the token exists, and would be useless if it were not printed
     click.echo(
@@ -82,10 +82,10 @@ def create(name: str, user: str, scope: Scope, days: int) -> int:
 def list_() -> int:
     """List the tokens: name, user, scope, and the day on which each expires."""
     now = time.time()
-    for each in _tokens():
-        end = time.strftime("%Y-%m-%d", time.localtime(each.ends_at))
+    for stored in _tokens():
+        end = time.strftime("%Y-%m-%d", time.localtime(stored.ends_at))
         click.echo(
-            f"{each.name:<24} {each.user:<16} {each.scope:<10} {end}{'  (expired)' if each.ends_at <= now else ''}"
+            f"{stored.name:<24} {stored.user:<16} {stored.scope:<10} {end}{'  (expired)' if stored.ends_at <= now else ''}"
         )
     return 0
 
@@ -95,10 +95,10 @@ def list_() -> int:
 @reporting_errors
 def revoke(name: str) -> int:
     """Revoke the token NAME, on all nodes."""
-    known = [each.name for each in _tokens()]
-    if name not in known:
+    names = [stored.name for stored in _tokens()]
+    if name not in names:
         raise CommandFailed(
-            Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(known)}" if known else "")
+            Exit.NOSUCH, f"There is no token {name}" + (f"; there are {', '.join(names)}" if names else "")
         )
     distribute(Secret(resource=TOKENS, parameter=name, value=None, changed_at=0))
     click.echo(f"The token {name} is revoked", err=True)
@@ -113,8 +113,8 @@ def _tokens() -> tuple[Token, ...]:
     return tokens_of(decode_msgpack(answer.data, list[Secret]))
 
 
-def _is_kept(made: Token) -> bool:
+def _is_stored(new_token: Token) -> bool:
     try:
-        return any(each.sha256 == made.sha256 for each in _tokens())
+        return any(stored.sha256 == new_token.sha256 for stored in _tokens())
     except CommandFailed:
         return False

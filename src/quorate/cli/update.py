@@ -21,38 +21,38 @@ import click
 from msgspec.structs import replace
 
 from quorate.analysis.update.cluster import UpdatedCluster
-from quorate.core.update.telling import cause_of, standing
+from quorate.core.update.telling import cause_of, format_status
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.harmless import one_line
 from quorate.model.ids import SECOND
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
-from quorate.model.update import AT_REST, Options, Reboot, Turn, UpdateRun, UpdateStep
+from quorate.model.update import PAUSED_STEPS, Options, Reboot, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.staging import is_agreed
+from quorate.tools.staging import ask_confirmation
 
 if TYPE_CHECKING:
     from quorate.analysis.update.plan import UpdatePlan
     from quorate.analysis.update.predicted import Prediction
 
-REFUSED, STOPPED, RUNS = 1, 2, 3  # exit codes
-LOOK_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
+REFUSED, STOPPED, STILL_RUNNING = 1, 2, 3  # exit codes
+POLL_SECONDS, CATCH_UP_SECONDS = 0.5, 5.0
 WINDOW_MINUTES_MIN = 10
 _HELP = {"help_option_names": ["-h", "--help"]}
 _DEFAULTS = Options()
 _P = ParamSpec("_P")
 
 
-def _window(context: click.Context, option: click.Parameter, text: str | None) -> tuple[int, int] | None:
+def _parse_window(context: click.Context, option: click.Parameter, text: str | None) -> tuple[int, int] | None:
     if text is None:
         return None
-    found = re.fullmatch(r"([01]?[0-9]|2[0-3]):([0-5][0-9])-([01]?[0-9]|2[0-4]):([0-5][0-9])", text.strip())
-    if found is None or int(found[3]) * 60 + int(found[4]) > 24 * 60:
+    match = re.fullmatch(r"([01]?[0-9]|2[0-3]):([0-5][0-9])-([01]?[0-9]|2[0-4]):([0-5][0-9])", text.strip())
+    if match is None or int(match[3]) * 60 + int(match[4]) > 24 * 60:
         raise click.BadParameter("give two times of the day, such as 02:00-05:00")
-    start, end = int(found[1]) * 60 + int(found[2]), (int(found[3]) * 60 + int(found[4])) % (24 * 60)
+    start, end = int(match[1]) * 60 + int(match[2]), (int(match[3]) * 60 + int(match[4])) % (24 * 60)
     if (end - start) % (24 * 60) < WINDOW_MINUTES_MIN:
         raise click.BadParameter(
             f"the window is too short for a node; give at least {WINDOW_MINUTES_MIN} minutes, and less than a day"
@@ -60,29 +60,29 @@ def _window(context: click.Context, option: click.Parameter, text: str | None) -
     return start, end
 
 
-def _words(context: click.Context, option: click.Parameter, text: str | None) -> tuple[str, ...]:
+def _parse_program(context: click.Context, option: click.Parameter, text: str | None) -> tuple[str, ...]:
     """Split a program and its arguments. No shell interprets them."""
     if text is None:
         return ()
     try:
-        words = tuple(shlex.split(text))
+        argv = tuple(shlex.split(text))
     except ValueError as error:
         raise click.BadParameter(str(error).lower()) from None
-    if not words or not words[0].startswith("/") or not text.isprintable():
+    if not argv or not argv[0].startswith("/") or not text.isprintable():
         raise click.BadParameter(
             "give the whole path of a program that every node has, such as /usr/local/sbin/check-web"
         )
-    return words
+    return argv
 
 
 def _with_cluster(work: Callable[Concatenate[UpdatedCluster, _P], int]) -> Callable[_P, int]:
     """Decorate a command so that it gets a cluster connection, and CommandFailed becomes a message and an exit code."""
 
     @functools.wraps(work)
-    def run(*given: _P.args, **named: _P.kwargs) -> int:
+    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
         try:
             with closing(UpdatedCluster()) as cluster:
-                return work(cluster, *given, **named)
+                return work(cluster, *args, **kwargs)
         except CommandFailed as failure:
             click.echo(f"quorate: {one_line(failure.message)}", err=True)
             return REFUSED if failure.code == Exit.UNSAFE else int(failure.code)
@@ -109,7 +109,9 @@ def _echo(lines: Iterable[str]) -> None:
     help="Whether a node reboots after its packages are installed.",
 )
 @click.option("--only", multiple=True, metavar="NODE", help="Update only this node. May be given several times.")
-@click.option("--between", callback=_window, metavar="HH:MM-HH:MM", help="Begin a node only in this time of the day.")
+@click.option(
+    "--between", callback=_parse_window, metavar="HH:MM-HH:MM", help="Begin a node only in this time of the day."
+)
 @click.option(
     "--hold-after",
     type=click.IntRange(1),
@@ -117,11 +119,14 @@ def _echo(lines: Iterable[str]) -> None:
     help="After so many nodes, wait for `quorate update resume`.",
 )
 @click.option(
-    "--program", callback=_words, metavar="PROGRAM", help="Run this on each node in place of the package manager."
+    "--program",
+    callback=_parse_program,
+    metavar="PROGRAM",
+    help="Run this on each node in place of the package manager.",
 )
 @click.option(
     "--check",
-    callback=_words,
+    callback=_parse_program,
     metavar="PROGRAM",
     help="Run this on each node when it has its services. It must end with 0.",
 )
@@ -191,7 +196,7 @@ def update(
         may_stop=may_stop,
         is_drilled=not without_drill,
     )
-    return _updated(options, only, only_plans=only_plans, waits=not no_wait, is_verbose=verbose, yes=yes)
+    return _run_update(options, only, only_plans=only_plans, waits=not no_wait, is_verbose=verbose, yes=yes)
 
 
 def _as_interrupt(number: int, frame: object) -> None:
@@ -199,7 +204,7 @@ def _as_interrupt(number: int, frame: object) -> None:
 
 
 @_with_cluster
-def _updated(
+def _run_update(
     cluster: UpdatedCluster,
     options: Options,
     only: tuple[str, ...],
@@ -211,110 +216,113 @@ def _updated(
 ) -> int:
     cluster.settings()
     cluster.updates()
-    status, cib = cluster.whole()
-    known = [*(node.name for node in status.nodes), *remote_nodes(cib)]
+    status, cib = cluster.status_and_cib()
+    node_names = [*(node.name for node in status.nodes), *remote_nodes(cib)]
     turns = tuple(
-        Turn(node=as_known(name, known)) for name in [name for each in only for name in each.split(",")] or known
+        Turn(node=canonical_name(name, node_names))
+        for name in [name for argument in only for name in argument.split(",")] or node_names
     )
     run = secrets.token_hex(6)
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _as_interrupt)
     signal.signal(signal.SIGPIPE, signal.SIG_IGN)  # `| head` must not leave the plan behind
-    cluster.wish("plan", run, turns, _with_parts(options, cib))
+    cluster.request_change("plan", run, turns, _expand_may_stop(options, cib))
     is_begun = False
     try:
-        plan = _shown_plan(cluster, run, is_verbose)
+        plan = _make_and_show_plan(cluster, run, is_verbose)
         if plan is None or only_plans or not plan.working:
             return REFUSED if plan is None else 0
-        if not yes and not is_agreed("Begin", "Nothing was installed or moved"):
+        if not yes and not ask_confirmation("Begin", "Nothing was installed or moved"):
             return REFUSED
-        cluster.wish("begin", run, plan.turns)
+        cluster.request_change("begin", run, plan.turns)
         is_begun = True
     except (KeyboardInterrupt, click.Abort):
         click.echo("\nNothing was installed or moved", err=True)
         return REFUSED
     finally:
         if not is_begun:
-            _drop(cluster, run)
-    return _followed(cluster, run) if waits else _left_running()
+            _abandon_plan(cluster, run)
+    return _follow_run(cluster, run) if waits else _detach()
 
 
-def _with_parts(options: Options, cib: Cib) -> Options:
+def _expand_may_stop(options: Options, cib: Cib) -> Options:
     """Replace each group in `may_stop` with its primitives. Raises CommandFailed for an unknown name."""
-    from quorate.analysis.drill.services import services
+    from quorate.analysis.drill.services import find_services
 
-    named = services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
-    return replace(options, may_stop=tuple(part for service in named for part in service.parts))
+    selected = find_services(cib, int(time.time()), options.may_stop) if options.may_stop else ()
+    return replace(options, may_stop=tuple(part for service in selected for part in service.parts))
 
 
-def _drop(cluster: UpdatedCluster, run: str) -> None:
+def _abandon_plan(cluster: UpdatedCluster, run: str) -> None:
     try:
         if (present := cluster.updates().run) is not None and present.id == run:
-            cluster.wish("abandon", run)
+            cluster.request_change("abandon", run)
     except CommandFailed as failure:
         click.echo(
             f"quorate: the plan is left in the cluster ({failure.message}); `quorate update abandon` drops it", err=True
         )
 
 
-def _shown_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
+def _make_and_show_plan(cluster: UpdatedCluster, id: str, is_verbose: bool) -> UpdatePlan | None:
     """Wait for the nodes' surveys, then make the plan and show it. Return None, after printing the reasons, if it is
     refused.
     """
     from quorate.analysis.update import text
-    from quorate.analysis.update.plan import lacks, planned
+    from quorate.analysis.update.plan import make_plan, readiness_problems
 
     click.echo("Asking the nodes what they would install ...")
     while (run := cluster.updates().run) is not None and run.id == id and run.step is UpdateStep.SURVEYING:
-        time.sleep(LOOK_SECONDS)
+        time.sleep(POLL_SECONDS)
     if run is None or run.id != id or run.step is not UpdateStep.PLANNED:
-        return _refused(
+        return _refuse(
             [in_words(cause_of(run)) if run is not None and run.id == id else "somebody has abandoned this update"]
         )
     surveys = {
-        node: word.survey
-        for node, word in cluster.words().items()
-        if word.survey is not None and word.key.startswith(id)
+        node: result.survey
+        for node, result in cluster.order_results().items()
+        if result.survey is not None and result.key.startswith(id)
     }
     if silent := [turn.node for turn in run.turns if turn.node not in surveys]:
-        return _refused([f"{' and '.join(silent)} has left the cluster meanwhile; begin again"])
-    status, cib = cluster.whole()
-    plan = planned(run, surveys, status, cib, cluster.settings(), int(time.time()))
+        return _refuse([f"{' and '.join(silent)} has left the cluster meanwhile; begin again"])
+    status, cib = cluster.status_and_cib()
+    plan = make_plan(run, surveys, status, cib, cluster.settings(), int(time.time()))
     objections = list(plan.objections)
     if plan.working and not objections and run.options.is_drilled:
         click.echo("Asking them whether they could start the services ...")
-        found = lacks(cluster.environ, status, cib, report=click.echo)
-        objections = [f"{each} (`quorate drill --check`; --without-drill goes on all the same)" for each in found]
-    _echo(text.of_plan(plan, _prediction(plan) if plan.working and not objections else None, is_verbose=is_verbose))
-    return _refused(objections) if objections else plan
+        problems = readiness_problems(cluster.environ, status, cib, report=click.echo)
+        objections = [
+            f"{problem} (`quorate drill --check`; --without-drill goes on all the same)" for problem in problems
+        ]
+    _echo(text.format_plan(plan, _prediction(plan) if plan.working and not objections else None, is_verbose=is_verbose))
+    return _refuse(objections) if objections else plan
 
 
 def _prediction(plan: UpdatePlan) -> Prediction:
-    from quorate.analysis.proof.inputs import NothingToProve, read
-    from quorate.analysis.update.predicted import Prediction, predicted
+    from quorate.analysis.proof.inputs import NothingToProve, read_inputs
+    from quorate.analysis.update.predicted import Prediction, predict_update
 
     click.echo("Simulating the run ...")
     try:
-        return predicted(read(None, None), plan, int(time.time()))
+        return predict_update(read_inputs(None, None), plan, int(time.time()))
     except (NothingToProve, SettingsError) as error:
         return Prediction(problem=f"the cluster cannot be played: {error}")
 
 
-def _refused(reasons: Iterable[str]) -> UpdatePlan | None:
+def _refuse(reasons: Iterable[str]) -> UpdatePlan | None:
     for reason in reasons:
         click.echo(f"quorate: {one_line(reason)}", err=True)
     click.echo("Nothing was installed or moved", err=True)
     return None
 
 
-def _left_running() -> int:
+def _detach() -> int:
     click.echo(
         "The update goes on in the cluster. `quorate update status` shows it, and `quorate update abandon` ends it"
     )
-    return RUNS
+    return STILL_RUNNING
 
 
-def _followed(cluster: UpdatedCluster, id: str) -> int:
+def _follow_run(cluster: UpdatedCluster, id: str) -> int:
     """Print a line for each step of a run, until it ends or waits for an operator. Return the exit code.
 
     The local node leaves the cluster during its own turn, so a lost connection is expected.
@@ -335,26 +343,31 @@ def _followed(cluster: UpdatedCluster, id: str) -> int:
                 )
             else:
                 run = next(
-                    (each for each in (updates.run, *updates.earlier) if each is not None and each.id == id), None
+                    (
+                        candidate
+                        for candidate in (updates.run, *updates.earlier)
+                        if candidate is not None and candidate.id == id
+                    ),
+                    None,
                 )
                 if run is None:
                     raise CommandFailed(Exit.NOSUCH, "Somebody has abandoned the update")
-                line = in_words(standing(run))
+                line = in_words(format_status(run))
             if line != last:
                 last = line
                 _echo([f"{time.strftime('%H:%M:%S')} {line.removeprefix('An update runs: ')}"])
-            if run is not None and run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED):
-                _echo(text.of_turns(run))
-                return _code_of(run)
-            time.sleep(LOOK_SECONDS)
+            if run is not None and run.step in (*PAUSED_STEPS, UpdateStep.DONE, UpdateStep.ABANDONED):
+                _echo(text.format_turns(run))
+                return _exit_code(run)
+            time.sleep(POLL_SECONDS)
     except KeyboardInterrupt:
         click.echo()
-        return _left_running()
+        return _detach()
 
 
-def _code_of(run: UpdateRun) -> int:
+def _exit_code(run: UpdateRun) -> int:
     return {UpdateStep.DONE: 0, UpdateStep.HELD: 0, UpdateStep.STOPPED: STOPPED, UpdateStep.ABANDONED: STOPPED}.get(
-        run.step, RUNS
+        run.step, STILL_RUNNING
     )
 
 
@@ -373,15 +386,15 @@ def status(cluster: UpdatedCluster, waits: bool, is_json: bool) -> int:
     if is_json:
         click.echo(json.dumps(text.as_values(updates.run, updates.earlier), indent=2))
     elif waits and updates.run is not None:
-        return _followed(cluster, updates.run.id)
+        return _follow_run(cluster, updates.run.id)
     else:
         _echo([f"{updates.rebooting.node} reboots, as its system has asked"] if updates.rebooting is not None else [])
         _echo(
-            text.of_run(run)
+            text.format_run(run)
             if run is not None
             else ["No update has run yet; `quorate update --plan` shows what one would do"]
         )
-    return 0 if updates.run is None else _code_of(updates.run)
+    return 0 if updates.run is None else _exit_code(updates.run)
 
 
 @update.command(context_settings=_HELP)
@@ -393,8 +406,8 @@ def resume(cluster: UpdatedCluster, no_wait: bool) -> int:
     A node that had a problem checks for packages again, and repeats all steps.
     """
     run = cluster.updates().run
-    cluster.wish("resume", run.id if run is not None else "")
-    return _left_running() if no_wait or run is None else _followed(cluster, run.id)
+    cluster.request_change("resume", run.id if run is not None else "")
+    return _detach() if no_wait or run is None else _follow_run(cluster, run.id)
 
 
 @update.command(context_settings=_HELP)
@@ -405,15 +418,15 @@ def abandon(cluster: UpdatedCluster) -> int:
     A node that installs at the moment completes that, and comes back. Nothing is taken back that was installed."""
     from quorate.analysis.update import text
 
-    cluster.wish("abandon")
+    cluster.request_change("abandon")
     updates = cluster.updates()
     if updates.run is not None:
         click.echo(f"The update ends when {updates.run.node} is back; `quorate update status --wait` follows it")
-        return RUNS
+        return STILL_RUNNING
     click.echo("The update is abandoned")
     last = next(reversed(updates.earlier), None)
     _echo(
-        text.of_turns(last)
+        text.format_turns(last)
         if last is not None and last.step is UpdateStep.ABANDONED and time.time() - last.step_at < 60
         else ()
     )
@@ -429,34 +442,38 @@ def look(cluster: UpdatedCluster, what: str, node: str) -> int:
 
     This is for the updater, which has no scheduler.
     """
-    from quorate.analysis.update.plan import lacks
-    from quorate.core.doctor.departure import against_leaving
+    from quorate.analysis.update.plan import readiness_problems
+    from quorate.core.doctor.departure import objection_to_leaving
     from quorate.tools.setup.check import faulty_arbiters
 
-    told, cib = cluster.whole()
-    run = told.updates.run if told.updates is not None else None
+    reply, cib = cluster.status_and_cib()
+    run = reply.updates.run if reply.updates is not None else None
     options = run.options if run is not None else _DEFAULTS
-    is_member = any(each.name == node for each in told.nodes)
+    is_member = any(member.name == node for member in reply.nodes)
     # a remote node has no quorate.toml and no peer RPC service
     settings = cluster.settings() if is_member else None
     if what == "clear":
         silent = tuple(faulty_arbiters(settings)) if settings is not None else ()
         # A replica on the previously updated node may still be catching up.
-        catches_up = run is not None and any(turn.ended_at for turn in run.turns)
-        end = clock.now() + (options.timeout_s // 2 * SECOND if catches_up else 0)
+        may_be_catching_up = run is not None and any(turn.ended_at for turn in run.turns)
+        end = clock.now() + (options.timeout_s // 2 * SECOND if may_be_catching_up else 0)
         while problem := in_words(
-            against_leaving(cib, told, settings, node, int(time.time()), options.may_stop, silent)
+            objection_to_leaving(cib, reply, settings, node, int(time.time()), options.may_stop, silent)
         ):
             if clock.now() >= end:
                 break
             time.sleep(CATCH_UP_SECONDS)
-            told, cib = cluster.whole()
-            if run is None or told.updates is None or told.updates.run is None or told.updates.run.key != run.key:
+            reply, cib = cluster.status_and_cib()
+            if run is None or reply.updates is None or reply.updates.run is None or reply.updates.run.key != run.key:
                 break
     else:
         unchecked: list[str] = []
         is_drilled = settings is not None and options.is_drilled
-        problem = next(lacks(cluster.environ, told, cib, node, report=unchecked.append), "") if is_drilled else ""
+        problem = (
+            next(readiness_problems(cluster.environ, reply, cib, node, report=unchecked.append), "")
+            if is_drilled
+            else ""
+        )
         if unchecked and not problem:  # the updater uses the last lines of a failure's output as the reason
             click.echo("\n".join(unchecked))
     if problem:

@@ -14,7 +14,7 @@ from contextlib import closing
 
 import click
 
-from quorate.core.doctor import Crowded, crowded, sizes_of
+from quorate.core.doctor import MemoryShortage, memory_shortages, peak_memory_by_service
 from quorate.model.cib import Cib, options_at
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
@@ -24,17 +24,17 @@ from quorate.tools.commands.parameters import set_parameter
 from quorate.tools.commands.resources import UTILIZATION
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
-from quorate.tools.staging import told_plainly
+from quorate.tools.staging import report_failures
 
 MEMORY = "memory"  # the attribute name that Pacemaker's documentation uses; values are in MiB
-SOUND, WARNED = 0, 1
-NOTHING = "No node has told yet what its services need: ask again in a minute"
+EXIT_OK, EXIT_WARNING = 0, 1
+NO_DATA_MESSAGE = "No node has told yet what its services need: ask again in a minute"
 
 
 @click.command(epilog="Exit codes: 0 the services of each node would find enough memory elsewhere; 1 they would not.")
 @click.option("--json", "as_data", is_flag=True, help="Print JSON.")
 @click.option("--fill", is_flag=True, help="Write the memory into the utilization attributes of nodes and resources.")
-@told_plainly
+@report_failures
 def usage(as_data: bool, fill: bool) -> int:
     """Show how much memory and CPU time each service needs, and whether there is room for it on another node."""
     if as_data and fill:
@@ -44,95 +44,108 @@ def usage(as_data: bool, fill: bool) -> int:
         reply = backend.status()
         cib = backend.cib()
         if fill:
-            return _fill(backend, cib, call.now(), reply.usage)
-    found = tuple(crowded(cib, call.now(), reply.usage))
-    click.echo(_as_json(reply.usage, found) if as_data else "\n".join(lines(reply.usage, found)))
-    return WARNED if found else SOUND
+            return _write_utilization(backend, cib, call.now(), reply.usage)
+    shortages = tuple(memory_shortages(cib, call.now(), reply.usage))
+    click.echo(_format_json(reply.usage, shortages) if as_data else "\n".join(format_usage(reply.usage, shortages)))
+    return EXIT_WARNING if shortages else EXIT_OK
 
 
-def lines(told: Sequence[NodeUsage], found: Sequence[Crowded]) -> Iterator[str]:
+def format_usage(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortage]) -> Iterator[str]:
     """Yield the text output: a table of nodes, a table of services, and the memory shortages that the loss of a node
     would cause.
     """
-    if not told:
-        yield NOTHING
+    if not reports:
+        yield NO_DATA_MESSAGE
         return
     rows = [("node", "memory", "needed", "processors")]
-    rows += [(each.node, _size(each.total_mib), _size(_needed(each)), str(each.cpus)) for each in told]
-    yield from _table(rows)
+    rows += [
+        (node.node, _format_size(node.total_mib), _format_size(_needed_mib(node)), str(node.cpus)) for node in reports
+    ]
+    yield from _format_table(rows)
     services = sorted(
-        ((each, node.node) for node in told for each in node.services if each.memory_mib or each.cpu_percent),
+        (
+            (service, node.node)
+            for node in reports
+            for service in node.services
+            if service.memory_mib or service.cpu_percent
+        ),
         key=lambda pair: (-pair[0].memory_mib, pair[0].name),
     )
     if services:
         yield ""
-        yield from _table(
+        yield from _format_table(
             [
                 ("service", "node", "memory", "most in a day", "processors"),
-                *(_row(each, node) for each, node in services),
+                *(_service_row(service, node) for service, node in services),
             ]
         )
-    if len(told) < 2:
+    if len(reports) < 2:
         return  # there is no other node that could be too small
     yield ""
-    yield from (f"{in_words(each.said)}." for each in found)
-    if not found:
+    yield from (f"{in_words(shortage.message)}." for shortage in shortages)
+    if not shortages:
         yield "If one node is lost, there is enough memory for its services elsewhere, as far as it was measured."
 
 
-def _row(each: ServiceUsage, node: str) -> tuple[str, ...]:
-    return each.name, node, _size(each.memory_mib), _size(each.peak_mib), f"{each.cpu_percent / 100:.1f}"
+def _service_row(service: ServiceUsage, node: str) -> tuple[str, ...]:
+    return (
+        service.name,
+        node,
+        _format_size(service.memory_mib),
+        _format_size(service.peak_mib),
+        f"{service.cpu_percent / 100:.1f}",
+    )
 
 
-def _needed(node: NodeUsage) -> int:
-    return node.others_mib + sum(each.memory_mib for each in node.services)
+def _needed_mib(node: NodeUsage) -> int:
+    return node.others_mib + sum(service.memory_mib for service in node.services)
 
 
-def _size(mib: int) -> str:
+def _format_size(mib: int) -> str:
     return f"{mib} MiB" if mib < 1024 else f"{mib / 1024:.1f} GiB"
 
 
-def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
+def _format_table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:
     widths = [max(len(row[column]) for row in rows) for column in range(len(rows[0]))]
     for row in rows:
         yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
 
 
-def _as_json(told: Sequence[NodeUsage], found: Sequence[Crowded]) -> str:
+def _format_json(reports: Sequence[NodeUsage], shortages: Sequence[MemoryShortage]) -> str:
     nodes = [
         {
             "node": node.node,
             "memory_mib": node.total_mib,
-            "needed_mib": _needed(node),
+            "needed_mib": _needed_mib(node),
             "processors": node.cpus,
             "services": [
                 {
-                    "name": each.name,
-                    "memory_mib": each.memory_mib,
-                    "peak_mib": each.peak_mib,
-                    "processors": each.cpu_percent / 100,
+                    "name": service.name,
+                    "memory_mib": service.memory_mib,
+                    "peak_mib": service.peak_mib,
+                    "processors": service.cpu_percent / 100,
                 }
-                for each in node.services
-                if each.memory_mib or each.cpu_percent
+                for service in node.services
+                if service.memory_mib or service.cpu_percent
             ],
         }
-        for node in told
+        for node in reports
     ]
-    return json.dumps({"nodes": nodes, "too_full": [each.plain() for each in found]}, indent=2)
+    return json.dumps({"nodes": nodes, "too_full": [shortage.to_dict() for shortage in shortages]}, indent=2)
 
 
-def _fill(backend: Backend, cib: Cib, now: int, told: Sequence[NodeUsage]) -> int:
+def _write_utilization(backend: Backend, cib: Cib, now: int, reports: Sequence[NodeUsage]) -> int:
     """Write the measured memory into the utilization attributes.
 
     A node's capacity is the memory that is left for services. A service's utilization is its peak within the last day.
     """
-    if not told:
-        raise CommandFailed(Exit.TEMPFAIL, NOTHING)
-    for node in told:
-        room = max(0, node.total_mib - node.others_mib)
-        set_value(backend, Selection(section="nodes", node=node.node, name=MEMORY, utilization=True), str(room))
-        click.echo(f"{node.node}: {MEMORY}={room}")
-    for name, size in sorted(sizes_of(told).items()):
+    if not reports:
+        raise CommandFailed(Exit.TEMPFAIL, NO_DATA_MESSAGE)
+    for node in reports:
+        capacity_mib = max(0, node.total_mib - node.others_mib)
+        set_value(backend, Selection(section="nodes", node=node.node, name=MEMORY, utilization=True), str(capacity_mib))
+        click.echo(f"{node.node}: {MEMORY}={capacity_mib}")
+    for name, size in sorted(peak_memory_by_service(reports).items()):
         element = cib.find_id(name)
         if element is None or element.tag != "primitive":
             continue  # it was deleted, or is generated by a bundle
@@ -143,4 +156,4 @@ def _fill(backend: Backend, cib: Cib, now: int, told: Sequence[NodeUsage]) -> in
             "These values change nothing yet. After `crm configure property placement-strategy=balanced`, a service goes where there is "
             "room, and stays down where there is none."
         )
-    return SOUND
+    return EXIT_OK

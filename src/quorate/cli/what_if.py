@@ -13,22 +13,22 @@ import click
 import msgspec
 
 from quorate.analysis.replay.player import CheckpointError, Player
-from quorate.analysis.replay.sources import covering, find
-from quorate.analysis.replay.terminal import day, say
+from quorate.analysis.replay.sources import find_recordings, segment_at
+from quorate.analysis.replay.terminal import format_date_time, print_lines
 from quorate.analysis.whatif import changes
-from quorate.analysis.whatif.reenactment import NEVER, CannotPlay, Needs, play
-from quorate.analysis.whatif.script import Script, What, script
+from quorate.analysis.whatif.reenactment import NEVER, AssumedDurations, ReenactmentError, reenact
+from quorate.analysis.whatif.script import ExternalEventKind, Script, build_script
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import durations
-from quorate.model.state.durations import Durations, Took
-from quorate.simulation.services import plain
+from quorate.model.state.durations import ActionStats, Durations
+from quorate.simulation.services import primitive_id
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history.incidents.entries import EntryKind, Fact
 from quorate.tools.history.incidents.serving import Interruption, interruptions
 
-from .explain import LAST, about
-from .replay import own_recording
+from .explain import LAST, select_incident
+from .replay import local_recording_dir
 
 
 class IncidentOutcome(msgspec.Struct, frozen=True):
@@ -43,37 +43,42 @@ class IncidentOutcome(msgspec.Struct, frozen=True):
 
 def outcome(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> IncidentOutcome:
     served: dict[str, str] = {}
-    away: dict[str, tuple[int, int] | None] = {}
-    for each in interruptions:
-        served[each.resource] = each.node
-        before = away.get(each.resource, (0, 0))
-        if each.until is None or before is None:
-            away[each.resource] = None
+    outages: dict[str, tuple[int, int] | None] = {}
+    for interruption in interruptions:
+        served[interruption.resource] = interruption.node
+        before = outages.get(interruption.resource, (0, 0))
+        if interruption.until is None or before is None:
+            outages[interruption.resource] = None
         else:
-            away[each.resource] = before[0] + each.until - each.noticed, before[1] + each.until - each.since
+            outages[interruption.resource] = (
+                before[0] + interruption.until - interruption.noticed,
+                before[1] + interruption.until - interruption.since,
+            )
     return IncidentOutcome(
         fenced=tuple(dict.fromkeys(fact.node for fact in facts if fact.kind is EntryKind.FENCED)),
         failed=frozenset(
-            (fact.operation, plain(fact.resource), fact.node)
+            (fact.operation, primitive_id(fact.resource), fact.node)
             for fact in facts
             if fact.kind is EntryKind.FAILED and fact.operation != "monitor" and not fact.is_device
         ),
         served=served,
-        away=away,
+        away=outages,
     )
 
 
-def differences(then: IncidentOutcome, now: IncidentOutcome) -> Iterator[str]:
+def differences(real: IncidentOutcome, simulated: IncidentOutcome) -> Iterator[str]:
     """Describe the differences between the real outcome and the simulated one."""
-    if then.fenced != now.fenced:
-        yield f"{_names(then.fenced)} fenced, and in the simulator {_names(now.fenced)}"
-    for operation, resource, node in sorted(then.failed ^ now.failed):
-        where = "only in the simulator" if (operation, resource, node) in now.failed else "not in the simulator"
-        yield f"{operation} of {resource} on {node} fails {where}"
-    for resource in sorted(then.served.keys() | now.served.keys()):
-        one, other = then.served.get(resource), now.served.get(resource)
-        if one != other:
-            yield f"{resource} {_place(one)}, and in the simulator it {_place(other)}"
+    if real.fenced != simulated.fenced:
+        yield f"{_names(real.fenced)} fenced, and in the simulator {_names(simulated.fenced)}"
+    for operation, resource, node in sorted(real.failed ^ simulated.failed):
+        qualifier = (
+            "only in the simulator" if (operation, resource, node) in simulated.failed else "not in the simulator"
+        )
+        yield f"{operation} of {resource} on {node} fails {qualifier}"
+    for resource in sorted(real.served.keys() | simulated.served.keys()):
+        real_node, simulated_node = real.served.get(resource), simulated.served.get(resource)
+        if real_node != simulated_node:
+            yield f"{resource} {_place(real_node)}, and in the simulator it {_place(simulated_node)}"
 
 
 def _names(nodes: Sequence[str]) -> str:
@@ -84,10 +89,10 @@ def _place(node: str | None) -> str:
     return "was not touched" if node is None else f"came to run on {node}" if node else "stayed down"
 
 
-def told(found: IncidentOutcome) -> tuple[str, str]:
+def told(result: IncidentOutcome) -> tuple[str, str]:
     """Return the texts for the outages and for the fenced nodes."""
-    parts = [f"{name} {_time(length)}" for name, length in found.away.items()]
-    return ", ".join(parts) or "nothing", ", then ".join(found.fenced) or "none"
+    parts = [f"{name} {_time(length)}" for name, length in result.away.items()]
+    return ", ".join(parts) or "nothing", ", then ".join(result.fenced) or "none"
 
 
 def _time(length: tuple[int, int] | None) -> str:
@@ -100,26 +105,26 @@ def _time(length: tuple[int, int] | None) -> str:
     return f"{most} s" if least == most else f"{least} to {most} s"
 
 
-MORE_NS = SECOND  # a timed-out action is assumed to have needed at least this much longer
+TIMEOUT_OVERRUN_NS = SECOND  # a timed-out action is assumed to have needed at least this much longer
 
 
 class Row(msgspec.Struct, frozen=True):
     """A row of the result table: an option value, and the outcome with it."""
 
     value: str
-    found: IncidentOutcome
+    outcome: IncidentOutcome
 
 
-def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Iterator[str]:
+def lines(path: Path, text: str, at: str, past_durations: Durations | None = None) -> Iterator[str]:
     """Yield the lines of the command's output. Raises CommandFailed.
 
     `past_durations` has the durations of agent actions at other times.
     """
-    found = find(path)
-    teller, incident = about(found, at, None, None)
-    film = covering(found.films[teller], incident.begins - 1)
+    found = find_recordings(path)
+    recording_node, incident = select_incident(found, at, None, None)
+    film = segment_at(found.films[recording_node], incident.begins - 1)
     if film is None:
-        raise CommandFailed(Exit.NOSUCH, f"the recording of {teller} begins in the midst of the incident")
+        raise CommandFailed(Exit.NOSUCH, f"the recording of {recording_node} begins in the midst of the incident")
     try:
         player = Player(film)
     except CheckpointError as error:
@@ -128,52 +133,53 @@ def lines(path: Path, text: str, at: str, known: Durations | None = None) -> Ite
         pass
     if player.problem:
         raise CommandFailed(Exit.DATAERR, player.problem)
-    what = script(incident, player.manager)
-    variant = changes.varied(text, what.configuration, what.cib)
-    needs = {key: _needs(what, key, known or {}) for key in what.cut_off}
-    before = _played(what, needs)
-    if different := list(differences(outcome(incident.facts, incident.interruptions), before)):
+    scenario = build_script(incident, player.manager)
+    variant = changes.make_variant(text, scenario.configuration, scenario.cib)
+    assumed_ns = {key: _minimum_duration_ns(scenario, key, past_durations or {}) for key in scenario.timed_out_actions}
+    before = _simulate(scenario, assumed_ns)
+    if mismatches := list(differences(outcome(incident.facts, incident.interruptions), before)):
         raise CommandFailed(
-            Exit.UNSATISFIED, f"the incident of {day(incident.begins)} cannot be re-enacted: {'; '.join(different)}"
+            Exit.UNSATISFIED,
+            f"the incident of {format_date_time(incident.begins)} cannot be re-enacted: {'; '.join(mismatches)}",
         )
-    yield f"The incident of {day(incident.begins)} was played again in the simulator, with the outcome that it had."
+    yield f"The incident of {format_date_time(incident.begins)} was played again in the simulator, with the outcome that it had."
     yield ""
-    other = msgspec.structs.replace(what, configuration=variant.configuration, cib=variant.cib)
+    modified = msgspec.structs.replace(scenario, configuration=variant.configuration, cib=variant.cib)
     rows = [Row(f"{variant.was or 'default'} (was)", before)]
-    after = _played(other, needs)
-    at_worst = _played(other, dict.fromkeys(needs, NEVER)) if needs else after
+    after = _simulate(modified, assumed_ns)
+    at_worst = _simulate(modified, dict.fromkeys(assumed_ns, NEVER)) if assumed_ns else after
     if told(after) == told(at_worst):
         rows.append(Row(variant.value, after))
     else:
         rows += [Row(f"{variant.value}, at best", after), Row(f"{variant.value}, at worst", at_worst)]
     yield from _table(variant.option, rows)
-    for node, resource, operation in needs:
-        took = needs[node, resource, operation] / SECOND
+    for node, resource, operation in assumed_ns:
+        took = assumed_ns[node, resource, operation] / SECOND
         yield f"{operation} of {resource} on {node} was cut off by its timeout. At best it needs {took:.0f} s, at worst it never ends."
-    for deed in what.deeds:
-        if deed.what is What.LOST:
-            yield f"It is assumed that {deed.node} had lost its power. A node that is only cut off goes on serving until it is fenced."
+    for event in scenario.deeds:
+        if event.what is ExternalEventKind.LOST:
+            yield f"It is assumed that {event.node} had lost its power. A node that is only cut off goes on serving until it is fenced."
 
 
-def _needs(what: Script, key: tuple[str, str, str], known: Durations) -> int:
+def _minimum_duration_ns(scenario: Script, key: tuple[str, str, str], past_durations: Durations) -> int:
     """Return the shortest time that a timed-out action may have needed. That is its longest past duration, if that
     exceeds its timeout.
     """
     _, resource, operation = key
-    before = known.get(durations.key(resource, operation), Took()).longest_ms * MILLISECOND
-    return max(max(result.took for result in what.results[key]) + MORE_NS, before)
+    past_ns = past_durations.get(durations.key(resource, operation), ActionStats()).longest_ms * MILLISECOND
+    return max(max(result.took for result in scenario.results[key]) + TIMEOUT_OVERRUN_NS, past_ns)
 
 
-def _played(what: Script, needs: Needs) -> IncidentOutcome:
+def _simulate(scenario: Script, assumed_ns: AssumedDurations) -> IncidentOutcome:
     try:
-        facts = play(what, needs)
-    except CannotPlay as error:
+        facts = reenact(scenario, assumed_ns)
+    except ReenactmentError as error:
         raise CommandFailed(Exit.UNSATISFIED, f"the incident cannot be re-enacted: {error}") from None
     return outcome(facts, interruptions(facts))
 
 
 def _table(option: str, rows: list[Row]) -> Iterator[str]:
-    cells = [(option, "not served", "fenced"), *((row.value, *told(row.found)) for row in rows)]
+    cells = [(option, "not served", "fenced"), *((row.value, *told(row.outcome)) for row in rows)]
     widths = [max(len(row[column]) for row in cells) for column in range(3)]
     for row in cells:
         yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
@@ -191,5 +197,5 @@ def what_if(change: str, incident: str, recording: str | None) -> None:
     operation (pgsql.stop.timeout=40s). The incident is first simulated with the old setting. If that does not reproduce
     what happened, there is no answer.
     """
-    path = own_recording(os.environ) if recording is None else Path(recording)
-    say(lines(path, change, incident, stored.read_durations(path.parent) if recording is None else None))
+    path = local_recording_dir(os.environ) if recording is None else Path(recording)
+    print_lines(lines(path, change, incident, stored.read_durations(path.parent) if recording is None else None))

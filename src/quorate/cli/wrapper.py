@@ -13,7 +13,7 @@ from typing import Any, NoReturn, TextIO, TypeVar
 
 import click
 
-from quorate.model.harmless import at_terminal, harmless, in_arguments, speak
+from quorate.model.harmless import escape_for_terminal, escape_lines, format_invisible_warning, set_output_encoding
 
 EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 
@@ -34,10 +34,10 @@ class TextStream:
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
-        self._look = at_terminal if stream.isatty() else harmless
+        self._escape = escape_for_terminal if stream.isatty() else escape_lines
 
     def write(self, text: str) -> int:
-        return self._stream.write(self._look(text))
+        return self._stream.write(self._escape(text))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._stream, name)
@@ -52,7 +52,7 @@ def carry_out(command: click.Command, arguments: Sequence[str] | None = None, *,
     """
     if not keeps_umask:
         os.umask(os.umask(0o077) | 0o022)
-    speak(sys.stdout, sys.stderr)
+    set_output_encoding(sys.stdout, sys.stderr)
     # A stream is None if it is closed.
     with redirect_stdout(sys.stdout and TextStream(sys.stdout)), redirect_stderr(sys.stderr and TextStream(sys.stderr)):
         _run(command, arguments)
@@ -63,7 +63,7 @@ def _run(command: click.Command, arguments: Sequence[str] | None) -> NoReturn:
         result = command.main(args=None if arguments is None else list(arguments), standalone_mode=False)
     except click.UsageError as error:
         error.show()
-        if told := in_arguments(sys.argv[1:] if arguments is None else arguments):
+        if told := format_invisible_warning(sys.argv[1:] if arguments is None else arguments):
             click.echo(told, err=True)
         sys.exit(EXIT_USAGE)
     except click.ClickException as error:
@@ -75,13 +75,13 @@ def _run(command: click.Command, arguments: Sequence[str] | None) -> NoReturn:
     sys.exit(result if isinstance(result, int) else 0)
 
 
-def read_or_end(load: Callable[[Path], _Settings], path: Path) -> _Settings:
+def load_or_exit(load: Callable[[Path], _Settings], path: Path) -> _Settings:
     """Load a configuration file with `load`. If the file has errors, print them and exit."""
     from quorate.model.settings import SettingsError  # imported late, because `quorate --help` does not need it
 
     try:
         return load(path)
     except SettingsError as error:
-        for mistake in error.mistakes:
-            click.echo(f"error: {mistake}", err=True)
+        for problem in error.mistakes:
+            click.echo(f"error: {problem}", err=True)
         sys.exit(EXIT_CONFIG)

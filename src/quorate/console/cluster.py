@@ -14,13 +14,13 @@ from quorate.model.sentences import Said, Sentence
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed
 
-from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
+from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, Text, TimeLine, Why
 
 Scope = Literal["read", "operate", "configure"]
 ANSWERS_BY_LINK = ("now", "no")  # The answers that may be given through the signed link in an alert.
 
 
-class Visitor(msgspec.Struct, frozen=True):
+class Principal(msgspec.Struct, frozen=True):
     """The authenticated sender of a request.
 
     The ACLs in the CIB decide what `user`, with `groups`, may do. `scope` narrows that further.
@@ -44,15 +44,17 @@ class Refused(Exception):
     pages show it, it is a localized message with a code. `remedy` says what the user can do.
     """
 
-    def __init__(self, status: int, code: str, said: Said, *, remedy: Said = "", rc: int = 1) -> None:
-        text = in_words(said)
+    def __init__(self, status: int, code: str, message: Said, *, remedy: Said = "", rc: int = 1) -> None:
+        text = in_words(message)
         super().__init__(text)
         self.status = status
         self.code = code
         self.remedy = in_words(remedy)
         self.help = Text(text=self.remedy, said=remedy)
         self.rc = rc
-        self.text = Text(text=text, code=said.code, said=said) if isinstance(said, Sentence) else Text(text=text)
+        self.text = (
+            Text(text=text, code=message.code, said=message) if isinstance(message, Sentence) else Text(text=text)
+        )
 
 
 class Cluster(Protocol):
@@ -63,30 +65,32 @@ class Cluster(Protocol):
     not answer.
     """
 
-    async def status(self, who: Visitor) -> Status: ...
-    async def why(self, who: Visitor, resource: str) -> Why: ...
-    async def fencing(self, who: Visitor) -> tuple[Fencing, ...]: ...
-    async def incident(self, who: Visitor, name: str) -> TimeLine: ...
+    async def status(self, principal: Principal) -> Status: ...
+    async def why(self, principal: Principal, resource: str) -> Why: ...
+    async def fencing(self, principal: Principal) -> tuple[Fencing, ...]: ...
+    async def incident(self, principal: Principal, name: str) -> TimeLine: ...
     async def incidents(self) -> tuple[Incident, ...]:
         """Return all incidents, so that the caller can find the one that an alert refers to."""
         ...
 
-    async def configuration(self, who: Visitor) -> bytes: ...
+    async def configuration(self, principal: Principal) -> bytes: ...
 
-    async def effects(self, who: Visitor, act: Act) -> Effects: ...
-    async def do(self, who: Visitor, act: Act, *, etag: str = "", request: str = "", wait_s: float = 0) -> Done: ...
+    async def effects(self, principal: Principal, action: ConsoleAction) -> Effects: ...
+    async def do(
+        self, principal: Principal, action: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
+    ) -> Done: ...
 
-    async def stage(self, who: Visitor, configuration: bytes) -> Change: ...
-    async def change(self, who: Visitor, name: str) -> Change: ...
-    async def commit(self, who: Visitor, name: str, *, etag: str = "", wait_s: float = 0) -> Done: ...
-    async def drop(self, who: Visitor, name: str) -> None: ...
+    async def stage(self, principal: Principal, configuration: bytes) -> Change: ...
+    async def change(self, principal: Principal, name: str) -> Change: ...
+    async def commit(self, principal: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done: ...
+    async def drop(self, principal: Principal, name: str) -> None: ...
 
-    async def proofs(self, who: Visitor) -> tuple[Proof, ...]: ...
-    async def prove(self, who: Visitor, change: str = "") -> Proof:
+    async def proofs(self, principal: Principal) -> tuple[Proof, ...]: ...
+    async def prove(self, principal: Principal, change: str = "") -> Proof:
         """Start a proof (a simulation of every single fault) for a staged change, or for the current configuration."""
         ...
 
-    def events(self, who: Visitor) -> AsyncIterator[str]:
+    def events(self, principal: Principal) -> AsyncIterator[str]:
         """Yield the current ETag at once, so that no change is missed, and then the new one after each change.
 
         The ETag is "" while the manager does not answer.
@@ -103,6 +107,6 @@ class Cluster(Protocol):
 class CommandRefused(CommandFailed):
     """A command failure that keeps its localized message, so that it can be shown in the user's language."""
 
-    def __init__(self, code: int, why: Said) -> None:
-        super().__init__(code, in_words(why))
-        self.said = why
+    def __init__(self, code: int, reason: Said) -> None:
+        super().__init__(code, in_words(reason))
+        self.said = reason

@@ -17,16 +17,16 @@ from quorate.model.settings import Settings
 from quorate.tools.masks import Masks
 
 from .actions.changes import StagedStore
-from .cluster import ANSWERS_BY_LINK, Refused, Visitor
-from .live.acts import Acts, Submitter
+from .cluster import ANSWERS_BY_LINK, Principal, Refused
+from .live.acts import ActionService, Submitter
 from .live.connection import ManagerConnection
-from .live.visible_status import StatusViewer, only_its_incident, seconds
+from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
 from .reading import status as reading
-from .reading.incidents import cases, timeline
+from .reading.incidents import incident_records, timeline
 from .reading.look import ClusterSnapshot
-from .reading.resources import resources, why
-from .values import Act, Change, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
+from .reading.resources import explain_placement, resources
+from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
 
 
 class LiveCluster:
@@ -51,106 +51,116 @@ class LiveCluster:
         workers: Workers | None = None,
     ) -> None:
         self._consoles = consoles or {}
-        self._turn = asyncio.Event()
-        self._turned_at = 0.0
-        self._connection = ManagerConnection(socket, self._changed)
+        self._change_event = asyncio.Event()
+        self._changed_at = 0.0
+        self._connection = ManagerConnection(socket, self._on_change)
         self._viewer = StatusViewer(self._connection)
-        self._acts = Acts(
+        self._actions = ActionService(
             self._viewer, Submitter(self._connection), settings, store or StagedStore(), workers or Workers()
         )
 
     async def close(self) -> None:
-        await self._acts.close()
+        await self._actions.close()
         await self._connection.close()
 
     async def reply(self) -> StatusReply:
         return await self._viewer.reply()
 
-    async def status(self, who: Visitor) -> Status:
-        return await self._viewer.read(who, "status", lambda seen: reading.status(seen, self._consoles))
+    async def status(self, principal: Principal) -> Status:
+        return await self._viewer.read(principal, "status", lambda snapshot: reading.status(snapshot, self._consoles))
 
-    async def why(self, who: Visitor, resource: str) -> Why:
-        found = await self._viewer.read(who, ("why", resource), lambda seen: why(seen, resource), is_long=True)
-        if found is None:
+    async def why(self, principal: Principal, resource: str) -> Why:
+        explanation = await self._viewer.read(
+            principal, ("why", resource), lambda snapshot: explain_placement(snapshot, resource), is_long=True
+        )
+        if explanation is None:
             raise Refused(404, "nosuch", say("reasons.no-resource", resource=resource), rc=105)
-        return found
+        return explanation
 
-    async def fencing(self, who: Visitor) -> tuple[Fencing, ...]:
-        return await self._viewer.read(who, "fencing", lambda seen: reading.fencing(seen.reply))
+    async def fencing(self, principal: Principal) -> tuple[Fencing, ...]:
+        return await self._viewer.read(principal, "fencing", lambda snapshot: reading.fencing(snapshot.reply))
 
-    async def incident(self, who: Visitor, name: str) -> TimeLine:
-        if who.incident and name != who.incident:
-            raise only_its_incident(who)
-        found = (await self._viewer.read(who, "incidents", _timelines, of_incident=True)).get(name)
-        if found is None:
+    async def incident(self, principal: Principal, name: str) -> TimeLine:
+        if principal.incident and name != principal.incident:
+            raise incident_only_error(principal)
+        time_line = (await self._viewer.read(principal, "incidents", _timelines, allow_alert_link=True)).get(name)
+        if time_line is None:
             raise Refused(404, "nosuch", say("reasons.no-incident", incident=name), rc=105)
-        return _by_link(found) if who.incident else found
+        return _for_alert_link(time_line) if principal.incident else time_line
 
     async def incidents(self) -> tuple[Incident, ...]:
-        return (await self._viewer.read_all("status", lambda seen: reading.status(seen, self._consoles))).incidents
+        return (
+            await self._viewer.read_all("status", lambda snapshot: reading.status(snapshot, self._consoles))
+        ).incidents
 
-    async def configuration(self, who: Visitor) -> bytes:
+    async def configuration(self, principal: Principal) -> bytes:
         """Return the CIB as the user may see it, with secrets masked."""
-        return await self._viewer.read(who, "configuration", lambda seen: Masks().xml(seen.reply.cib or b""))
+        return await self._viewer.read(
+            principal, "configuration", lambda snapshot: Masks().xml(snapshot.reply.cib or b"")
+        )
 
-    async def effects(self, who: Visitor, act: Act) -> Effects:
-        return await self._acts.effects(who, act)
+    async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
+        return await self._actions.effects(principal, action)
 
-    async def do(self, who: Visitor, act: Act, *, etag: str = "", request: str = "", wait_s: float = 0) -> Done:
-        return await self._acts.do(who, act, etag=etag, request=request, wait_s=wait_s)
+    async def do(
+        self, principal: Principal, action: ConsoleAction, *, etag: str = "", request: str = "", wait_s: float = 0
+    ) -> Done:
+        return await self._actions.do(principal, action, etag=etag, request=request, wait_s=wait_s)
 
-    async def stage(self, who: Visitor, configuration: bytes) -> Change:
-        return await self._acts.stage(who, configuration)
+    async def stage(self, principal: Principal, configuration: bytes) -> Change:
+        return await self._actions.stage(principal, configuration)
 
-    async def change(self, who: Visitor, name: str) -> Change:
-        return await self._acts.change(who, name)
+    async def change(self, principal: Principal, name: str) -> Change:
+        return await self._actions.change(principal, name)
 
-    async def commit(self, who: Visitor, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
-        return await self._acts.commit(who, name, etag=etag, wait_s=wait_s)
+    async def commit(self, principal: Principal, name: str, *, etag: str = "", wait_s: float = 0) -> Done:
+        return await self._actions.commit(principal, name, etag=etag, wait_s=wait_s)
 
-    async def drop(self, who: Visitor, name: str) -> None:
-        await self._acts.drop(who, name)
+    async def drop(self, principal: Principal, name: str) -> None:
+        await self._actions.drop(principal, name)
 
-    async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
-        return await self._acts.proofs(who)
+    async def proofs(self, principal: Principal) -> tuple[Proof, ...]:
+        return await self._actions.proofs(principal)
 
-    async def prove(self, who: Visitor, change: str = "") -> Proof:
-        return await self._acts.prove(who, change)
+    async def prove(self, principal: Principal, change: str = "") -> Proof:
+        return await self._actions.prove(principal, change)
 
-    def _changed(self) -> None:
-        turn, self._turn, self._turned_at = self._turn, asyncio.Event(), seconds()
-        turn.set()
+    def _on_change(self) -> None:
+        event, self._change_event, self._changed_at = self._change_event, asyncio.Event(), monotonic_seconds()
+        event.set()
 
-    async def events(self, who: Visitor) -> AsyncIterator[str]:
+    async def events(self, principal: Principal) -> AsyncIterator[str]:
         last: str | None = None
         while True:
-            turn = self._turn  # Any change from here on wakes the loop again.
+            change_event = self._change_event  # Any change from here on wakes the loop again.
             try:
-                await self._viewer.shown(who, self._turned_at)
-                etag = (await self.status(who)).etag
-            except Refused as refused:
-                if refused.status != 503:
+                await self._viewer.reply_for(principal, self._changed_at)
+                etag = (await self.status(principal)).etag
+            except Refused as refusal:
+                if refusal.status != 503:
                     raise
                 etag = ""
             if etag != last:
                 last = etag
                 yield etag
             if etag:
-                await turn.wait()
+                await change_event.wait()
             else:
                 await asyncio.sleep(1)
 
 
-def _by_link(found: TimeLine) -> TimeLine:
+def _for_alert_link(time_line: TimeLine) -> TimeLine:
     """Return the timeline with only those answers that may be given through the signed link in an alert."""
     questions = (
         msgspec.structs.replace(
-            each, choices=tuple(choice for choice in each.choices if choice.word in ANSWERS_BY_LINK)
+            question, choices=tuple(choice for choice in question.choices if choice.word in ANSWERS_BY_LINK)
         )
-        for each in found.questions
+        for question in time_line.questions
     )
-    return msgspec.structs.replace(found, questions=tuple(each for each in questions if each.choices))
+    return msgspec.structs.replace(time_line, questions=tuple(question for question in questions if question.choices))
 
 
-def _timelines(seen: ClusterSnapshot) -> dict[str, TimeLine]:
-    return {case.incident.id: timeline(seen, case) for case in cases(seen, tuple(resources(seen)))}
+def _timelines(snapshot: ClusterSnapshot) -> dict[str, TimeLine]:
+    return {
+        case.incident.id: timeline(snapshot, case) for case in incident_records(snapshot, tuple(resources(snapshot)))
+    }

@@ -33,7 +33,7 @@ from quorate.host.log_for_others import LogForOthers
 from quorate.host.places import Places
 from quorate.host.web import server as web
 from quorate.host.web.listed import listed_routes
-from quorate.host.web.methods import allowed
+from quorate.host.web.methods import allow_header
 from quorate.host.web.names import address_of, names_of
 from quorate.model.access import table as access
 from quorate.model.access.rules import Role
@@ -45,7 +45,7 @@ from quorate.model.settings import SerialLink, Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE, USER
 
 from .access import alert_links
-from .access.entry import Entry, asking
+from .access.entry import SessionGate, asking
 from .access.entry import routes as entry_routes
 from .actions.changes import StagedStore
 from .api.routes import routes as api
@@ -56,14 +56,14 @@ from .manager import LiveCluster
 from .metrics.routes import routes as metrics
 from .pages.routes import routes as pages
 from .web.guard import Guard
-from .web.page import refusal
+from .web.page import refusal_response
 
 CONNECTIONS_MAX = 512
-CONNECTIONS_OF_ONE_MAX = 64
-STAGED = "console-staged"  # In the state directory.
+CONNECTIONS_PER_CLIENT_MAX = 64
+STAGED_FILE = "console-staged"  # In the state directory.
 RETRY_SECONDS = 1.0
 HANG_SECONDS = 60
-PATIENCE_NS = 15 * SECOND  # How long to retry silently before logging what the console is waiting for.
+GRACE_PERIOD_NS = 15 * SECOND  # How long to retry silently before logging what the console is waiting for.
 
 T = TypeVar("T")
 
@@ -71,32 +71,34 @@ T = TypeVar("T")
 class Console:
     """The console's web servers: one for the pages and the API, and one for the metrics."""
 
-    def __init__(self, chosen: Settings, where: places.Places, log: Log) -> None:
-        self._chosen = chosen
-        self._where = where
+    def __init__(self, settings: Settings, paths: places.Places, log: Log) -> None:
+        self._settings = settings
+        self._paths = paths
         self._log = log
-        self._told = ""
-        courier = asking(ManagerConnection(where.console_socket, lambda: None))
-        self.entry = Entry(courier, chosen.node, is_plain=chosen.console.is_plain)
-        self.names = names_of(chosen)
+        self._last_error = ""
+        rpc = asking(ManagerConnection(paths.console_socket, lambda: None))
+        self.entry = SessionGate(rpc, settings.node, is_plain=settings.console.is_plain)
+        self.names = names_of(settings)
 
-    def complain(self, text: str) -> None:
+    def log_file_error(self, text: str) -> None:
         """Log a problem with a file."""
         self._log.write("error", "internal-error", {"at": f"the console: {text}"})
 
     def application(self, routes: list[BaseRoute]) -> Guard:
         """Return the application, wrapped in the guard. `routes` are those that require a login."""
-        own = listed_routes(
-            access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._where.console / AUTHORITY_FILE)
+        login_routes = listed_routes(
+            access.CONSOLE, Role.AUTHENTICATED, entry_routes(self.entry, self._paths.console / AUTHORITY_FILE)
         )
-        handlers = {Refused: _refused, HTTPException: _no_such_page, Exception: self._failed}
-        return Guard(Starlette(routes=[*own, *routes], exception_handlers=handlers), self.entry, self.names, clock.now)
+        handlers = {Refused: _on_refused, HTTPException: _on_http_error, Exception: self._on_internal_error}
+        return Guard(
+            Starlette(routes=[*login_routes, *routes], exception_handlers=handlers), self.entry, self.names, clock.now
+        )
 
-    async def _failed(self, request: Request, error: Exception) -> Response:
+    async def _on_internal_error(self, request: Request, error: Exception) -> Response:
         self._log.write(
             "error", "internal-error", {"at": f"{request.method} {request.url.path}: {type(error).__name__}: {error}"}
         )
-        return refusal(
+        return refusal_response(
             request,
             Refused(500, "internal-error", "The console has made a mistake. The log of this node says more.", rc=70),
         )
@@ -115,50 +117,50 @@ class Console:
     async def _serve_pages(self, listening: socket.socket | None, pages: Guard) -> None:
         if listening is None:
             return
-        path = str(self._where.console / CERTIFICATE)
+        path = str(self._paths.console / CERTIFICATE)
         context = (
             None
             if self.entry.is_plain
-            else await self._tried(lambda: tls.server_context(path, path, checks_time=False))
+            else await self._retry(lambda: tls.server_context(path, path, checks_time=False))
         )
         self._log.write("notice", "started", {"process": f"The console at {self.base}", "version": __version__})
-        entrance = web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_OF_ONE_MAX)
-        await web.make_server(pages, context, (path, path), self._complain, checks_time=False).serve([entrance])
+        listener = web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)
+        await web.make_server(pages, context, (path, path), self._log_start_error, checks_time=False).serve([listener])
 
     async def _serve_metrics(self, listening: socket.socket | None, metrics: Starlette) -> None:
         if listening is not None:
-            await web.make_server(metrics).serve([web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_OF_ONE_MAX)])
+            await web.make_server(metrics).serve([web.let_in(listening, CONNECTIONS_MAX, CONNECTIONS_PER_CLIENT_MAX)])
 
-    async def _tried(self, act: Callable[[], T]) -> T:
+    async def _retry(self, attempt: Callable[[], T]) -> T:
         """Call `attempt` until it succeeds. After a grace period, log the reason for the failure once."""
-        began = clock.now()
+        start_ns = clock.now()
         while True:
             try:
-                return act()
+                return attempt()
             except (OSError, tls.TlsError) as error:
-                if clock.now() - began > PATIENCE_NS:  # Until then, the peer RPC service may still be starting.
-                    self._complain(str(error))
+                if clock.now() - start_ns > GRACE_PERIOD_NS:  # Until then, the peer RPC service may still be starting.
+                    self._log_start_error(str(error))
             await asyncio.sleep(RETRY_SECONDS)
 
-    def _complain(self, text: str) -> None:
-        if text != self._told:
-            self._told = text
+    def _log_start_error(self, text: str) -> None:
+        if text != self._last_error:
+            self._last_error = text
             self._log.write("error", "cannot-start", {"error": f"the console: {text}"})
 
     @property
     def base(self) -> str:
         """The base URL for links to this console."""
-        assert self._chosen.console.listen is not None
-        return address_of(self._chosen, self.names[0])
+        assert self._settings.console.listen is not None
+        return address_of(self._settings, self.names[0])
 
 
-def _neighbours(chosen: Settings) -> dict[str, str]:
+def _peer_console_urls(settings: Settings) -> dict[str, str]:
     """Return the URLs of the other nodes' consoles, assuming that they listen as this one does."""
-    table = chosen.console
+    table = settings.console
     if table.listen is None or not ipaddress.ip_address(table.listen[0]).is_unspecified:
         return {}
-    addresses = next((link.addresses for link in chosen.links if not isinstance(link, SerialLink)), {})
-    return {name: address_of(chosen, address) for name, address in addresses.items() if name != chosen.node}
+    addresses = next((link.addresses for link in settings.links if not isinstance(link, SerialLink)), {})
+    return {name: address_of(settings, address) for name, address in addresses.items() if name != settings.node}
 
 
 async def live() -> None:
@@ -168,21 +170,21 @@ async def live() -> None:
         await asyncio.sleep(HANG_SECONDS / 6)
 
 
-async def _refused(request: Request, refused: Exception) -> Response:
-    assert isinstance(refused, Refused)
-    return refusal(request, refused)
+async def _on_refused(request: Request, error: Exception) -> Response:
+    assert isinstance(error, Refused)
+    return refusal_response(request, error)
 
 
-async def _no_such_page(request: Request, error: Exception) -> Response:
+async def _on_http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     if error.status_code == 404:
-        return refusal(request, Refused(404, "no-such-page", say("entry.no-page"), rc=105))
-    answer = refusal(
+        return refusal_response(request, Refused(404, "no-such-page", say("entry.no-page"), rc=105))
+    response = refusal_response(
         request, Refused(error.status_code, "not-so", f"{HTTPStatus(error.status_code).phrase}: {request.method}.")
     )
     if error.status_code == 405:
-        answer.headers["Allow"] = allowed(request)
-    return answer
+        response.headers["Allow"] = allow_header(request)
+    return response
 
 
 async def _warm_up(pages: Guard) -> None:
@@ -212,36 +214,36 @@ async def _warm_up(pages: Guard) -> None:
     await asyncio.to_thread(int)
 
 
-def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
+def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the console in a child of the supervisor. It exits when its parent does, or on a signal."""
     gc.freeze()  # What is loaded stays anyway. Scanning it would only cause shared pages to be copied.
     gc.enable()
-    unprivileged.let_go(logs.fileno(), *(each.fileno() for each in sockets.values()))
-    where = places.places(chosen)
-    log = Log(chosen.node, "console", chosen.log_file)
-    console = Console(chosen, where, log)
+    unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
+    paths = places.places(settings)
+    log = Log(settings.node, "console", settings.log_file)
+    console = Console(settings, paths, log)
     workers = Workers()
-    store = StagedStore(where.state / STAGED, console.complain)
-    routes, metrics = parts(console.entry, chosen, where, _neighbours(chosen), store, workers)
+    store = StagedStore(paths.state / STAGED_FILE, console.log_file_error)
+    routes, metrics = parts(console.entry, settings, paths, _peer_console_urls(settings), store, workers)
     pages = console.application(routes)
     asyncio.run(_warm_up(pages))
     try:
-        unprivileged.give_up(USER, where.console)
+        unprivileged.drop_privileges(USER, paths.console)
     except OSError as error:
         log.write("error", "cannot-start", {"error": f"the console: the rights of root cannot be given up: {error}"})
         while True:  # Wait until the settings change. A restart would fail in the same way.
             signal.pause()
-    needs = [Need("run", str(where.run)), Need("run", str(where.console)), Need("read", str(places.config_path(None)))]
-    unprivileged.confine("console", [*needs, Need("state", str(where.state), store.file)], log)
+    needs = [Need("run", str(paths.run)), Need("run", str(paths.console)), Need("read", str(places.config_path(None)))]
+    unprivileged.confine("console", [*needs, Need("state", str(paths.state), store.file)], log)
     workers.begin()
     asyncio.run(console.serve(sockets, pages, Starlette(routes=metrics), logs))
     return 0
 
 
 def parts(
-    entry: Entry,
-    chosen: Settings,
-    where: Places,
+    entry: SessionGate,
+    settings: Settings,
+    paths: Places,
     consoles: dict[str, str],
     store: StagedStore | None = None,
     workers: Workers | None = None,
@@ -250,24 +252,24 @@ def parts(
 
     `consoles` has the URLs of the other nodes' consoles. `store` persists staged changes.
     """
-    cluster = LiveCluster(where.console_socket, consoles=consoles, settings=chosen, store=store, workers=workers)
-    measured = metrics(cluster, chosen)
-    on_duty = alert_links.routes(entry, cluster, where.console_socket)
-    routes = [*on_duty, *map(_for_root, measured), *api(cluster), *pages(cluster)]
+    cluster = LiveCluster(paths.console_socket, consoles=consoles, settings=settings, store=store, workers=workers)
+    metrics_routes = metrics(cluster, settings)
+    alert_routes = alert_links.routes(entry, cluster, paths.console_socket)
+    routes = [*alert_routes, *map(_for_root, metrics_routes), *api(cluster), *pages(cluster)]
     return listed_routes(access.CONSOLE, Role.AUTHENTICATED, routes), listed_routes(
-        access.METRICS, Role.OTHER, measured
+        access.METRICS, Role.OTHER, metrics_routes
     )
 
 
 def _for_root(route: BaseRoute) -> BaseRoute:
     """Restrict a metrics route to root and hacluster, because metrics show the whole cluster regardless of ACLs."""
     assert isinstance(route, Route)
-    answer = route.endpoint
+    endpoint = route.endpoint
 
-    async def guarded(request: Request) -> Response:
+    async def root_only_endpoint(request: Request) -> Response:
         if request.state.visitor.user not in acl.UNRESTRICTED:
             text = "The metrics show the whole cluster, so only root and hacluster see them here."
             raise Refused(403, "insufficient-priv", text, rc=4)
-        return cast(Response, await answer(request))
+        return cast(Response, await endpoint(request))
 
-    return Route(route.path, guarded)
+    return Route(route.path, root_only_endpoint)

@@ -323,7 +323,7 @@ class ConfirmOff(msgspec.Struct, frozen=True, kw_only=True, tag_field="act", tag
     confirm: str
 
 
-Act = Standby | Maintenance | Move | Clear | Cleanup | Run | Answer | Fence | ConfirmOff
+ConsoleAction = Standby | Maintenance | Move | Clear | Cleanup | Run | Answer | Fence | ConfirmOff
 
 
 class Effects(msgspec.Struct, frozen=True, kw_only=True):

@@ -35,23 +35,25 @@ class Attributes(ManagerPart):
 
     def __init__(self) -> None:
         self._delayed: dict[str, entries.AttributeUpdate] = {}
-        self._on_way: dict[str, entries.AttributeUpdate] = {}  # submitted to the log, not applied yet
+        self._in_flight: dict[str, entries.AttributeUpdate] = {}  # submitted to the log, not applied yet
 
     def handle(self, event: ev.Routed, moment: Moment) -> Sequence[fx.Effect]:
-        return self.timer(event.name) if isinstance(event, ev.TimerFired) else ()
+        return self.on_timer(event.name) if isinstance(event, ev.TimerFired) else ()
 
-    def expected(self, node: str, name: str, set_type: str = "instance_attributes") -> entries.AttributeUpdate | None:
+    def pending_update(
+        self, node: str, name: str, set_type: str = "instance_attributes"
+    ) -> entries.AttributeUpdate | None:
         """Return the last update that was set on this node and is not in the replicated state yet, if there is one."""
         key = _key(node, name, set_type)
-        update = self._delayed.get(key) or self._on_way.get(key)
+        update = self._delayed.get(key) or self._in_flight.get(key)
         return None if update is None or update.pattern else update
 
-    def waiting(self, node: str) -> int:
+    def pending_characters(self, node: str) -> int:
         """Return the total length of the names and values that were set for `node` and are not in the replicated state
         yet.
         """
-        updates = (*self._delayed.values(), *self._on_way.values())
-        return sum(len(each.name) + len(each.value or "") for each in updates if each.node == node)
+        updates = (*self._delayed.values(), *self._in_flight.values())
+        return sum(len(update.name) + len(update.value or "") for update in updates if update.node == node)
 
     def delayed_count(self, node: str) -> int:
         """Return how many attributes of a node wait for the end of their delay."""
@@ -64,7 +66,7 @@ class Attributes(ManagerPart):
             self._delayed[key] = update
             return []
         if delay_ms <= 0 or len(self._delayed) >= NAMES_MAX:
-            return [self._logged(update)]
+            return [self._submit(update)]
         self._delayed[key] = update
         return [fx.SetTimer(name=TIMER + key, at=now + delay_ms * MILLISECOND)]
 
@@ -74,30 +76,30 @@ class Attributes(ManagerPart):
         These are the update for the same name or, if `update` is a pattern, those for all names that it may match.
         """
         keys = (
-            [key for key, each in self._delayed.items() if each.node == update.node]
+            [key for key, delayed in self._delayed.items() if delayed.node == update.node]
             if update.pattern
             else [_key_of(update)]
         )
-        out: list[fx.Effect] = []
+        effects: list[fx.Effect] = []
         for key in keys:
-            logged = self.timer(TIMER + key)
-            out += [fx.CancelTimer(name=TIMER + key), *logged] if logged else []
-        return out
+            logged = self.on_timer(TIMER + key)
+            effects += [fx.CancelTimer(name=TIMER + key), *logged] if logged else []
+        return effects
 
-    def applied(self, update: entries.AttributeUpdate) -> None:
+    def on_applied(self, update: entries.AttributeUpdate) -> None:
         key = _key_of(update)
-        if key in self._on_way and self._on_way[key].request == update.request:
-            del self._on_way[key]
+        if key in self._in_flight and self._in_flight[key].request == update.request:
+            del self._in_flight[key]
 
-    def lost(self, update: entries.AttributeUpdate, now: int, *, pauses: bool) -> Sequence[fx.Effect]:
+    def on_lost(self, update: entries.AttributeUpdate, now: int, *, is_queue_full: bool) -> Sequence[fx.Effect]:
         """Resubmit an update that was lost in flight.
 
         If `is_queue_full` is true, the engine has no space for it now, so it is retried later. A newer value may
         replace it by then.
         """
-        if not pauses:
+        if not is_queue_full:
             return [fx.Log(entry=update)]
-        self.applied(update)  # it is no longer in flight
+        self.on_applied(update)  # it is no longer in flight
         if _key_of(update) in self._delayed:
             return []
         if len(self._delayed) >= NAMES_MAX:
@@ -106,23 +108,23 @@ class Attributes(ManagerPart):
             ]
         return self.set(update, RETRY_MS, now)
 
-    def timer(self, name: str) -> Sequence[fx.Effect]:
+    def on_timer(self, name: str) -> Sequence[fx.Effect]:
         """Submit the update whose delay has expired. `name` begins with `TIMER`."""
         update = self._delayed.pop(name.removeprefix(TIMER), None)
-        return [] if update is None else [self._logged(update)]
+        return [] if update is None else [self._submit(update)]
 
     def flush(self) -> Sequence[fx.Effect]:
         """Submit all delayed updates now (for attrd_updater --refresh, and before this node leaves)."""
         waiting, self._delayed = self._delayed, {}
-        out: list[fx.Effect] = []
+        effects: list[fx.Effect] = []
         for key, update in waiting.items():
-            out += [fx.CancelTimer(name=TIMER + key), self._logged(update)]
-        return out
+            effects += [fx.CancelTimer(name=TIMER + key), self._submit(update)]
+        return effects
 
-    def _logged(self, update: entries.AttributeUpdate) -> fx.Effect:
+    def _submit(self, update: entries.AttributeUpdate) -> fx.Effect:
         key = _key_of(update)
-        if key in self._on_way or len(self._on_way) < NAMES_MAX:
-            self._on_way[key] = update
+        if key in self._in_flight or len(self._in_flight) < NAMES_MAX:
+            self._in_flight[key] = update
         return fx.Log(entry=update)
 
 

@@ -16,13 +16,13 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.model import alerts, entries
-from quorate.model.agents import for_log
+from quorate.model.agents import log_lines
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote
 from quorate.model.promises import FeederTerms
 from quorate.model.settings.agreed import Agreed
-from quorate.model.state.history import Reaches, comment
+from quorate.model.state.history import Reaches, format_reaches_comment
 
 if TYPE_CHECKING:
     from quorate.model.cib import Cib
@@ -72,7 +72,7 @@ class SaveState(msgspec.Struct, frozen=True, kw_only=True):
 
     def document(self) -> bytes:
         """Return the bytes to store: the configuration, and the lineages that must be restored with it."""
-        return self.cib.serialize() + comment(self.lineages)
+        return self.cib.serialize() + format_reaches_comment(self.lineages)
 
 
 class AppendJournal(msgspec.Struct, frozen=True, kw_only=True):
@@ -356,7 +356,7 @@ def agent_reports(errors: str, *, failed: bool, **about: str) -> list[Report]:
     "agent-says" message.
     """
     severity = "warning" if failed else "info"
-    return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in for_log(errors)]
+    return [Report(severity=severity, code="agent-says", fields={**about, "text": line}) for line in log_lines(errors)]
 
 
 # Everything that the manager's machines emit. `AgentExited` comes from a connection to a remote node.

@@ -335,7 +335,7 @@ class AnswersDue(msgspec.Struct, frozen=True):
 
 
 class Handled(msgspec.Struct, frozen=True):
-    """Everything that follows from a driver event is done. A part may still set timers through `Outputs.do`, but
+    """Everything that follows from a driver event is done. A part may still set timers through `Outputs.emit`, but
     returns nothing.
     """
 

@@ -44,7 +44,7 @@ class Lock(msgspec.Struct, frozen=True, kw_only=True):
     lineage: int = 0
     expires_at: int = 0  # BOOTTIME in ns; valid only until the service restarts
 
-    def is_out(self, now: int) -> bool:
+    def is_leased(self, now: int) -> bool:
         return self.lease_ms > 0 and now < self.expires_at
 
 
@@ -93,18 +93,20 @@ class LockContext(msgspec.Struct, frozen=True, kw_only=True):
     is_in_doubt: bool = False  # the recorded state may be outdated
 
 
-def decide(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
+def decide(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
     """Return the reply to a request. Its `lock` is the new state, or the same object if nothing changed."""
     if request.operation is Operation.ACQUIRE:
-        return _acquire(lock, request, at)
+        return _acquire(lock, request, context)
     if request.operation is Operation.RENEW:
-        return _renew(lock, request, at)
+        return _renew(lock, request, context)
     if request.operation is Operation.RELEASE:
-        return _release(lock, request, at)
-    if lock.is_out(at.now):
-        return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_left_ms(lock.expires_at, at.now))
-    if at.now < at.settled_at:
-        return LockReply(outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_left_ms(at.settled_at, at.now))
+        return _release(lock, request, context)
+    if lock.is_leased(context.now):
+        return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_remaining_ms(lock.expires_at, context.now))
+    if context.now < context.settled_at:
+        return LockReply(
+            outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_remaining_ms(context.settled_at, context.now)
+        )
     return LockReply(outcome=LockOutcome.FREE, lock=lock)
 
 
@@ -112,52 +114,54 @@ def is_stale(lock: Lock, request: LockRequest) -> bool:
     return (request.lineage, request.epoch) < (lock.lineage, lock.epoch)
 
 
-def granted(lock: Lock, request: LockRequest, at: LockContext, *, anew: bool) -> Lock:
+def grant_lease(lock: Lock, request: LockRequest, context: LockContext, *, new_token: bool) -> Lock:
     """Return the lock with a lease for the requester, under a new token if `new_token` is true."""
-    expires_at = max(at.now + request.ttl_ms * NS_PER_MS, lock.expires_at)
+    expires_at = max(context.now + request.ttl_ms * NS_PER_MS, lock.expires_at)
     return msgspec.structs.replace(
         lock,
         owner=request.owner,
-        token=at.last_token + 1 if anew else lock.token,
-        lease_ms=max(1, _left_ms(expires_at, at.now)),
+        token=context.last_token + 1 if new_token else lock.token,
+        lease_ms=max(1, _remaining_ms(expires_at, context.now)),
         expires_at=expires_at,
         epoch=request.epoch,
         lineage=request.lineage,
     )
 
 
-def _acquire(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
+def _acquire(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
     if is_stale(lock, request):
         return LockReply(outcome=LockOutcome.STALE, lock=lock)
-    if lock.is_out(at.now) and (not at.is_in_doubt or _is_shown(lock, request)):
+    if lock.is_leased(context.now) and (not context.is_in_doubt or _has_current_token(lock, request)):
         if lock.owner != request.owner:
-            return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_left_ms(lock.expires_at, at.now))
-    elif at.now < at.settled_at:
-        return LockReply(outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_left_ms(at.settled_at, at.now))
-    return LockReply(outcome=LockOutcome.GRANTED, lock=granted(lock, request, at, anew=True))
+            return LockReply(outcome=LockOutcome.HELD, lock=lock, wait_ms=_remaining_ms(lock.expires_at, context.now))
+    elif context.now < context.settled_at:
+        return LockReply(
+            outcome=LockOutcome.SETTLING, lock=lock, wait_ms=_remaining_ms(context.settled_at, context.now)
+        )
+    return LockReply(outcome=LockOutcome.GRANTED, lock=grant_lease(lock, request, context, new_token=True))
 
 
-def _renew(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
+def _renew(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
     if is_stale(lock, request):
         return LockReply(outcome=LockOutcome.STALE, lock=lock)
-    if not _is_shown(lock, request) or not lock.is_out(at.now):
+    if not _has_current_token(lock, request) or not lock.is_leased(context.now):
         return LockReply(outcome=LockOutcome.LOST, lock=lock)
-    return LockReply(outcome=LockOutcome.GRANTED, lock=granted(lock, request, at, anew=False))
+    return LockReply(outcome=LockOutcome.GRANTED, lock=grant_lease(lock, request, context, new_token=False))
 
 
-def _release(lock: Lock, request: LockRequest, at: LockContext) -> LockReply:
-    if lock.lease_ms > 0 and _is_shown(lock, request):
+def _release(lock: Lock, request: LockRequest, context: LockContext) -> LockReply:
+    if lock.lease_ms > 0 and _has_current_token(lock, request):
         return LockReply(outcome=LockOutcome.RELEASED, lock=msgspec.structs.replace(lock, lease_ms=0, expires_at=0))
-    if not lock.is_out(at.now):
+    if not lock.is_leased(context.now):
         return LockReply(outcome=LockOutcome.FREE, lock=lock)
     return LockReply(outcome=LockOutcome.LOST, lock=lock)
 
 
-def _is_shown(lock: Lock, request: LockRequest) -> bool:
+def _has_current_token(lock: Lock, request: LockRequest) -> bool:
     return lock.owner == request.owner and lock.token == request.token
 
 
-def _left_ms(end: int, now: int) -> int:
+def _remaining_ms(end: int, now: int) -> int:
     return max(0, -(-(end - now) // NS_PER_MS))
 
 
@@ -190,14 +194,14 @@ class LockTable:
         self._now = now
         self.last_token = max([last_token, *(lock.token for lock in self._locks.values())])
         self.settled_at = now + max(longest, settle_ms) * NS_PER_MS
-        self._is_old = settle_ms > 0
+        self._may_be_outdated = settle_ms > 0
         self.locks_max = locks_max
         self._before: dict[str, Lock] = {}  # the previous state of each lock that has changed
 
-    def moment(self, now: int) -> LockContext:
+    def context_at(self, now: int) -> LockContext:
         """Advance the table's clock to `now`, never backwards, and return the context for a decision."""
         self._now = max(self._now, now)
-        is_in_doubt = self._is_old and self._now < self.settled_at
+        is_in_doubt = self._may_be_outdated and self._now < self.settled_at
         return LockContext(
             now=self._now, last_token=self.last_token, settled_at=self.settled_at, is_in_doubt=is_in_doubt
         )
@@ -207,7 +211,7 @@ class LockTable:
         return self._locks.get(name) or Lock(name=name)
 
     def handle(self, request: LockRequest, now: int) -> LockReply:
-        reply = decide(self.lock(request.lock), request, self.moment(now))
+        reply = decide(self.lock(request.lock), request, self.context_at(now))
         if self.put(reply.lock):
             return reply
         return LockReply(outcome=LockOutcome.FULL, lock=Lock(name=request.lock))
@@ -217,14 +221,14 @@ class LockTable:
         before = self.lock(lock.name)
         if lock == before:
             return True
-        if not before.owner and len(self._locks) >= self.locks_max and not self._forgets_one():
+        if not before.owner and len(self._locks) >= self.locks_max and not self._evict_free_lock():
             return False
         self._before.setdefault(lock.name, before)
         self._locks[lock.name] = lock
         self.last_token = max(self.last_token, lock.token)
         return True
 
-    def _forgets_one(self) -> bool:
+    def _evict_free_lock(self) -> bool:
         """Evict one free lock, and return whether there was one.
 
         All tokens come from one counter, so future tokens of the evicted lock are still higher than its past ones.
@@ -232,7 +236,7 @@ class LockTable:
         if self._now < self.settled_at:
             return False
         for lock in self._locks.values():
-            if not lock.is_out(self._now) and not lock.epoch and not lock.lineage:
+            if not lock.is_leased(self._now) and not lock.epoch and not lock.lineage:
                 self._before.setdefault(lock.name, lock)
                 del self._locks[lock.name]
                 return True
@@ -251,10 +255,10 @@ class LockTable:
             else:
                 self._locks.pop(lock.name, None)
 
-    def out(self, now: int) -> int:
+    def count_active_leases(self, now: int) -> int:
         """Return the number of leases that are active at `now`."""
-        at = max(now, self._now)
-        return sum(lock.is_out(at) for lock in self._locks.values())
+        time = max(now, self._now)
+        return sum(lock.is_leased(time) for lock in self._locks.values())
 
     def __len__(self) -> int:
         return len(self._locks)
@@ -270,7 +274,7 @@ class LockTable:
 LEASE_MS_DEFAULT = 8_000
 
 
-class Wish(enum.Enum):
+class PlainOperation(enum.Enum):
     """An operation of the plain interface. The values are the URL paths."""
 
     LOCK = "lock"
@@ -294,25 +298,29 @@ NOT_HELD = PlainAnswer(status=403, text="lock is not held")
 NO_ROOM = PlainAnswer(status=503, text="no room for another lock")
 
 
-def _decide_plain(lock: Lock, wish: Wish, client: str, lease_ms: int, at: LockContext) -> tuple[PlainAnswer, Lock]:
+def _decide_plain(
+    lock: Lock, operation: PlainOperation, client: str, lease_ms: int, context: LockContext
+) -> tuple[PlainAnswer, Lock]:
     """Return the answer and the lock's new state, which is the same object if nothing changed."""
     is_recorded = lock.lease_ms > 0  # not released
     is_mine = is_recorded and lock.owner == client
-    ask = LockRequest(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
-    if wish is Wish.UNLOCK:
+    request = LockRequest(lock=lock.name, operation=Operation.ACQUIRE, owner=client, ttl_ms=lease_ms)
+    if operation is PlainOperation.UNLOCK:
         if is_mine:
             return UNLOCKED, msgspec.structs.replace(lock, lease_ms=0, expires_at=0)
         return (HELD_BY_OTHER, lock) if is_recorded else (UNLOCKED, lock)
-    if is_mine and not at.is_in_doubt:
-        return UPDATED, granted(lock, ask, at, anew=False)
-    if wish is Wish.UPDATE:
+    if is_mine and not context.is_in_doubt:
+        return UPDATED, grant_lease(lock, request, context, new_token=False)
+    if operation is PlainOperation.UPDATE:
         return (HELD_BY_OTHER if is_recorded else NOT_HELD), lock
-    if lock.is_out(at.now) or at.now < at.settled_at:
+    if lock.is_leased(context.now) or context.now < context.settled_at:
         return HELD_BY_OTHER, lock
-    return (GRABBED if is_recorded else OK), granted(lock, ask, at, anew=True)
+    return (GRABBED if is_recorded else OK), grant_lease(lock, request, context, new_token=True)
 
 
-def handle_plain(table: LockTable, name: str, wish: Wish, client: str, lease_ms: int, now: int) -> PlainAnswer:
+def handle_plain(
+    table: LockTable, name: str, operation: PlainOperation, client: str, lease_ms: int, now: int
+) -> PlainAnswer:
     """Apply one request of the plain interface to `table`, and return the answer."""
-    word, lock = _decide_plain(table.lock(name), wish, client, lease_ms, table.moment(now))
-    return word if table.put(lock) else NO_ROOM
+    answer, lock = _decide_plain(table.lock(name), operation, client, lease_ms, table.context_at(now))
+    return answer if table.put(lock) else NO_ROOM

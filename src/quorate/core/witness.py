@@ -30,10 +30,10 @@ import msgspec
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 
-JUST_NS = 30 * SECOND
+RECENT_POWER_OFF_NS = 30 * SECOND
 
 
-class Cut(msgspec.Struct, frozen=True, kw_only=True):
+class PowerOff(msgspec.Struct, frozen=True, kw_only=True):
     """An order to power off a node."""
 
     node: str
@@ -90,7 +90,7 @@ class Witness:
         self._settle_ns = settle_ns
         self._silent_ns = silent_ns
         self._cuts = cuts
-        self._known: dict[str, _Node] = {}
+        self._reports: dict[str, _Node] = {}
         self._contest: _Contest | None = None
         self._grant: _Grant | None = None
         self._cut: dict[str, tuple[str, int]] = {}  # By node: the boot that is confirmed off, and the time.
@@ -98,24 +98,28 @@ class Witness:
 
     def report(self, state: NodeState, now: int) -> None:
         """Record a node's report. `state.node` must belong to this cluster."""
-        former = self._known.get(state.node)
+        former = self._reports.get(state.node)
         was_member = len(state.members) > 1 or state.serves > 0
         if former is not None and former.state.boot_id == state.boot_id and not former.state.leaving:
             was_member = was_member or former.was_member
-        self._known[state.node] = _Node(state, now, was_member)
+        self._reports[state.node] = _Node(state, now, was_member)
         for name in {state.node, *state.members}:
             # It is alive, so it has rebooted or the fence device was wrong. Either way it is not known to be off.
             self._cut.pop(name, None)
 
-    def fresh(self, now: int) -> dict[str, NodeState]:
+    def fresh_states(self, now: int) -> dict[str, NodeState]:
         """Return the reports that are not stale, by node."""
-        return {name: known.state for name, known in sorted(self._known.items()) if now - known.at <= self._silent_ns}
+        return {
+            name: last_report.state
+            for name, last_report in sorted(self._reports.items())
+            if now - last_report.at <= self._silent_ns
+        }
 
-    def heard_at(self, node: str) -> int | None:
-        known = self._known.get(node)
-        return known.at if known else None
+    def last_report_at(self, node: str) -> int | None:
+        last_report = self._reports.get(node)
+        return last_report.at if last_report else None
 
-    def enter(self, side: Side, now: int) -> None:
+    def enter_contest(self, side: Side, now: int) -> None:
         """Register a partition that asks for the grant while nobody holds it."""
         contest = self._contest
         if contest is None or (contest.winner and now - contest.decided_at > self._settle_ns):
@@ -132,51 +136,51 @@ class Witness:
             deadline = contest.opened_at + self._settle_ns
             if now < deadline and not self._all_have_asked(contest, now):
                 return ContestResult(wins=None, at=deadline)
-            contest.winner = better(contest.sides.values(), self.fresh(now))[0].holder
+            contest.winner = rank_partitions(contest.sides.values(), self.fresh_states(now))[0].holder
             contest.decided_at = now
         if contest.winner == holder:
             return ContestResult(wins=True)
         return ContestResult(wins=False, why=say("witness.preferred", holder=contest.winner))
 
     def _all_have_asked(self, contest: _Contest, now: int) -> bool:
-        fresh = self.fresh(now)
+        fresh = self.fresh_states(now)
         asking = {name for side in contest.sides.values() for name in side.members}
         return all(rivals(side, fresh) <= asking for side in contest.sides.values())
 
-    def granted(self, side: Side, until: int, now: int) -> tuple[Cut, ...]:
+    def on_granted(self, side: Side, until: int, now: int) -> tuple[PowerOff, ...]:
         """Record that the lock has given or extended the grant. Return the nodes to power off now."""
         self._grant = _Grant(side=side, until=until)
         contest, self._contest = self._contest, None
         if not self._cuts:
             return ()
         for name in {name for rival in (contest.sides.values() if contest else ()) for name in rival.members}:
-            if name in self._known:
-                self._known[name].has_lost = name not in side.members
+            if name in self._reports:
+                self._reports[name].has_lost = name not in side.members
         return tuple(self._losers(side, now))
 
-    def released(self, holder: str) -> None:
+    def on_released(self, holder: str) -> None:
         if self._grant is not None and self._grant.side.holder == holder:
             self._grant = None
 
-    def _losers(self, side: Side, now: int) -> list[Cut]:
-        found = []
+    def _losers(self, side: Side, now: int) -> list[PowerOff]:
+        orders = []
         for name in self.nodes:
-            known = self._known.get(name)
-            if name in side.members or known is None or not known.was_member or known.state.leaving:
+            last_report = self._reports.get(name)
+            if name in side.members or last_report is None or not last_report.was_member or last_report.state.leaving:
                 continue
             if name in self._cutting or name in self._cut:
                 continue
-            is_heard = now - known.at <= self._silent_ns
-            if is_heard and side.holder in known.state.members and not known.has_lost:
+            is_reporting = now - last_report.at <= self._silent_ns
+            if is_reporting and side.holder in last_report.state.members and not last_report.has_lost:
                 continue
             self._cutting.add(name)
-            said = say("witness.silent")
-            if is_heard:
-                others = tuple(other for other in known.state.members if other != name)
-                said = say("witness.is-with", nodes=others) if others else say("witness.is-alone")
-            why = say("witness.goes-on-without", holder=side.holder, members=side.members, node=name, said=said)
-            found.append(Cut(node=name, boot_id=known.state.boot_id, why=why))
-        return found
+            last_status = say("witness.silent")
+            if is_reporting:
+                others = tuple(other for other in last_report.state.members if other != name)
+                last_status = say("witness.is-with", nodes=others) if others else say("witness.is-alone")
+            why = say("witness.goes-on-without", holder=side.holder, members=side.members, node=name, said=last_status)
+            orders.append(PowerOff(node=name, boot_id=last_report.state.boot_id, why=why))
+        return orders
 
     def may_cut(self, by: str, target: str, now: int, *, is_settled: bool) -> Permission:
         """Return whether the node `by` may have the target powered off. `is_settled` means that the witness is past its
@@ -193,10 +197,10 @@ class Witness:
             return Permission(may=True, why=say("witness.by-holder", node=by))
         if not is_settled:
             return Permission(may=False, why=say("witness.just-started"))
-        known = self._known.get(by)
-        if known is None or now - known.at > self._silent_ns:
+        last_report = self._reports.get(by)
+        if last_report is None or now - last_report.at > self._silent_ns:
             return Permission(may=False, why=say("witness.side-unknown", node=by))
-        members = known.state.members
+        members = last_report.state.members
         if target in members:
             return Permission(may=True, why=say("witness.of-its-side", node=by, target=target))
         if 2 * len(set(members) & set(self.nodes)) > len(self.nodes):
@@ -210,29 +214,29 @@ class Witness:
         self._cutting.add(node)
         return True
 
-    def cut_ended(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
+    def on_cut_finished(self, node: str, boot_id: str, is_off: bool, now: int) -> None:
         """Record that a node's power-off has finished.
 
         `is_off` means that the fence device confirmed it. A failed attempt is retried at the next extension of the
         grant.
         """
         self._cutting.discard(node)
-        known = self._known.get(node)
-        if is_off and (known is None or known.state.boot_id == boot_id or not boot_id):
+        last_report = self._reports.get(node)
+        if is_off and (last_report is None or last_report.state.boot_id == boot_id or not boot_id):
             self._cut[node] = (boot_id, now)
-            if known is not None:
-                known.was_member = False
+            if last_report is not None:
+                last_report.was_member = False
 
     def is_cut(self, node: str, now: int) -> bool:
         """Return whether the node was powered off recently and has not been heard from since, so that it need not be
         powered off again.
         """
         _, at = self._cut.get(node, ("", 0))
-        return node in self._cut and now - at <= JUST_NS
+        return node in self._cut and now - at <= RECENT_POWER_OFF_NS
 
     def boot_of(self, node: str) -> str:
-        known = self._known.get(node)
-        return known.state.boot_id if known else ""
+        last_report = self._reports.get(node)
+        return last_report.state.boot_id if last_report else ""
 
     @property
     def side(self) -> Side | None:
@@ -269,16 +273,16 @@ class Side(msgspec.Struct, frozen=True, kw_only=True):
 Rank = tuple[int, int, int, tuple[str, ...]]
 
 
-def better(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
+def rank_partitions(sides: Iterable[Side], fresh: Mapping[str, NodeState]) -> list[Side]:
     """Return the partitions, best first. `fresh` has the recent reports by node."""
     return sorted(sides, key=lambda side: _rank(side, fresh))
 
 
 def _rank(side: Side, fresh: Mapping[str, NodeState]) -> Rank:
     """Return the partition's sort key. The lowest is the best."""
-    known = [fresh[name] for name in side.members if name in fresh]
-    faulty = sum(state.faulty_links for state in known)
-    serves = any(state.serves for state in known)
+    states = [fresh[name] for name in side.members if name in fresh]
+    faulty = sum(state.faulty_links for state in states)
+    serves = any(state.serves for state in states)
     return (-len(side.members), faulty, 0 if serves else 1, (side.holder, *sorted(side.members)))
 
 

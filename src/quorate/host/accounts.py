@@ -12,7 +12,7 @@ import os
 
 from quorate.base import kernel
 
-_ROOM = 64 * 1024  # For one passwd entry.
+_BUFFER_BYTES = 64 * 1024  # For one passwd entry.
 
 
 class Gone(Exception):
@@ -41,13 +41,13 @@ def groups_of(user: str) -> tuple[str, ...]:
     """Return the names of a user's groups. Raises NoSuchUser, DirectoryUnavailable."""
     if "\0" in user:
         raise Gone
-    _, group = _found("getpwnam_r", ctypes.c_char_p(os.fsencode(user)))
+    _, group = _look_up_user("getpwnam_r", ctypes.c_char_p(os.fsencode(user)))
     return tuple(name for id in os.getgrouplist(user, group) if (name := group_name(id)) is not None)
 
 
 def name_of(uid: int) -> str:
     """Return the name of the user with this UID. Raises NoSuchUser, DirectoryUnavailable."""
-    return _found("getpwuid_r", ctypes.c_uint32(uid))[0]
+    return _look_up_user("getpwuid_r", ctypes.c_uint32(uid))[0]
 
 
 def group_name(id: int) -> str | None:
@@ -57,14 +57,14 @@ def group_name(id: int) -> str | None:
         return None
 
 
-def _found(function: str, key: ctypes.c_char_p | ctypes.c_uint32) -> tuple[str, int]:
+def _look_up_user(function: str, key: ctypes.c_char_p | ctypes.c_uint32) -> tuple[str, int]:
     """Call the libc lookup `function`, and return the user's name and primary GID.
 
     According to POSIX, a missing user gives neither an entry nor an error.
     """
-    entry, result, room = _Passwd(), ctypes.POINTER(_Passwd)(), ctypes.create_string_buffer(_ROOM)
-    ask = getattr(ctypes.CDLL(None), function)
-    problem = ask(key, ctypes.byref(entry), room, ctypes.c_size_t(_ROOM), ctypes.byref(result))
+    entry, result, buffer = _Passwd(), ctypes.POINTER(_Passwd)(), ctypes.create_string_buffer(_BUFFER_BYTES)
+    lookup = getattr(ctypes.CDLL(None), function)
+    error_number = lookup(key, ctypes.byref(entry), buffer, ctypes.c_size_t(_BUFFER_BYTES), ctypes.byref(result))
     if not result:
-        raise Silent(os.strerror(problem)) if problem else Gone
+        raise Silent(os.strerror(error_number)) if error_number else Gone
     return kernel.decode_name(entry.pw_name), entry.pw_gid

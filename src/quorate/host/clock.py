@@ -50,16 +50,16 @@ def _read(path: str) -> bytes:
 
 
 def boot_id() -> str:
-    named = os.environ.get("QUORATE_BOOT_ID", "")
-    if named:
-        return named
-    machine = kernel.read_text(_BOOT_ID).strip()
-    if not in_own_pid_namespace() or _has_id_of_its_own():
-        return machine
-    started = kernel.read_text("/proc/1/stat").rpartition(")")[2].split()[19]  # field 22, starttime
+    override = os.environ.get("QUORATE_BOOT_ID", "")
+    if override:
+        return override
+    kernel_id = kernel.read_text(_BOOT_ID).strip()
+    if not in_own_pid_namespace() or _has_mounted_boot_id():
+        return kernel_id
+    start_time = kernel.read_text("/proc/1/stat").rpartition(")")[2].split()[19]  # field 22, starttime
     import hashlib
 
-    digest = hashlib.sha256(f"{machine} {_pid_namespace()} {started}".encode()).hexdigest()
+    digest = hashlib.sha256(f"{kernel_id} {_pid_namespace()} {start_time}".encode()).hexdigest()
     return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"
 
 
@@ -68,7 +68,7 @@ def in_own_pid_namespace() -> bool:
     return _pid_namespace() != _INITIAL_PID_NAMESPACE
 
 
-def _has_id_of_its_own() -> bool:
+def _has_mounted_boot_id() -> bool:
     """Return whether the creator of the namespace has mounted a boot ID over the kernel's."""
     return any(line.split(" ")[4] == _BOOT_ID for line in kernel.read_lines("/proc/self/mountinfo"))
 

@@ -38,13 +38,13 @@ from .log import STANDARD_ERROR, Log
 TRIAL_SECONDS = 30.0
 _THREADS_NS = 5 * SECOND  # a thread that Python has joined takes a moment longer to disappear from the kernel
 _RUN_TYPE = b":quorate_run_t:"
-_TRIED = "engine-counter.trial"
+_TRIAL_FILE = "engine-counter.trial"
 _ANSWER_BYTES = 16 * 1024
 
 
 def is_wanted() -> bool:
     """Return whether `enter` will try to confine this process."""
-    return bool(confinement.active(_text)) and _objection() is None
+    return bool(confinement.active(_read_text)) and _objection() is None
 
 
 def enter(role: str, needs: Iterable[Need]) -> str:
@@ -52,31 +52,34 @@ def enter(role: str, needs: Iterable[Need]) -> str:
 
     Return a log message if a policy is loaded but cannot be used, and "" otherwise.
     """
-    module = confinement.active(_text)
+    module = confinement.active(_read_text)
     if not module:
         return ""
-    outside = (
-        _objection() or _wait_for_threads() or _trial(module, role, (*needs, *_needs_of_all())) or _change(module, role)
+    unconfined = (
+        _objection()
+        or _wait_for_threads()
+        or _run_trial(module, role, (*needs, *_common_needs()))
+        or _change(module, role)
     )
-    if outside is None:
+    if unconfined is None:
         return ""
-    _keep(outside)
-    if outside.why not in ("need", "failed"):
+    _record_reason(unconfined)
+    if unconfined.why not in ("need", "failed"):
         return ""
-    reason = f"the policy would deny it {outside.need.path}" if outside.need else outside.error
+    reason = f"the policy would deny it {unconfined.need.path}" if unconfined.need else unconfined.error
     return f"{module} does not confine this process: {reason}; `quorate confinement` shows what to do"
 
 
-def enter_and_tell(role: str, needs: Iterable[Need], log: Log) -> None:
+def enter_and_log(role: str, needs: Iterable[Need], log: Log) -> None:
     """Enter the confinement, and log a warning if that fails. This is for a node's processes, which also need access to
     their log file.
     """
-    own = () if log.file is None else (Need("log", _path_of(log.file), log.file),)
-    if told := enter(role, (*needs, *own)):
-        log.write("warning", "unconfined", {"what": told})
+    log_needs = () if log.file is None else (Need("log", _path_of(log.file), log.file),)
+    if problem := enter(role, (*needs, *log_needs)):
+        log.write("warning", "unconfined", {"what": problem})
 
 
-def _needs_of_all() -> Iterator[Need]:
+def _common_needs() -> Iterator[Need]:
     # the standard library, third-party packages and quorate may be in three different directories
     for module in (os, msgspec, confinement):
         yield Need("code", module.__file__ or os.devnull)
@@ -109,12 +112,12 @@ def _change(module: str, role: str) -> Unconfined | None:
     try:
         file = next(filter(os.path.exists, confinement.label_files(module, "self")), "/proc/self/attr/current")
         if module == APPARMOR:
-            wanted = f"changeprofile {name}"
+            request = f"changeprofile {name}"
         else:
-            user, user_role, _, *levels = _text(file).rstrip("\0\n").split(":")
-            wanted = ":".join((user, user_role, name, *levels))
+            user, user_role, _, *levels = _read_text(file).rstrip("\0\n").split(":")
+            request = ":".join((user, user_role, name, *levels))
         with open(os.open(file, os.O_WRONLY), "wb", buffering=0) as label:
-            label.write(wanted.encode())
+            label.write(request.encode())
     except ValueError:
         return Unconfined("not-loaded")  # the kernel has no policy at all
     except OSError as error:
@@ -124,54 +127,54 @@ def _change(module: str, role: str) -> Unconfined | None:
     return None
 
 
-def _keep(outside: Unconfined) -> None:
+def _record_reason(unconfined: Unconfined) -> None:
     """Record why this process is unconfined, for the diagnostics of `quorate doctor`.
 
     The reason is kept in a memfd for the life of the process, so no writable directory is needed.
     """
     with contextlib.suppress(OSError):  # `quorate doctor` then reports the process without the reason
-        os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(outside))
+        os.write(os.memfd_create(confinement.NOTE_NAME), msgspec.json.encode(unconfined))
 
 
-def _trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
+def _run_trial(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
     """Test the confinement in a forked child. Return the reason to stay unconfined, or None if the trial passed."""
     try:
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
-                process = os.fork()
-                if process == 0:
+                pid = os.fork()
+                if pid == 0:
                     try:
-                        theirs.sendall(msgspec.json.encode(_tried(module, role, needs)))
+                        theirs.sendall(msgspec.json.encode(_trial_in_child(module, role, needs)))
                     finally:
                         os._exit(0)
-            waiting = select.poll()
-            waiting.register(ours, select.POLLIN)
-            if not waiting.poll(TRIAL_SECONDS * 1000):
-                os.kill(process, signal.SIGKILL)  # do not wait for it: it may be stuck in disk I/O
+            poller = select.poll()
+            poller.register(ours, select.POLLIN)
+            if not poller.poll(TRIAL_SECONDS * 1000):
+                os.kill(pid, signal.SIGKILL)  # do not wait for it: it may be stuck in disk I/O
                 return Unconfined("failed", error=f"the trial of the policy has not ended in {TRIAL_SECONDS:.0f} s")
             answer = ours.recv(_ANSWER_BYTES)
-        os.waitpid(process, 0)
-        found: Unconfined | None = decode_json(answer, Unconfined | None)
+        os.waitpid(pid, 0)
+        result: Unconfined | None = decode_json(answer, Unconfined | None)
     except (OSError, msgspec.DecodeError) as error:
         return Unconfined("failed", error=f"the trial of the policy has failed ({error})")
-    return found
+    return result
 
 
-def _tried(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
+def _trial_in_child(module: str, role: str, needs: tuple[Need, ...]) -> Unconfined | None:
     """Enter the confinement in the forked child, and return the reason against it, or None.
 
     Needs that are denied even without confinement are ignored, because the policy is not their cause.
     """
     realtime.name_process(confinement.TRIAL_NAME)
-    possible = [Need(need.use, _real(need.path), need.descriptor) for need in needs]
-    pairs = [(need, real) for need, real in zip(needs, possible, strict=True) if not _is_denied(need, "")]
-    if (outside := _change(module, role)) is not None:
-        return outside
+    resolved = [Need(need.use, _real_path(need.path), need.descriptor) for need in needs]
+    pairs = [(need, real) for need, real in zip(needs, resolved, strict=True) if not _is_denied(need, "")]
+    if (unconfined := _change(module, role)) is not None:
+        return unconfined
     if denied := next((real for need, real in pairs if _is_denied(need, module)), None):
         return Unconfined("need", Need(denied.use, denied.path))
     try:
-        _rehearse(role)
+        _try_threads_and_sockets(role)
     except (PermissionError, RuntimeError) as error:
         return Unconfined("failed", error=f"the policy would deny it sockets or threads ({error})")
     return None
@@ -196,7 +199,7 @@ def _is_denied(need: Need, module: str) -> bool:
             os.listdir(need.path)
             return module == SELINUX and _RUN_TYPE not in os.getxattr(need.path, "security.selinux")
         elif need.use in ("state", "store") and need.descriptor is None:
-            _write_in(Path(need.path), need.use == "store")
+            _try_writing(Path(need.path), need.use == "store")
     except PermissionError:
         return True
     except OSError:
@@ -204,16 +207,16 @@ def _is_denied(need: Need, module: str) -> bool:
     return False
 
 
-def _write_in(directory: Path, has_all: bool) -> None:
+def _try_writing(directory: Path, owns_all_files: bool) -> None:
     """Try to write in a directory. With `owns_all_files`, also open every file in it for writing."""
-    atomic_file.write(directory / _TRIED, b"", 0o600, durable=False)
-    (directory / _TRIED).unlink()
-    for each in directory.iterdir() if has_all else ():
-        if each.is_file():
-            os.close(os.open(each, os.O_RDWR))
+    atomic_file.write(directory / _TRIAL_FILE, b"", 0o600, durable=False)
+    (directory / _TRIAL_FILE).unlink()
+    for entry in directory.iterdir() if owns_all_files else ():
+        if entry.is_file():
+            os.close(os.open(entry, os.O_RDWR))
 
 
-def _rehearse(role: str) -> None:
+def _try_threads_and_sockets(role: str) -> None:
     """Test what depends on the distribution's policy and not on the settings. Raises PermissionError, RuntimeError."""
     thread = threading.Thread(target=int)
     thread.start()
@@ -222,16 +225,16 @@ def _rehearse(role: str) -> None:
         end.close()
     if role != "engine":
         return
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as own:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp_socket:
         try:
-            own.bind(("127.0.0.1", 0))
-            own.sendto(b"", own.getsockname())
+            udp_socket.bind(("127.0.0.1", 0))
+            udp_socket.sendto(b"", udp_socket.getsockname())
         except OSError as error:
             if error.errno == errno.EACCES:  # other errors mean that loopback is down or blocked by a firewall
                 raise
 
 
-def _real(path: str) -> str:
+def _real_path(path: str) -> str:
     return os.path.realpath(path) if path.startswith("/") else path
 
 
@@ -242,7 +245,7 @@ def _path_of(descriptor: int) -> str:
         return f"descriptor {descriptor}"
 
 
-def _text(path: str) -> str:
+def _read_text(path: str) -> str:
     try:
         with open(path, errors="replace") as file:
             return file.read()

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from quorate.host.log import Log
 
 COMMAND_MS = 5_000  # timeout of the configured command
-WORDS_SECONDS = 0.2  # how long a log message may delay self-fencing
+LAST_LOG_SECONDS = 0.2  # how long a log message may delay self-fencing
 SYSRQ = "/proc/sysrq-trigger"
 
 
@@ -38,11 +38,11 @@ def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
             error = str(problem.strerror)
         if not error:
             return
-        failed = {"command": " ".join(command), "error": error}
-        at_once(lambda: log.write("critical", "self-fencing-failed", failed))
+        fields = {"command": " ".join(command), "error": error}
+        at_once(lambda: log.write("critical", "self-fencing-failed", fields))
     if clock.in_own_pid_namespace():
-        refused = realtime.end_pid_namespace(how == "off")
-        log.write("critical", "self-fencing-failed", {"command": "reboot(2)", "error": refused})
+        refusal = realtime.end_pid_namespace(how == "off")
+        log.write("critical", "self-fencing-failed", {"command": "reboot(2)", "error": refusal})
         return
     try:
         with open(SYSRQ, "w") as file:
@@ -51,11 +51,11 @@ def end_node(how: str, command: tuple[str, ...], log: Log) -> None:
         log.write("critical", "self-fencing-failed", {"command": "sysrq", "error": str(error.strerror)})
 
 
-def at_once(act: Callable[[], None]) -> None:
+def at_once(action: Callable[[], None]) -> None:
     """Call `action` in a thread, and wait for it only briefly, because self-fencing must not wait for a disk."""
-    thread = threading.Thread(target=act, name="last words", daemon=True)
+    thread = threading.Thread(target=action, name="last words", daemon=True)
     thread.start()
-    thread.join(WORDS_SECONDS)
+    thread.join(LAST_LOG_SECONDS)
 
 
 def _run(command: list[str]) -> str:
@@ -64,19 +64,19 @@ def _run(command: list[str]) -> str:
     On dead storage a program can hang uninterruptibly, even before it is executed. `subprocess` would wait in both
     cases, so this function forks by itself and abandons the child.
     """
-    process = os.fork()
-    if process == 0:
+    pid = os.fork()
+    if pid == 0:
         try:
             signal.pthread_sigmask(signal.SIG_SETMASK, ())  # The manager has its stop signals blocked.
             os.execvp(command[0], command)
         finally:
             os._exit(127)
-    end = os.pidfd_open(process)
-    waiting = select.poll()
-    waiting.register(end, select.POLLIN)
-    has_ended = waiting.poll(COMMAND_MS)
-    os.close(end)
-    if not has_ended:
+    pidfd = os.pidfd_open(pid)
+    poller = select.poll()
+    poller.register(pidfd, select.POLLIN)
+    has_exited = poller.poll(COMMAND_MS)
+    os.close(pidfd)
+    if not has_exited:
         return f"it has not ended within {COMMAND_MS} ms"
-    code = os.waitstatus_to_exitcode(os.waitpid(process, 0)[1])
+    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     return "it cannot be executed" if code == 127 else f"exit code {code}" if code else ""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 
-_OTHERS = ("ppc", "mips", "sparc", "alpha")
+_POWERPC_STYLE_MACHINES = ("ppc", "mips", "sparc", "alpha")
 
 
 def request(kind: int | str, number: int, size: int = 0, *, reads: bool = False, writes: bool = False) -> int:
@@ -16,7 +16,7 @@ def request(kind: int | str, number: int, size: int = 0, *, reads: bool = False,
     `kind`, `number` and `size` are the arguments of the macro _IO, _IOR, _IOW or _IOWR in the header that defines it.
     `reads` means that the kernel returns data, and `writes` that it receives data.
     """
-    if os.uname().machine.startswith(_OTHERS):
+    if os.uname().machine.startswith(_POWERPC_STYLE_MACHINES):
         direction = (2 * reads + 4 * writes or 1) << 29
     else:
         direction = (2 * reads + writes) << 30

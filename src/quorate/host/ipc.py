@@ -32,7 +32,7 @@ from quorate.host import accounts, clock
 from quorate.host.log import Log
 from quorate.host.sockets import listen_for_group
 from quorate.host.sockets.credentials import GROUP, LateGroup, group_id, groups_of, is_in_group, peer_of
-from quorate.host.sockets.half_sent import Deadlines, Room, user_with_most
+from quorate.host.sockets.half_sent import Deadlines, MemoryBudget, user_with_most
 from quorate.model.access.rules import Role
 from quorate.model.access.table import CONNECTIONS, MANAGER
 from quorate.model.ids import SECOND
@@ -49,16 +49,16 @@ class _Caller(msgspec.Struct, frozen=True, kw_only=True):
     user: str
     groups: tuple[str, ...] = ()
 
-    def asking(self, request: RequestFields, *, is_trusted: bool) -> _Caller:
+    def effective_for(self, request: RequestFields, *, is_trusted: bool) -> _Caller:
         """Return the caller whose permissions apply to a request. With `is_trusted`, the request may name another user."""
         return _Caller(user=request.user, groups=request.groups) if request.user and is_trusted else self
 
 
-Then = Callable[[_Caller], None]
+CallerCallback = Callable[[_Caller], None]
 Key = tuple[int, frozenset[int]]  # uid and gids
-YOUNG_NS = 10 * SECOND
-KNOWN_SECONDS = 0.5
-KNOWN_MAX = 1_000
+CACHE_TTL_NS = 10 * SECOND
+REFRESH_WAIT_SECONDS = 0.5
+CACHE_ENTRIES_MAX = 1_000
 
 
 class Callers:
@@ -70,11 +70,11 @@ class Callers:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._known: dict[Key, tuple[int, _Caller]] = {}  # (time of the lookup, names)
-        self._waiting: dict[Key, list[Then]] = {}
-        self._asked: set[Key] = set()
+        self._cache: dict[Key, tuple[int, _Caller]] = {}  # (time of the lookup, names)
+        self._waiting: dict[Key, list[CallerCallback]] = {}
+        self._lookups_running: set[Key] = set()
 
-    def find(self, uid: int, groups: frozenset[int], then: Then) -> None:
+    def find(self, uid: int, groups: frozenset[int], callback: CallerCallback) -> None:
         """Resolve the names of a caller's user and groups.
 
         `callback` is called at once if the names are cached, later if they must be looked up, and never if the lookup
@@ -82,21 +82,21 @@ class Callers:
         """
         key = (uid, groups)
         if uid == 0:  # root is root, whatever a directory service says
-            then(_Caller(user="root"))
+            callback(_Caller(user="root"))
             return
-        known = self._known.get(key)
-        if known is not None and clock.now() - known[0] < YOUNG_NS:
-            then(known[1])
+        cached = self._cache.get(key)
+        if cached is not None and clock.now() - cached[0] < CACHE_TTL_NS:
+            callback(cached[1])
             return
-        self._waiting.setdefault(key, []).append(then)
-        if known is not None:
-            self._loop.call_later(KNOWN_SECONDS, self._tell, key, known[1])
-        if key not in self._asked:
-            self._asked.add(key)
+        self._waiting.setdefault(key, []).append(callback)
+        if cached is not None:
+            self._loop.call_later(REFRESH_WAIT_SECONDS, self._notify_waiters, key, cached[1])
+        if key not in self._lookups_running:
+            self._lookups_running.add(key)
             threading.Thread(target=self._look_up, args=key, name="names", daemon=True).start()
 
     def _look_up(self, uid: int, groups: frozenset[int]) -> None:
-        found: _Caller | None = None
+        caller: _Caller | None = None
         try:
             user = accounts.name_of(uid)
         except accounts.Gone:
@@ -105,29 +105,29 @@ class Callers:
             user = ""
         if user:
             names = (accounts.group_name(id) for id in sorted(groups))
-            found = _Caller(user=user, groups=tuple(name for name in names if name is not None))
+            caller = _Caller(user=user, groups=tuple(name for name in names if name is not None))
         with suppress(RuntimeError):  # the event loop was closed in the meantime
-            self._loop.call_soon_threadsafe(self._found, (uid, groups), found)
+            self._loop.call_soon_threadsafe(self._on_lookup_done, (uid, groups), caller)
 
-    def _found(self, key: Key, found: _Caller | None) -> None:
+    def _on_lookup_done(self, key: Key, caller: _Caller | None) -> None:
         """Handle the result of a lookup.
 
         None means that the directory service did not answer. A cached caller then keeps its names, and any other gets
         its uid as its name.
         """
-        self._asked.discard(key)
-        if found is None:
-            found = self._known[key][1] if key in self._known else _Caller(user=str(key[0]))
+        self._lookups_running.discard(key)
+        if caller is None:
+            caller = self._cache[key][1] if key in self._cache else _Caller(user=str(key[0]))
         else:
-            self._known.pop(key, None)
-            self._known[key] = (clock.now(), found)
-            while len(self._known) > KNOWN_MAX:
-                del self._known[next(iter(self._known))]
-        self._tell(key, found)
+            self._cache.pop(key, None)
+            self._cache[key] = (clock.now(), caller)
+            while len(self._cache) > CACHE_ENTRIES_MAX:
+                del self._cache[next(iter(self._cache))]
+        self._notify_waiters(key, caller)
 
-    def _tell(self, key: Key, caller: _Caller) -> None:
-        for then in self._waiting.pop(key, ()):
-            then(caller)
+    def _notify_waiters(self, key: Key, caller: _Caller) -> None:
+        for callback in self._waiting.pop(key, ()):
+            callback(caller)
 
 
 _CONNECTIONS_MAX = MANAGER.limits[CONNECTIONS].others  # root has the same number of its own
@@ -157,29 +157,29 @@ class IpcClient:
         self.unanswered = 0
         self.reading = True
         self.stuck_since: int | None = None
-        self.last_words = False  # disconnect once all output is written
-        self._asked: dict[int, list[int]] = {}  # sizes of the unanswered requests, by serial
+        self.is_closing = False  # disconnect once all output is written
+        self._request_sizes: dict[int, list[int]] = {}  # sizes of the unanswered requests, by serial
 
     @property
     def held(self) -> int:
         """The bytes of this client's partly received and unanswered requests."""
-        return self.reader.held + sum(map(sum, self._asked.values()))
+        return self.reader.held + sum(map(sum, self._request_sizes.values()))
 
-    def asked(self, serial: int, size: int) -> None:
+    def record_request(self, serial: int, size: int) -> None:
         self.unanswered += 1
-        self._asked.setdefault(serial, []).append(size)
+        self._request_sizes.setdefault(serial, []).append(size)
 
-    def answered(self, serial: int) -> None:
+    def record_answer(self, serial: int) -> None:
         self.unanswered = max(0, self.unanswered - 1)
-        if sizes := self._asked.get(serial):
+        if sizes := self._request_sizes.get(serial):
             sizes.pop()
             if not sizes:
-                del self._asked[serial]
+                del self._request_sizes[serial]
 
     def forget(self) -> None:
         """Discard everything that the client has sent."""
         self.reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
-        self._asked.clear()
+        self._request_sizes.clear()
 
 
 class IpcServer:
@@ -194,8 +194,8 @@ class IpcServer:
         self._loop = asyncio.get_running_loop()
         self._callers = Callers(self._loop)
         self._deadlines = Deadlines()
-        self._room: Room[IpcClient] = Room(_ROOTS_BYTES_MAX, _OTHERS_BYTES_MAX)
-        self._unread: Room[IpcClient] = Room(
+        self._request_budget: MemoryBudget[IpcClient] = MemoryBudget(_ROOTS_BYTES_MAX, _OTHERS_BYTES_MAX)
+        self._reply_budget: MemoryBudget[IpcClient] = MemoryBudget(
             _CONNECTIONS_MAX * _PENDING_BYTES_MAX,
             _OTHERS_REPLIES_BYTES_MAX,
             *2 * (lambda client: client.writer.pending,),
@@ -209,7 +209,7 @@ class IpcServer:
         self._path.unlink(missing_ok=True)
         for client in list(self._clients.values()):
             self._flush(client)
-            self._cut(client)
+            self._disconnect(client)
 
     def answer(self, number: int, answer: protocol.Answer) -> None:
         """Send a reply. Do nothing if the client has disconnected."""
@@ -220,27 +220,27 @@ class IpcServer:
             client.writer.put(protocol.encode(answer))
         except frames.FrameTooLong as error:
             self._log.write("warning", "client-cut", {"cause": str(error), "uid": str(client.uid)})
-            self._cut(client)
+            self._disconnect(client)
             return
         if not isinstance(answer, protocol.Changed):
-            client.answered(answer.serial)
+            client.record_answer(answer.serial)
         self._flush(client)
-        while (gone := self._unread.to_go(self._clients.values(), client)) is not None:
-            cause = f"{gone.writer.pending} bytes of replies wait for it, and there is no room"
-            self._log.write("warning", "client-cut", {"cause": cause, "uid": str(gone.uid)})
-            self._cut(gone)
+        while (victim := self._reply_budget.choose_eviction(self._clients.values(), client)) is not None:
+            cause = f"{victim.writer.pending} bytes of replies wait for it, and there is no room"
+            self._log.write("warning", "client-cut", {"cause": cause, "uid": str(victim.uid)})
+            self._disconnect(victim)
         if (
-            not (client.reading or client.last_words)
+            not (client.reading or client.is_closing)
             and client.unanswered < _UNANSWERED_MAX
             and number in self._clients
         ):
             client.reading = True
             self._deadlines.heard(number, client.reader, clock.now())
-            self._loop.add_reader(client.descriptor, self._readable, client)
+            self._loop.add_reader(client.descriptor, self._on_readable, client)
 
-    def cut_stuck(self, now: int) -> None:
+    def drop_stuck_clients(self, now: int) -> None:
         """Disconnect clients that do not read their replies or do not complete a request. This is called periodically."""
-        self._group.look()
+        self._group.poll()
         for number in self._deadlines.late(now):
             client = self._clients[number]
             is_known = client.caller is not None
@@ -250,12 +250,12 @@ class IpcServer:
                 else "this machine does not tell the names of its user and groups"
             )
             self._log.write("warning", "client-cut", {"cause": cause, "uid": str(client.uid)})
-            self._cut(client)
+            self._disconnect(client)
         for client in list(self._clients.values()):
             if client.stuck_since is not None and now - client.stuck_since > _STUCK_NS:
                 fields = {"cause": "it does not read its replies", "uid": str(client.uid)}
                 self._log.write("warning", "client-cut", fields)
-                self._cut(client)
+                self._disconnect(client)
 
     def _accept(self) -> None:
         while True:
@@ -278,48 +278,48 @@ class IpcServer:
             if not MANAGER.admits(role):
                 self._log.write("notice", "client-refused", {"uid": str(uid), "group": GROUP})
                 self._refuse(client, _RC_NO_PERMISSION, f"only root and the group {GROUP} may ask this cluster")
-            elif self._has_place(client):
+            elif self._reserve_connection(client):
                 self._deadlines.heard(client.number, client.reader, clock.now())
                 groups: frozenset[int] = frozenset() if client.is_trusted else frozenset({gid, *groups_of(connection)})
-                self._callers.find(uid, groups, partial(self._hear, client))
+                self._callers.find(uid, groups, partial(self._start_reading, client))
 
-    def _has_place(self, client: IpcClient) -> bool:
+    def _reserve_connection(self, client: IpcClient) -> bool:
         """Return whether the client's connection fits within the limit. Another connection may be closed to make room."""
-        alike = [
-            each for each in self._clients.values() if each.is_trusted == client.is_trusted and not each.last_words
+        same_trust = [
+            other for other in self._clients.values() if other.is_trusted == client.is_trusted and not other.is_closing
         ]
-        if len(alike) <= _CONNECTIONS_MAX:
+        if len(same_trust) <= _CONNECTIONS_MAX:
             return True
-        user = user_with_most(alike, client, lambda each: 1)
-        gone = next(each for each in reversed(alike) if each.uid == user)  # the newest
-        self._send_away(gone, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
-        return gone is not client
+        user = user_with_most(same_trust, client, lambda other: 1)
+        victim = next(other for other in reversed(same_trust) if other.uid == user)  # the newest
+        self._evict(victim, _RC_BUSY, f"{_CONNECTIONS_MAX} clients are connected; try again later")
+        return victim is not client
 
-    def _hear(self, client: IpcClient, caller: _Caller) -> None:
+    def _start_reading(self, client: IpcClient, caller: _Caller) -> None:
         if client.number in self._clients:
             client.caller = caller
-            self._loop.add_reader(client.descriptor, self._readable, client)
+            self._loop.add_reader(client.descriptor, self._on_readable, client)
 
     def _refuse(self, client: IpcClient, rc: int, message: str) -> None:
         """Send one error reply, whatever was requested, and then disconnect."""
-        client.last_words = True
+        client.is_closing = True
         client.writer.put(protocol.encode(protocol.Reply(serial=0, rc=rc, message=message)))
         self._flush(client)
 
-    def _readable(self, client: IpcClient) -> None:
+    def _on_readable(self, client: IpcClient) -> None:
         data = frames.read_available(client.connection)
         if data is None:
             return
         if not data:
-            self._cut(client)
+            self._disconnect(client)
             return
-        if not self._has_room(client):
+        if not self._reserve_request_bytes(client):
             return
         try:
-            for one in client.reader.feed(data):
-                self._take(client, protocol.decode_request(one), len(one))
+            for frame in client.reader.feed(data):
+                self._on_request(client, protocol.decode_request(frame), len(frame))
         except (frames.FrameTooLong, msgspec.DecodeError) as error:
-            self._send_away(client, _RC_BAD_REQUEST, f"this is not a request that this version knows: {error}")
+            self._evict(client, _RC_BAD_REQUEST, f"this is not a request that this version knows: {error}")
             return
         if client.number not in self._clients:  # disconnected while it was being answered
             return
@@ -329,60 +329,63 @@ class IpcServer:
             self._deadlines.gone(client.number)  # no deadline until reading resumes
             self._loop.remove_reader(client.descriptor)
 
-    def _has_room(self, client: IpcClient) -> bool:
+    def _reserve_request_bytes(self, client: IpcClient) -> bool:
         """Return whether the client's requests fit within the memory limit. Other clients may be disconnected to make
         room.
         """
-        while (gone := self._room.to_go(self._clients.values(), client)) is not None:
-            fields = {"cause": f"{gone.held} bytes of its requests wait, and there is no room", "uid": str(gone.uid)}
+        while (victim := self._request_budget.choose_eviction(self._clients.values(), client)) is not None:
+            fields = {
+                "cause": f"{victim.held} bytes of its requests wait, and there is no room",
+                "uid": str(victim.uid),
+            }
             self._log.write("warning", "client-cut", fields)
-            self._send_away(gone, _RC_BUSY, "this manager has no room for so large a request now; try again later")
-            if gone is client:
+            self._evict(victim, _RC_BUSY, "this manager has no room for so large a request now; try again later")
+            if victim is client:
                 return False
         return True
 
-    def _send_away(self, client: IpcClient, rc: int, message: str) -> None:
+    def _evict(self, client: IpcClient, rc: int, message: str) -> None:
         self._loop.remove_reader(client.descriptor)
         client.reading = False
         client.forget()
         self._refuse(client, rc, message)
 
-    def _take(self, client: IpcClient, request: protocol.Request, size: int) -> None:
+    def _on_request(self, client: IpcClient, request: protocol.Request, size: int) -> None:
         assert client.caller is not None
-        client.asked(request.serial, size)
+        client.record_request(request.serial, size)
         if not MANAGER.allows(Role.ROOT if client.is_trusted else Role.MEMBER, request):  # ACLs are applied by the core
             self.answer(
                 client.number,
                 protocol.Reply(serial=request.serial, rc=_RC_NO_PERMISSION, message="this request is not allowed"),
             )
             return
-        caller = client.caller.asking(request, is_trusted=client.is_trusted)
+        caller = client.caller.effective_for(request, is_trusted=client.is_trusted)
         self._post(
             events.Asked(client=client.number, uid=client.uid, user=caller.user, groups=caller.groups, request=request)
         )
 
     def _flush(self, client: IpcClient) -> None:
-        waited = client.writer.pending
+        pending_before = client.writer.pending
         try:
             done = client.writer.flush(client.descriptor)
         except OSError:
-            self._cut(client)
+            self._disconnect(client)
             return
         if done:
             if client.stuck_since is not None:
                 client.stuck_since = None
                 self._loop.remove_writer(client.descriptor)
-            if client.last_words:
+            if client.is_closing:
                 # closing with unread data would look like a connection reset
                 frames.read_available(client.connection)
-                self._cut(client)
+                self._disconnect(client)
         else:
             # only progress resets the timer; newly queued replies do not
-            if client.stuck_since is None or client.writer.pending < waited:
+            if client.stuck_since is None or client.writer.pending < pending_before:
                 client.stuck_since = clock.now()
             self._loop.add_writer(client.descriptor, self._flush, client)
 
-    def _cut(self, client: IpcClient) -> None:
+    def _disconnect(self, client: IpcClient) -> None:
         if self._clients.pop(client.number, None) is None:
             return
         self._deadlines.gone(client.number)

@@ -17,50 +17,50 @@ import msgspec
 
 from quorate.base import atomic_file
 from quorate.host.places import PlaceError, load_settings, places
-from quorate.model.settings import SerialLink, Settings, text_of_file
-from quorate.model.settings.agreed import Agreed, NewerFormat, packed, unpacked
+from quorate.model.settings import SerialLink, Settings, decode_file
+from quorate.model.settings.agreed import Agreed, NewerFormat, pack_settings, unpack_settings
 from quorate.model.settings.options import ENGINES
-from quorate.model.settings.text import written
+from quorate.model.settings.text import update_text
 
 # Updating quorate.toml to match the agreed settings. The file is replaced atomically and keeps its permissions, and the
 # previous text is saved beside it. `model/settings/text` produces the new text. Nothing is written if nothing changes.
 
 
-FORMER = ".old"
+BACKUP_SUFFIX = ".old"
 
 
-def bring_in_line(path: Path, agreed: Agreed) -> bool:
+def update_config_file(path: Path, agreed: Agreed) -> bool:
     """Update quorate.toml to match the agreed settings, and return whether it changed.
 
     Raises OSError, and SettingsError if the file is not a valid configuration.
     """
     target = path.resolve()  # keep a symlink to the file intact
     data = target.read_bytes()
-    former = text_of_file(data, str(path))
-    text = written(former, agreed)
-    if text == former:
+    old_text = decode_file(data, str(path))
+    text = update_text(old_text, agreed)
+    if text == old_text:
         return False
-    as_before = atomic_file.like(target.stat())
-    atomic_file.write(target.with_name(target.name + FORMER), data, 0o600, prepare=as_before)
-    atomic_file.write(target, text.encode(), 0o600, prepare=as_before)
+    copy_ownership = atomic_file.copy_permissions(target.stat())
+    atomic_file.write(target.with_name(target.name + BACKUP_SUFFIX), data, 0o600, prepare=copy_ownership)
+    atomic_file.write(target, text.encode(), 0o600, prepare=copy_ownership)
     return True
 
 
 NAME = "settings"
 # Holds a local edit of quorate.toml that a later cluster-wide change has made obsolete.
-PASSED = "settings.passed"
+SUPERSEDED = "settings.passed"
 # Holds the old and the new engine, while an engine switch may not be complete on all nodes.
-BETWEEN = "engines"
+ENGINE_SWITCH = "engines"
 
 
-def kept(state: Path, name: str = NAME) -> Agreed | None:
+def load_agreed(state: Path, name: str = NAME) -> Agreed | None:
     """Return the agreed settings that this node has stored.
 
     Return None if nothing was agreed yet or the copy is damaged (the manager then rewrites it). Raises PlaceError.
     """
     path = state / name
     try:
-        return unpacked(path.read_bytes())
+        return unpack_settings(path.read_bytes())
     except FileNotFoundError:
         return None
     except NewerFormat:
@@ -71,28 +71,28 @@ def kept(state: Path, name: str = NAME) -> Agreed | None:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
 
 
-def keep(state: Path, agreed: Agreed | None, name: str = NAME) -> None:
+def store_agreed(state: Path, agreed: Agreed | None, name: str = NAME) -> None:
     """Store the agreed settings atomically and durably. None deletes the file. Raises OSError."""
-    _write(state, name, None if agreed is None else packed(agreed))
+    _write(state, name, None if agreed is None else pack_settings(agreed))
 
 
-def kept_engines(state: Path) -> tuple[str, ...]:
+def load_engine_switch(state: Path) -> tuple[str, ...]:
     """Return the two engines between which this node is switching, or () if there is no switch or the file is damaged.
     Raises PlaceError.
     """
-    path = state / BETWEEN
+    path = state / ENGINE_SWITCH
     try:
-        found = tuple(path.read_text(errors="replace").split())
+        engines = tuple(path.read_text(errors="replace").split())
     except FileNotFoundError:
         return ()
     except OSError as error:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
-    return found if sorted(found) == sorted(ENGINES) else ()
+    return engines if sorted(engines) == sorted(ENGINES) else ()
 
 
-def keep_engines(state: Path, between: tuple[str, ...]) -> None:
+def store_engine_switch(state: Path, engines: tuple[str, ...]) -> None:
     """Store the two engines of a switch atomically and durably. An empty tuple deletes the file. Raises OSError."""
-    _write(state, BETWEEN, " ".join(between).encode() + b"\n" if between else None)
+    _write(state, ENGINE_SWITCH, " ".join(engines).encode() + b"\n" if engines else None)
 
 
 def _write(state: Path, name: str, data: bytes | None) -> None:
@@ -117,7 +117,7 @@ def with_agreed(file: Settings) -> Settings:
     Raises PlaceError if the stored state belongs to another cluster, or this node is no longer a member.
     """
     state = places(file).state
-    agreed = kept(state)
+    agreed = load_agreed(state)
     if agreed is None:
         return file
     if agreed.cluster != file.cluster:
@@ -133,7 +133,9 @@ def with_agreed(file: Settings) -> Settings:
             f"{', '.join(node.name for node in agreed.nodes)}); to join again: "
             f"quorate node add {file.node} {_addresses(file)}, on one of them, and here mv {state} {state}.old"
         )
-    return msgspec.structs.replace(agreed.with_links_of(Agreed.of(file)).over(file), node=name, engine=file.engine)
+    return msgspec.structs.replace(
+        agreed.with_links_of(Agreed.from_settings(file)).apply_to(file), node=name, engine=file.engine
+    )
 
 
 def _addresses(file: Settings) -> str:
@@ -141,22 +143,22 @@ def _addresses(file: Settings) -> str:
     return ",".join(link.addresses[file.node] for link in file.links if not isinstance(link, SerialLink)) or "ADDRESS"
 
 
-def is_written(file: Settings) -> bool:
+def matches_agreed(file: Settings) -> bool:
     """Return whether the file still matches the stored agreed settings, from which it was last written. Raises
     PlaceError.
     """
-    agreed = kept(places(file).state)
-    return agreed is not None and Agreed.of(file).says_the_same(agreed)
+    agreed = load_agreed(places(file).state)
+    return agreed is not None and Agreed.from_settings(file).is_equivalent(agreed)
 
 
-def take(config: Path, state: Path, agreed: Agreed) -> bool:
+def apply_agreed(config: Path, state: Path, agreed: Agreed) -> bool:
     """Store the agreed settings, and update quorate.toml unless it was edited locally in the meantime.
 
     Return whether it was edited and therefore left alone. Raises the same exceptions as `update_config_file`.
     """
-    former, file = kept(state), Agreed.of(load_settings(config))
-    is_edited = not file.says_the_same(agreed) and former is not None and not file.says_the_same(former)
+    previous, file = load_agreed(state), Agreed.from_settings(load_settings(config))
+    is_edited = not file.is_equivalent(agreed) and previous is not None and not file.is_equivalent(previous)
     if not is_edited:
-        bring_in_line(config, agreed)
-    keep(state, agreed)  # store last: other processes start from both files as soon as they see this one
+        update_config_file(config, agreed)
+    store_agreed(state, agreed)  # store last: other processes start from both files as soon as they see this one
     return is_edited

@@ -44,7 +44,7 @@ def cluster_keys(settings: Settings) -> tuple[authkey.AuthKey, ...]:
 
 def remote_key_of(settings: Settings, node: str) -> remote_key.RemoteKey:
     """Return the key of a remote or guest node. Raises authkey.AuthKeyError."""
-    return remote_key.derived(cluster_keys(settings), settings.cluster, node)
+    return remote_key.derive(cluster_keys(settings), settings.cluster, node)
 
 
 def read_private(path: Path, missing: Said = "") -> str:
@@ -53,34 +53,34 @@ def read_private(path: Path, missing: Said = "") -> str:
 
     Raises authkey.AuthKeyError.
     """
-    place = str(path)
+    location = str(path)
     try:
         handle = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
     except FileNotFoundError:
         raise authkey.AuthKeyError(
-            place, with_remedy(say("keys.no-file"), missing or say("keys.make-or-fetch"))
+            location, with_remedy(say("keys.no-file"), missing or say("keys.make-or-fetch"))
         ) from None
     except OSError as error:
         problem = say("keys.unreadable", error=error.strerror or "")
-        raise authkey.AuthKeyError(place, with_remedy(problem, say("keys.let-root-read"))) from None
+        raise authkey.AuthKeyError(location, with_remedy(problem, say("keys.let-root-read"))) from None
     try:
-        _check_rights(path, os.fstat(handle))
+        _check_permissions(path, os.fstat(handle))
         data = os.read(handle, authkey.FILE_BYTES_MAX + 1)
     finally:
         os.close(handle)
     if len(data) > authkey.FILE_BYTES_MAX or not data.isascii():
-        raise authkey.AuthKeyError(place, with_remedy(say("keys.no-key-file"), say("keys.make-or-copy")))
+        raise authkey.AuthKeyError(location, with_remedy(say("keys.no-key-file"), say("keys.make-or-copy")))
     return data.decode("ascii")
 
 
-def _check_rights(path: Path, facts: os.stat_result) -> None:
-    place = str(path)
-    if not stat.S_ISREG(facts.st_mode):
-        raise authkey.AuthKeyError(place, with_remedy(say("keys.not-regular"), say("keys.make-key")))
-    if facts.st_uid not in (0, os.geteuid()):
+def _check_permissions(path: Path, status: os.stat_result) -> None:
+    location = str(path)
+    if not stat.S_ISREG(status.st_mode):
+        raise authkey.AuthKeyError(location, with_remedy(say("keys.not-regular"), say("keys.make-key")))
+    if status.st_uid not in (0, os.geteuid()):
         raise authkey.AuthKeyError(
-            place, with_remedy(say("keys.of-other", owner=facts.st_uid), say("keys.chown", file=place))
+            location, with_remedy(say("keys.of-other", owner=status.st_uid), say("keys.chown", file=location))
         )
-    if facts.st_mode & 0o077:
-        problem = say("keys.mode-open", mode=f"{stat.S_IMODE(facts.st_mode):04o}")
-        raise authkey.AuthKeyError(place, with_remedy(problem, say("keys.chmod", file=place)))
+    if status.st_mode & 0o077:
+        problem = say("keys.mode-open", mode=f"{stat.S_IMODE(status.st_mode):04o}")
+        raise authkey.AuthKeyError(location, with_remedy(problem, say("keys.chmod", file=location)))

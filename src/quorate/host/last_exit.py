@@ -13,7 +13,7 @@ from pathlib import Path
 from quorate.base import atomic_file
 from quorate.base.locations import LAST_EXIT_FILE
 
-_WAITS = "it waits for a heartbeat link: "
+_WAITING_PREFIX = "it waits for a heartbeat link: "
 
 
 def record(run: Path, reason: str) -> None:
@@ -24,7 +24,7 @@ def record(run: Path, reason: str) -> None:
 
 def record_wait(run: Path, problem: str) -> None:
     """Store why the supervisor waits for its first link (supervisor/first_link.py)."""
-    record(run, _WAITS + problem)
+    record(run, _WAITING_PREFIX + problem)
 
 
 def waiting_supervisor(run: Path) -> int:
@@ -32,7 +32,7 @@ def waiting_supervisor(run: Path) -> int:
     manager to ask.
     """
     try:
-        if not (run / LAST_EXIT_FILE).read_text(errors="replace").startswith(_WAITS):
+        if not (run / LAST_EXIT_FILE).read_text(errors="replace").startswith(_WAITING_PREFIX):
             return 0
         with open(run / "supervisor.lock") as lock:
             try:

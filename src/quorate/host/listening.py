@@ -31,16 +31,16 @@ def bound(address: str, port: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     # Specify the protocol, because asyncio sets TCP_NODELAY only then. Without it, each response waits 40 ms for an
     # ACK.
-    listening = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
+    listener = socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     try:
-        listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        listening.bind((address, port))
-        listening.listen(BACKLOG)
-        listening.setblocking(False)
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        listener.bind((address, port))
+        listener.listen(BACKLOG)
+        listener.setblocking(False)
     except OSError:
-        listening.close()
+        listener.close()
         raise
-    return listening
+    return listener
 
 
 def guard(address: str, port: int) -> socket.socket:
@@ -49,41 +49,41 @@ def guard(address: str, port: int) -> socket.socket:
     They can bind the port too after calling `share`, while other users find it taken. The guard receives nothing,
     because it is connected to a port from which nothing is sent. Raises OSError.
     """
-    made = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
+    sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM)
     try:
-        share(made)
-        made.bind((address, port))
-        made.connect((address, _DISCARD))
+        share(sock)
+        sock.bind((address, port))
+        sock.connect((address, _DISCARD))
     except OSError:
-        made.close()
+        sock.close()
         raise
-    return made
+    return sock
 
 
-def share(made: socket.socket) -> None:
+def share(sock: socket.socket) -> None:
     """Allow the socket to be bound to the same port as a guard."""
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
 
 
-def is_divided(made: socket.socket) -> bool:
+def is_divided(sock: socket.socket) -> bool:
     """Return whether another socket also receives on this socket's port, in which case each gets only part of the
     traffic.
     """
-    address, port = made.getsockname()[:2]
-    is_new = made.family == socket.AF_INET6
-    words = struct.unpack("@4I" if is_new else "@I", socket.inet_pton(made.family, address))
-    place = f"{''.join(f'{word:08X}' for word in words)}:{port:04X}"
-    with open("/proc/self/net/udp6" if is_new else "/proc/self/net/udp", errors="replace") as table:
-        found = [line.split()[1:4:2] for line in table]
-    return found.count([place, _UNCONNECTED]) > 1
+    address, port = sock.getsockname()[:2]
+    is_ipv6 = sock.family == socket.AF_INET6
+    words = struct.unpack("@4I" if is_ipv6 else "@I", socket.inet_pton(sock.family, address))
+    local_address = f"{''.join(f'{word:08X}' for word in words)}:{port:04X}"
+    with open("/proc/self/net/udp6" if is_ipv6 else "/proc/self/net/udp", errors="replace") as table:
+        entries = [line.split()[1:4:2] for line in table]
+    return entries.count([local_address, _UNCONNECTED]) > 1
 
 
-def name_place(run: Path) -> None:
+def write_socket_id(run: Path) -> None:
     """Store a new random ID for the console's socket, which was just bound. Raises OSError."""
     atomic_file.write(run / NAME, secrets.token_hex(16).encode(), 0o666, durable=False, is_masked=True)
 
 
-def forget_place(run: Path) -> None:
+def remove_socket_id(run: Path) -> None:
     """Remove the ID of the console's socket, which is no longer bound."""
     (run / NAME).unlink(missing_ok=True)
 

@@ -19,7 +19,7 @@ from collections.abc import Mapping
 from quorate.checks.links import open_file
 from quorate.model.masked_urls import mask_urls
 from quorate.model.sentences import Said
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 
 
 def is_read_by_journal(descriptor: int = 2) -> bool:
@@ -30,10 +30,10 @@ def is_read_by_journal(descriptor: int = 2) -> bool:
     descriptor: systemd.exec(5).
     """
     try:
-        told = os.fstat(descriptor)
+        status = os.fstat(descriptor)
     except OSError:
         return False
-    return os.environ.get("JOURNAL_STREAM") == f"{told.st_dev}:{told.st_ino}"
+    return os.environ.get("JOURNAL_STREAM") == f"{status.st_dev}:{status.st_ino}"
 
 
 _PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6, "debug": 7}
@@ -49,11 +49,11 @@ class Log:
     """
 
     def __init__(self, node: str, process: str, path: str = "", threshold: str = "info") -> None:
-        self._speaker = f"{node} {process}"
+        self._source = f"{node} {process}"
         self._path = path
         self._threshold = _PRIORITY[threshold]
         self._descriptor = STANDARD_ERROR
-        self._left_out = 0
+        self._dropped = 0
         self._journal = not path and is_read_by_journal()
         self.reopen()
 
@@ -74,35 +74,35 @@ class Log:
 
     def use(self, descriptor: int) -> None:
         """Write to this descriptor from now on, and close the previous file."""
-        former, self._descriptor = self._descriptor, descriptor
-        if former not in (STANDARD_ERROR, descriptor):
-            os.close(former)
+        previous, self._descriptor = self._descriptor, descriptor
+        if previous not in (STANDARD_ERROR, descriptor):
+            os.close(previous)
 
     def write(self, severity: str, code: str, fields: Mapping[str, Said]) -> None:
         priority = _PRIORITY.get(severity, 4)
         if priority > self._threshold:
             return
-        text = mask_urls(sentence(code, fields))
+        text = mask_urls(format_report(code, fields))
         if self._journal:
-            line = f"<{priority}>{self._speaker} {code}: {text}\n"
+            line = f"<{priority}>{self._source} {code}: {text}\n"
         else:
-            line = f"{timestamp()} {self._speaker} {severity} {code}: {text}\n"
+            line = f"{timestamp()} {self._source} {severity} {code}: {text}\n"
         data = line.encode(errors="replace")
         if len(data) > _LINE_BYTES_MAX:
             data = data[: _LINE_BYTES_MAX - 5] + b" ...\n"
-        if self._left_out and self._put(f"{self._speaker} log-full: {self._left_out} lines were left out\n".encode()):
-            self._left_out = 0
+        if self._dropped and self._put(f"{self._source} log-full: {self._dropped} lines were left out\n".encode()):
+            self._dropped = 0
         if not self._put(data):
-            self._left_out += 1
+            self._dropped += 1
 
     def _put(self, data: bytes) -> bool:
         """Write a line without blocking, and return whether that succeeded."""
         for descriptor in dict.fromkeys(
             (self._descriptor, STANDARD_ERROR)
         ):  # if the disk is full, standard error may still work
-            waiting = select.poll()
-            waiting.register(descriptor, select.POLLOUT)
-            if any(state & select.POLLOUT for _, state in waiting.poll(0)):
+            poller = select.poll()
+            poller.register(descriptor, select.POLLOUT)
+            if any(state & select.POLLOUT for _, state in poller.poll(0)):
                 try:
                     os.write(descriptor, data)
                 except OSError:
@@ -112,5 +112,5 @@ class Log:
 
 
 def timestamp() -> str:
-    moment = time.time_ns()
-    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(moment // 10**9)) + f".{moment // 10**6 % 1000:03d}Z"
+    now_ns = time.time_ns()
+    return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(now_ns // 10**9)) + f".{now_ns // 10**6 % 1000:03d}Z"

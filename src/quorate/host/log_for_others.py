@@ -31,7 +31,7 @@ class LogForOthers:
             end.close()
         self._ends = None
 
-    def give(self, log: Log) -> None:
+    def send_log(self, log: Log) -> None:
         """Send the log file's descriptor to the child. This does not block if the child does not read."""
         if self._ends is not None and log.file is not None:
             with contextlib.suppress(OSError):
@@ -45,6 +45,6 @@ class LogForOthers:
         """Receive a descriptor from the supervisor, if one is pending, and make `log` write to it."""
         assert self._ends is not None
         with contextlib.suppress(BlockingIOError):
-            _, found, _, _ = socket.recv_fds(self._ends[1], 16, 1, socket.MSG_CMSG_CLOEXEC)
-            for descriptor in found:
+            _, descriptors, _, _ = socket.recv_fds(self._ends[1], 16, 1, socket.MSG_CMSG_CLOEXEC)
+            for descriptor in descriptors:
                 log.use(descriptor)

@@ -25,7 +25,7 @@ def ask(path: Path, request: protocol.Request, seconds: float) -> protocol.Answe
     Return None if the manager exits before it answers, or is silent for `seconds`. Raises NotRunning.
     """
     try:
-        answer = exchange(path, protocol.encode(request), longest=protocol.FRAME_BYTES_MAX, seconds=seconds)
+        answer = exchange(path, protocol.encode(request), max_bytes=protocol.FRAME_BYTES_MAX, seconds=seconds)
     except (TimeoutError, ConnectionError):
         return None
     return None if answer is None else protocol.decode_answer(answer)
@@ -37,12 +37,12 @@ async def ask_async(path: Path, request: protocol.Request) -> protocol.Answer | 
     The caller sets the time limit. Raises OSError, ValueError.
     """
     try:
-        return protocol.decode_answer(await pass_on(path, request))
+        return protocol.decode_answer(await ask_raw(path, request))
     except EOFError:
         return None
 
 
-async def pass_on(path: Path, request: protocol.Request, longest: int = protocol.FRAME_BYTES_MAX) -> bytes:
+async def ask_raw(path: Path, request: protocol.Request, longest: int = protocol.FRAME_BYTES_MAX) -> bytes:
     """Send a request and return the answer undecoded, for callers that only forward it to another process.
 
     The caller sets the time limit. Raises as `frames.read` does.

@@ -21,8 +21,8 @@ _M_MMAP_THRESHOLD = -3
 
 def keep_no_large_blocks() -> None:
     """Make each block of at least `LARGE` bytes return to the kernel when it is freed, in this process and its forks."""
-    if change := _function("mallopt"):
-        change(_M_MMAP_THRESHOLD, LARGE)
+    if mallopt := _function("mallopt"):
+        mallopt(_M_MMAP_THRESHOLD, LARGE)
 
 
 def give_back() -> None:
@@ -36,10 +36,10 @@ def give_back() -> None:
 
 def keep_small() -> None:
     """Start a thread that releases free pages whenever this process has grown or has freed a lot."""
-    threading.Thread(target=_look, name="memory", daemon=True).start()
+    threading.Thread(target=_trim_periodically, name="memory", daemon=True).start()
 
 
-def _look() -> None:
+def _trim_periodically() -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # signals are for the main thread
     size = free = 0  # as of the last trim
     while True:
@@ -52,8 +52,8 @@ def _look() -> None:
 def _own_bytes() -> int:
     """Return the resident memory of this process, excluding file-backed pages."""
     with open("/proc/self/statm", errors="replace") as file:
-        _, resident, of_files, *_ = map(int, file.read().split())
-    return (resident - of_files) * os.sysconf("SC_PAGE_SIZE")
+        _, resident, file_backed, *_ = map(int, file.read().split())
+    return (resident - file_backed) * os.sysconf("SC_PAGE_SIZE")
 
 
 class _Counts(ctypes.Structure):
@@ -80,10 +80,10 @@ def _free_bytes() -> int:
     """Return the bytes that were freed and not reused, including pages already released. Return 0 if the C library
     cannot tell.
     """
-    if not (count := _function("mallinfo2")):
+    if not (mallinfo2 := _function("mallinfo2")):
         return 0
-    count.restype = _Counts
-    return int(count().fordblks)
+    mallinfo2.restype = _Counts
+    return int(mallinfo2().fordblks)
 
 
 def _function(name: str) -> ctypes._NamedFuncPointer | None:

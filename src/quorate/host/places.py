@@ -17,7 +17,7 @@ from quorate.host import run_reserve
 from quorate.model.settings import FILE_BYTES_MAX, Settings
 
 _SOCKET_PATH_MAX = 107  # sun_path
-_IN_STATE = frozenset(("cib", "history", "pengine", "recording", "secrets", "shadow"))
+_STATE_SUBDIRECTORIES = frozenset(("cib", "history", "pengine", "recording", "secrets", "shadow"))
 UMASK = (
     # for the daemons, whatever they inherited: private files get an explicit mode, and sockets must be reachable
     0o022
@@ -114,30 +114,30 @@ def load_settings(path: Path) -> Settings:
 def change_mark(path: Path) -> tuple[int, int]:
     """Return a value that changes when the file is written or replaced, or zeros if it does not exist."""
     try:
-        facts = path.stat()
+        status = path.stat()
     except OSError:
         return (0, 0)
-    return (facts.st_ino, facts.st_mtime_ns)
+    return (status.st_ino, status.st_mtime_ns)
 
 
-def make_places(where: Places) -> None:
+def make_places(paths: Places) -> None:
     """Create the run directory and the state directory. Raises PlaceError.
 
     The run directory is open to all, because its sockets check their clients. The state directory is private. The owner
     and mode of an existing directory are corrected, unless other software may use it too.
     """
-    for directory, mode, key in ((where.run, 0o755, "run_dir"), (where.state, 0o750, "state_dir")):
+    for directory, mode, key in ((paths.run, 0o755, "run_dir"), (paths.state, 0o750, "state_dir")):
         try:
-            if directory == where.run or _is_ours(directory):
+            if directory == paths.run or _is_ours(directory):
                 directories.own(directory, mode)
         except OSError as error:
             raise PlaceError(f"{directory}: cannot be made: {error.strerror}; choose another {key}") from None
         if not os.access(directory, os.W_OK | os.X_OK):
             raise PlaceError(f"{directory}: cannot be written; run as root or choose another {key}")
-    longest = len(os.fsencode(where.worker_socket))
+    longest = len(os.fsencode(paths.worker_socket))
     if longest > _SOCKET_PATH_MAX:
         excess = longest - _SOCKET_PATH_MAX
-        raise PlaceError(f"{where.run}: the path is too long for sockets by {excess} bytes; shorten run_dir")
+        raise PlaceError(f"{paths.run}: the path is too long for sockets by {excess} bytes; shorten run_dir")
 
 
 def _is_ours(state: Path) -> bool:
@@ -149,7 +149,7 @@ def _is_ours(state: Path) -> bool:
     return (
         "quorate" in state.name
         or not state.exists()
-        or all(each.name in _IN_STATE for each in state.iterdir() if each.is_dir())
+        or all(entry.name in _STATE_SUBDIRECTORIES for entry in state.iterdir() if entry.is_dir())
     )
 
 

@@ -50,27 +50,31 @@ def _lock_what_is_used(libc: ctypes.CDLL, rehearse: Callable[[], None]) -> bool:
     """
     libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
     libc.mlock.argtypes = (ctypes.c_void_p, ctypes.c_size_t)
-    for begin, size, rights, path in _files():
+    for begin, size, permissions, path in _mapped_files():
         # code pages equal the file, so they can be dropped and read again
-        if _is_large(path) and rights == "r-xp":
+        if _is_large(path) and permissions == "r-xp":
             libc.madvise(begin, size, _DONT_NEED)
     if libc.mlockall(_CURRENT | _FUTURE | _ON_FAULT):
         return False
     rehearse()
-    wanted = [(begin, size) for begin, size, rights, path in _files() if not _is_large(path) and rights != _GAP]
-    return not any([libc.mlock(begin, size) for begin, size in wanted])
+    ranges = [
+        (begin, size)
+        for begin, size, permissions, path in _mapped_files()
+        if not _is_large(path) and permissions != _GAP
+    ]
+    return not any([libc.mlock(begin, size) for begin, size in ranges])
 
 
 def _is_large(path: str) -> bool:
     return os.path.basename(path).startswith(_LARGE)
 
 
-def _files() -> Iterator[tuple[int, int, str, str]]:
+def _mapped_files() -> Iterator[tuple[int, int, str, str]]:
     """Yield (address, size, permissions, path) for each file mapping of this process."""
     for line in kernel.read_lines("/proc/self/maps"):
         fields = line.split(maxsplit=5)
         if len(fields) == 6 and fields[5].startswith("/"):
-            begin, end = (int(each, 16) for each in fields[0].split("-"))
+            begin, end = (int(bound, 16) for bound in fields[0].split("-"))
             yield begin, end - begin, fields[1], fields[5].strip()
 
 
@@ -88,17 +92,17 @@ def become_realtime(priority: int = PRIORITY, rehearse: Callable[[], None] | Non
     `rehearse` exercises the parts of the large libraries that must be locked. Return a message for each step that was
     refused.
     """
-    refused: list[str] = []
+    refusals: list[str] = []
     try:
         os.sched_setscheduler(0, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(priority))
     except OSError as error:
         remedy = f"allow CAP_SYS_NICE or RLIMIT_RTPRIO {priority}"
-        refused.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
-        refused += _be_nice(_NICE)
+        refusals.append(f"real-time scheduling was refused ({error.strerror}): {remedy}")
+        refusals += _set_nice(_NICE)
     freeze_collector()
     memory.give_back()  # do this first, because locked pages cannot be released
-    refused += _lock_memory(rehearse)
-    return refused
+    refusals += _lock_memory(rehearse)
+    return refusals
 
 
 def go_first() -> list[str]:
@@ -187,9 +191,9 @@ def name_process(name: str, *arguments: str) -> None:
         ctypes.memmove(begin, line.ljust(end - begin, b"\0"), end - begin)
 
 
-def _be_nice(wanted: int) -> list[str]:
+def _set_nice(nice: int) -> list[str]:
     try:
-        os.setpriority(os.PRIO_PROCESS, 0, wanted)
+        os.setpriority(os.PRIO_PROCESS, 0, nice)
     except OSError as error:
-        return [f"nice {wanted} was refused ({error.strerror}): heartbeats may be late under load"]
+        return [f"nice {nice} was refused ({error.strerror}): heartbeats may be late under load"]
     return []

@@ -36,12 +36,12 @@ def fill(run: Path) -> None:
     """Create the spare files that are missing or too small, unless that would take the last free space. It never raises."""
     directory = run / NAME
     with contextlib.suppress(OSError):  # the manager's check of the run directory reports the cause
-        room = os.statvfs(run)
+        filesystem = os.statvfs(run)
         if (
-            room.f_blocks
-            and room.f_bavail * room.f_frsize < 2 * sum(SIZES)
-            or room.f_files
-            and room.f_favail < 2 * len(SIZES)
+            filesystem.f_blocks
+            and filesystem.f_bavail * filesystem.f_frsize < 2 * sum(SIZES)
+            or filesystem.f_files
+            and filesystem.f_favail < 2 * len(SIZES)
         ):
             return
         directories.own(directory, 0o700)
@@ -58,14 +58,14 @@ def write(path: Path, data: bytes, mode: int, *, recycles: bool = False, run: Pa
     process may have such a file open or mapped. `run` is the run directory, for a file that is outside it but on the
     same file system.
     """
-    near = path if run is None else run / path.name
+    path_in_run = path if run is None else run / path.name
     try:
         atomic_file.write(path, data, mode, durable=False)
     except OSError as error:
         if error.errno not in NO_ROOM:
             raise
-        if not _write_into_spare_file(_spare_files_for(near), path, data, mode, recycles):
-            with_room(near, lambda: atomic_file.write(path, data, mode, durable=False))
+        if not _write_into_spare_file(_spare_files_for(path_in_run), path, data, mode, recycles):
+            with_room(path_in_run, lambda: atomic_file.write(path, data, mode, durable=False))
 
 
 def with_room(path: Path, create: Callable[[], Result]) -> Result:
@@ -89,31 +89,31 @@ def _write_into_spare_file(
     for size, spare in spare_files:
         if size < len(data):
             continue
-        taken = spare.with_name(f"{_TAKEN}{threading.get_native_id()}")
+        claimed = spare.with_name(f"{_TAKEN}{threading.get_native_id()}")
         try:
-            spare.rename(taken)
+            spare.rename(claimed)
         except FileNotFoundError:
             continue  # another process was faster
         try:
-            with open(taken, "r+b") as file:
+            with open(claimed, "r+b") as file:
                 file.write(data)
                 file.truncate()
                 os.fchmod(file.fileno(), mode)
-            if recycles and _exchange(taken, path):
-                taken.rename(spare)
+            if recycles and _exchange(claimed, path):
+                claimed.rename(spare)
             else:
-                taken.rename(path)
+                claimed.rename(path)
         finally:
-            taken.unlink(missing_ok=True)
+            claimed.unlink(missing_ok=True)
         return True
     return False
 
 
-def _exchange(one: Path, other: Path) -> bool:
+def _exchange(first: Path, second: Path) -> bool:
     """Swap two files atomically. Return False if one is missing, or if the C library or the file system cannot do it."""
     if not hasattr(_LIBC, "renameat2"):
         return False
-    return bool(_LIBC.renameat2(_AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE) == 0)
+    return bool(_LIBC.renameat2(_AT_FDCWD, os.fsencode(first), _AT_FDCWD, os.fsencode(second), _RENAME_EXCHANGE) == 0)
 
 
 def _spare_files_for(path: Path) -> list[tuple[int, Path]]:

@@ -15,7 +15,16 @@ import msgspec
 
 from quorate.base import atomic_file, directories
 from quorate.host import run_reserve
-from quorate.model.secrets import ALTERED, MARK, SECRETS_MAX, VALUE_BYTES_MAX, Secret, digest, next_version, problem_of
+from quorate.model.secrets import (
+    ALTERED,
+    MARK,
+    SECRETS_MAX,
+    VALUE_BYTES_MAX,
+    Secret,
+    digest,
+    next_version,
+    validate_secret,
+)
 from quorate.model.sentences import say, with_remedy
 from quorate.model.words import SaidError
 
@@ -39,25 +48,25 @@ class SecretStore:
         try:
             with open(path, encoding="utf-8") as file:
                 value = file.read(VALUE_BYTES_MAX + 1)
-            signed = path.with_name(parameter + _SIGN).read_text(encoding="ascii").strip()
+            stored_digest = path.with_name(parameter + _SIGN).read_text(encoding="ascii").strip()
         except FileNotFoundError as error:
             missing = say("secrets.missing", parameter=parameter, resource=resource, file=str(error.filename))
             raise SecretError(with_remedy(missing, say("secrets.set-or-bring"))) from None
         except (OSError, UnicodeError) as error:
             raise SecretError(say("secrets.unread", parameter=parameter, resource=resource, error=str(error))) from None
-        if digest(value) != signed:
+        if digest(value) != stored_digest:
             raise SecretError(
                 with_remedy(say(ALTERED, parameter=parameter, resource=resource), say("secrets.set-again"))
             )
         return value
 
-    def keep(self, secrets: Iterable[Secret]) -> int:
+    def merge(self, secrets: Iterable[Secret]) -> int:
         """Store the secrets that are newer than the local ones, and return how many changed.
 
         Raises SecretError. Secrets that were stored before the error stay stored.
         """
         with self._lock:
-            return sum(self._keep(secret) for secret in secrets)
+            return sum(self._store_if_newer(secret) for secret in secrets)
 
     def overwrite(self, secrets: Iterable[Secret]) -> tuple[Secret, ...]:
         """Store the secrets with versions above the local ones, and return them with those versions. Raises
@@ -69,42 +78,44 @@ class SecretStore:
                 self._check(secret)
                 version = next_version([self._version(secret)], secret.changed_at)
                 stored.append(msgspec.structs.replace(secret, changed_at=version))
-                self._keep(stored[-1])
+                self._store_if_newer(stored[-1])
         return tuple(stored)
 
     def all(self) -> list[Secret]:
         """Return all secrets and tombstones, sorted. Damaged ones are skipped."""
         with self._lock:
-            return self._found("*")
+            return self._load("*")
 
     def of(self, resource: str) -> list[Secret]:
         with self._lock:
-            return self._found(resource)
+            return self._load(resource)
 
-    def _found(self, resource: str) -> list[Secret]:
-        found: list[Secret] = []
+    def _load(self, resource: str) -> list[Secret]:
+        loaded: list[Secret] = []
         for path in sorted(self.directory.glob(f"{resource}/*")):
             resource, name = path.parent.name, path.name
-            at = path.stat().st_mtime_ns
+            version = path.stat().st_mtime_ns
             if name.endswith(_GONE):
-                found.append(Secret(resource=resource, parameter=name.removesuffix(_GONE), value=None, changed_at=at))
+                loaded.append(
+                    Secret(resource=resource, parameter=name.removesuffix(_GONE), value=None, changed_at=version)
+                )
             elif not (name.endswith((_SIGN, _NEW)) or atomic_file.is_unfinished(name)):
                 try:
-                    found.append(
-                        Secret(resource=resource, parameter=name, value=self.get(resource, name), changed_at=at)
+                    loaded.append(
+                        Secret(resource=resource, parameter=name, value=self.get(resource, name), changed_at=version)
                     )
                 except SecretError:
                     continue  # a damaged value must not spread; `cibsecret check` reports it
-        return found
+        return loaded
 
     def _check_name(self, resource: str, parameter: str) -> None:
         self._check(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
 
     def _check(self, secret: Secret) -> None:
-        if (problem := problem_of(secret)) is not None:
+        if (problem := validate_secret(secret)) is not None:
             raise SecretError(problem)
-        is_taken = secret.parameter.endswith((_SIGN, _GONE, _NEW)) or atomic_file.is_unfinished(secret.parameter)
-        if is_taken:  # such names are used for the files of other parameters
+        is_reserved = secret.parameter.endswith((_SIGN, _GONE, _NEW)) or atomic_file.is_unfinished(secret.parameter)
+        if is_reserved:  # such names are used for the files of other parameters
             raise SecretError(say("configuration.secret-parameter", name=secret.parameter))
 
     def _version(self, secret: Secret) -> int:
@@ -114,8 +125,8 @@ class SecretStore:
         """
         path = self.directory / secret.resource / secret.parameter
         try:
-            deleted = _time(path.with_name(secret.parameter + _GONE))
-            written = _time(path)
+            deleted = _mtime_ns(path.with_name(secret.parameter + _GONE))
+            written = _mtime_ns(path)
         except OSError as error:
             raise SecretError(
                 say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))
@@ -126,10 +137,10 @@ class SecretStore:
             return deleted
         return max(written, deleted)
 
-    def _keep(self, secret: Secret) -> bool:
+    def _store_if_newer(self, secret: Secret) -> bool:
         self._check(secret)
         path = self.directory / secret.resource / secret.parameter
-        gone = path.with_name(secret.parameter + _GONE)
+        tombstone = path.with_name(secret.parameter + _GONE)
         try:
             if self._version(secret) >= secret.changed_at:
                 return False
@@ -137,11 +148,15 @@ class SecretStore:
                 path, lambda: directories.own(self.directory, 0o700)
             )  # a remote node stores secrets in its run directory
             run_reserve.with_room(path, lambda: directories.own(path.parent, 0o700))
-            if _time(path) < 0 and _time(gone) < 0 and sum(1 for _ in self.directory.glob("*/*")) > 2 * SECRETS_MAX:
+            if (
+                _mtime_ns(path) < 0
+                and _mtime_ns(tombstone) < 0
+                and sum(1 for _ in self.directory.glob("*/*")) > 2 * SECRETS_MAX
+            ):
                 full = say("secrets.too-many", most=SECRETS_MAX)
                 raise SecretError(with_remedy(full, say("secrets.delete-some", directory=str(self.directory))))
             if secret.value is None:
-                _write(gone, b"", secret.changed_at)
+                _write(tombstone, b"", secret.changed_at)
                 path.unlink(missing_ok=True)
                 path.with_name(secret.parameter + _SIGN).unlink(missing_ok=True)
             else:
@@ -150,32 +165,35 @@ class SecretStore:
                 )  # remove the digest first, so that an interrupted change fails the check
                 _write(path, secret.value.encode(), secret.changed_at)
                 _write(path.with_name(secret.parameter + _SIGN), digest(secret.value).encode(), secret.changed_at)
-                gone.unlink(missing_ok=True)
+                tombstone.unlink(missing_ok=True)
         except OSError as error:
-            unkept = say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))
-            raise SecretError(unkept) from None
+            problem = say("secrets.unkept", parameter=secret.parameter, resource=secret.resource, error=str(error))
+            raise SecretError(problem) from None
         return True
 
 
 def with_secrets(store: SecretStore | None, resource: str, parameters: Mapping[str, str]) -> dict[str, str]:
     """Return the parameters with each `lrm://` replaced by the secret's value. Raises SecretError."""
-    found = dict(parameters)
+    resolved = dict(parameters)
     for name, value in parameters.items():
         if value == MARK:
             if store is None:
                 raise SecretError(say("secrets.no-place", parameter=name, resource=resource))
-            found[name] = store.get(resource.partition(":")[0], name)
-    return found
+            resolved[name] = store.get(resource.partition(":")[0], name)
+    return resolved
 
 
-def _time(path: Path) -> int:
+def _mtime_ns(path: Path) -> int:
     try:
         return path.stat().st_mtime_ns
     except FileNotFoundError:
         return -1
 
 
-def _write(path: Path, data: bytes, at: int) -> None:
+def _write(path: Path, data: bytes, version: int) -> None:
     run_reserve.with_room(
-        path, lambda: atomic_file.write(path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(at, at)))
+        path,
+        lambda: atomic_file.write(
+            path, data, 0o600, prepare=lambda descriptor: os.utime(descriptor, ns=(version, version))
+        ),
     )

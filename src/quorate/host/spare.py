@@ -19,7 +19,7 @@ _READY = "quorate-ready"  # The name of a waiting spare in the process list.
 
 
 @contextmanager
-def shown_ready() -> Iterator[None]:
+def show_as_ready() -> Iterator[None]:
     """Give this process the name that marks a ready spare, for the duration of the block."""
     with open("/proc/self/comm", errors="replace") as file:
         name = file.read().strip()
@@ -31,14 +31,14 @@ def shown_ready() -> Iterator[None]:
 
 
 def wait_for_go() -> None:
-    with shown_ready():
+    with show_as_ready():
         signal.sigwait({GO})
     signal.pthread_sigmask(signal.SIG_UNBLOCK, {GO})
 
 
-def is_ready(process: int) -> bool:
+def is_ready(pid: int) -> bool:
     try:
-        with open(f"/proc/{process}/comm", errors="replace") as file:
+        with open(f"/proc/{pid}/comm", errors="replace") as file:
             return file.read().strip() == _READY
     except OSError:
         return False

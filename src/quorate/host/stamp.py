@@ -65,8 +65,8 @@ class StampReader:
 
     def read(self) -> tuple[int, int] | None:
         """Return the writer's PID and the timestamp, or None if there is no valid stamp."""
-        found = self.read_all()
-        return None if found is None else found[:2]
+        fields = self.read_all()
+        return None if fields is None else fields[:2]
 
     def read_all(self) -> tuple[int, int, int] | None:
         """Return the writer's PID, the timestamp and the status word, or None if there is no valid stamp."""
@@ -79,10 +79,10 @@ class StampReader:
         except (FileNotFoundError, ValueError):
             self._memory = None
             return None
-        magic, stamped_at, process, word = _LAYOUT.unpack_from(
+        magic, stamped_at, pid, word = _LAYOUT.unpack_from(
             self._memory[:]
         )  # Unpack a copy, because `unpack` may read byte by byte.
-        return (process, stamped_at, word) if magic == _MAGIC else None
+        return (pid, stamped_at, word) if magic == _MAGIC else None
 
 
 def watchdog_stamp_of(run_dir: Path) -> Path:
@@ -104,19 +104,19 @@ _EVERY_S = 0.05
 _SHARE_NS = MILLISECOND
 
 
-class AtWork:
+class BusyHeartbeat:
     """Reports that the manager is alive while its main thread is busy computing, between `begin` and `end`."""
 
-    def __init__(self, tell: Callable[[], None], most_ns: int) -> None:
-        self._tell = tell
-        self._most_ns = most_ns
-        self._turned_at = self._seen_at = time.thread_time_ns()
+    def __init__(self, report_alive: Callable[[], None], max_cpu_ns: int) -> None:
+        self._report_alive = report_alive
+        self._max_cpu_ns = max_cpu_ns
+        self._iteration_started_at = self._last_signal_at = time.thread_time_ns()
         self._is_on = False
 
     def begin(self) -> None:
         if not self._is_on:
             self._is_on = True
-            signal.signal(signal.SIGPROF, self._interrupted)
+            signal.signal(signal.SIGPROF, self._on_signal)
             signal.siginterrupt(signal.SIGPROF, False)
             signal.setitimer(signal.ITIMER_PROF, _EVERY_S, _EVERY_S)
 
@@ -128,12 +128,16 @@ class AtWork:
             self._is_on = False
             signal.setitimer(signal.ITIMER_PROF, 0)
 
-    def turned(self) -> None:
+    def on_loop_iteration(self) -> None:
         """Record that the event loop has started its next iteration."""
-        self._turned_at = time.thread_time_ns()
+        self._iteration_started_at = time.thread_time_ns()
 
-    def _interrupted(self, _: int, __: FrameType | None) -> None:
-        worked = time.thread_time_ns()
-        if self._is_on and worked - self._seen_at >= _SHARE_NS and worked - self._turned_at <= self._most_ns:
-            self._tell()
-        self._seen_at = worked
+    def _on_signal(self, _: int, __: FrameType | None) -> None:
+        cpu_ns = time.thread_time_ns()
+        if (
+            self._is_on
+            and cpu_ns - self._last_signal_at >= _SHARE_NS
+            and cpu_ns - self._iteration_started_at <= self._max_cpu_ns
+        ):
+            self._report_alive()
+        self._last_signal_at = cpu_ns

@@ -19,7 +19,7 @@ _BYTES_MAX = 32
 
 def check(state: Path) -> None:
     """Check the format of the state directory. Raises PlaceError if a newer release has written it."""
-    if _written(state) > FORMAT:
+    if _stored_format(state) > FORMAT:
         raise PlaceError(
             f"{state}: was written by a newer release of quorate; install that one again. Or start this node without it: the node gets all "
             f"from the other nodes: mv {state} {state}.newer"
@@ -28,7 +28,7 @@ def check(state: Path) -> None:
 
 def mark(state: Path) -> None:
     """Record that this release writes the state directory from now on. Raises PlaceError."""
-    if _written(state) >= UNBOUND:
+    if _stored_format(state) >= UNBOUND:
         return
     try:
         atomic_file.write(state / NAME, f"{UNBOUND}\n".encode(), 0o644)
@@ -38,16 +38,16 @@ def mark(state: Path) -> None:
 
 def is_bound(state: Path) -> bool:
     """Return whether this node has made a promise to self-fence that earlier releases would not keep."""
-    return _written(state) == FORMAT
+    return _stored_format(state) == FORMAT
 
 
 def bind(state: Path, *, is_bound: bool) -> None:
     """Make earlier releases refuse the state directory, or let them use it again. Raises OSError."""
-    if (_written(state) == FORMAT) != is_bound:
+    if (_stored_format(state) == FORMAT) != is_bound:
         atomic_file.write(state / NAME, f"{FORMAT if is_bound else UNBOUND}\n".encode(), 0o644)
 
 
-def _written(state: Path) -> int:
+def _stored_format(state: Path) -> int:
     """Return the format version of the state directory, or 0 if it dates from before versions were recorded."""
     try:
         with open(state / NAME, "rb") as file:

@@ -55,7 +55,7 @@ class StopSignals:
         os.close(self._descriptor)
 
 
-def pass_on(received: StopSignal, manager: int) -> None:
+def forward_to_manager(received: StopSignal, manager: int) -> None:
     """Send SIGTERM to the manager, with the original signal and its sender. The sender is omitted if another program
     has reused its PID.
     """

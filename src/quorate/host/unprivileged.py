@@ -32,9 +32,9 @@ _STANDARD_ERROR = 2
 def account(name: str) -> tuple[int, int]:
     """Return the UID and GID of the user `name`, or else an unassigned pair of IDs. Raises OSError."""
     try:
-        found = pwd.getpwnam(name)
-        if found.pw_uid and found.pw_gid:
-            return found.pw_uid, found.pw_gid
+        entry = pwd.getpwnam(name)
+        if entry.pw_uid and entry.pw_gid:
+            return entry.pw_uid, entry.pw_gid
     except KeyError:
         pass
     free = next((number for number in _UNNAMED[name] if not _has_name(number)), None)
@@ -59,18 +59,18 @@ def let_go(*kept: int) -> None:
     The descriptors are redirected to /dev/null instead of being closed, because inherited objects may still close them
     later.
     """
-    nothing = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
+    null_fd = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
     for name in os.listdir("/proc/self/fd"):
-        if int(name) > _STANDARD_ERROR and int(name) not in (nothing, *kept):
+        if int(name) > _STANDARD_ERROR and int(name) not in (null_fd, *kept):
             try:
                 os.fstat(int(name))
             except OSError:
                 continue  # This was the descriptor of the directory listing itself.
-            os.dup2(nothing, int(name), inheritable=False)
-    os.close(nothing)
+            os.dup2(null_fd, int(name), inheritable=False)
+    os.close(null_fd)
 
 
-def give_up(name: str, directory: Path | None = None) -> None:
+def drop_privileges(name: str, directory: Path | None = None) -> None:
     """Switch to the user `name`, whose only access is what `directory` grants to its group. Do nothing unless running
     as root. Raises OSError.
     """
@@ -82,7 +82,7 @@ def give_up(name: str, directory: Path | None = None) -> None:
     parent = os.getppid()
     user, group = account(name)
     if directory is not None:
-        _share(directory, group)
+        _share_with_group(directory, group)
     os.setgroups([])
     os.setresgid(group, group, group)
     os.setresuid(user, user, user)
@@ -96,13 +96,13 @@ def confine(role: str, needs: Iterable[Need], log: Log) -> None:
     Call this after `drop_privileges`, so that the policy need not allow anything that requires root. The process must
     not start threads before this call.
     """
-    confinement.enter_and_tell(role, needs, log)
+    confinement.enter_and_log(role, needs, log)
     memory.keep_small()
 
 
-def _share(directory: Path, group: int) -> None:
+def _share_with_group(directory: Path, group: int) -> None:
     directories.make(directory, 0o700)
     os.chown(directory, 0, group)
     os.chmod(directory, 0o2750)  # With the setgid bit, files created later belong to the group too.
-    for each in directory.iterdir():
-        os.chown(each, -1, group, follow_symlinks=False)
+    for path in directory.iterdir():
+        os.chown(path, -1, group, follow_symlinks=False)

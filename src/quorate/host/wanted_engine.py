@@ -11,13 +11,13 @@ from quorate.host import run_reserve
 NAME = "engine"
 
 
-class Wanted(msgspec.Struct, frozen=True):
+class EngineRequest(msgspec.Struct, frozen=True):
     """A request to run `engine` from the time `at` on (BOOTTIME ns)."""
 
     engine: str
     at: int
 
 
-def want(run: Path, wanted: Wanted) -> None:
+def request_engine(run_dir: Path, request: EngineRequest) -> None:
     """Write the request for the supervisor. Raises OSError."""
-    run_reserve.write(run / NAME, msgspec.json.encode(wanted), 0o644)
+    run_reserve.write(run_dir / NAME, msgspec.json.encode(request), 0o644)

@@ -17,19 +17,19 @@ class ControlGroup:
 
     def __init__(self, name: str) -> None:
         self.name = PREFIX + name
-        self._above = -1
+        self._parent_fd = -1
         try:
-            self._above = os.open(
-                _own(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+            self._parent_fd = os.open(
+                _own_cgroup_path(), os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
             )  # A descriptor stays usable after the mounts have changed.
-            self._sweep()
-            os.mkdir(self.name, dir_fd=self._above)
+            self._remove_stale()
+            os.mkdir(self.name, dir_fd=self._parent_fd)
             self.is_there = True
         except OSError:
             self.is_there = False
 
     def enter(self) -> None:
-        descriptor = os.open(f"{self.name}/cgroup.procs", os.O_WRONLY, dir_fd=self._above)
+        descriptor = os.open(f"{self.name}/cgroup.procs", os.O_WRONLY, dir_fd=self._parent_fd)
         os.write(descriptor, b"0")
         os.close(descriptor)
 
@@ -38,32 +38,32 @@ class ControlGroup:
         if self.is_there:
             self._remove(self.name)
 
-    def _sweep(self) -> None:
-        for name in os.listdir(self._above):
-            if name.startswith(PREFIX) and time.time() - os.stat(name, dir_fd=self._above).st_mtime > STALE_S:
+    def _remove_stale(self) -> None:
+        for name in os.listdir(self._parent_fd):
+            if name.startswith(PREFIX) and time.time() - os.stat(name, dir_fd=self._parent_fd).st_mtime > STALE_S:
                 self._remove(name)
 
     def _remove(self, name: str) -> None:
         """Remove a cgroup and its descendants, except those that are still in use."""
-        for _, folders, _, place in os.fwalk(name, topdown=False, dir_fd=self._above):
-            for folder in folders:
-                _rmdir(folder, place)
-        _rmdir(name, self._above)
+        for _, directories, _, parent_fd in os.fwalk(name, topdown=False, dir_fd=self._parent_fd):
+            for directory in directories:
+                _rmdir(directory, parent_fd)
+        _rmdir(name, self._parent_fd)
 
 
-def _rmdir(name: str, place: int) -> None:
+def _rmdir(name: str, parent_fd: int) -> None:
     try:
-        os.rmdir(name, dir_fd=place)
+        os.rmdir(name, dir_fd=parent_fd)
     except OSError:
         pass
 
 
-def _own() -> str:
+def _own_cgroup_path() -> str:
     """Return the directory of this process's cgroup. Raises FileNotFoundError."""
     with open("/proc/self/cgroup") as file:
         path = next((line.strip()[3:] for line in file if line.startswith("0::")), None)
     with open("/proc/mounts") as file:
-        place = next((line.split(" ")[1] for line in file if line.split(" ")[2] == "cgroup2"), None)
-    if path is None or place is None:
+        mount_point = next((line.split(" ")[1] for line in file if line.split(" ")[2] == "cgroup2"), None)
+    if path is None or mount_point is None:
         raise FileNotFoundError("no control groups of version 2")
-    return place + path
+    return mount_point + path

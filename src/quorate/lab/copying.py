@@ -19,24 +19,24 @@ from . import own_root
 
 _DEPTH_MAX = 64  # No configuration is nested this deeply. Anything deeper is skipped.
 # These occur while a package is being installed, or without root.
-_GONE_OR_CLOSED = (errno.ENOENT, errno.EACCES, errno.ESTALE)
+_SKIPPED_ERRORS = (errno.ENOENT, errno.EACCES, errno.ESTALE)
 _ACLS = ("system.posix_acl_access", "system.posix_acl_default")
 
 
 def copy_settings(source: str, target: str) -> None:
     """Copy a directory with its files and symlinks, skipping entries that vanish or are unreadable. Raises OSError."""
-    with _opened(source, os.O_PATH | os.O_DIRECTORY) as handle:
+    with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as handle:
         _copy(handle, source, target, _DEPTH_MAX, with_files=True)
 
 
 def copy_directories(source: str, target: str, depth: int) -> None:
     """Copy a directory tree `depth` levels deep, with owners and modes but without files. Raises OSError."""
-    with _opened(source, os.O_PATH | os.O_DIRECTORY) as handle:
+    with _open_fd(source, os.O_PATH | os.O_DIRECTORY) as handle:
         _copy(handle, source, target, depth, with_files=False)
 
 
 @contextlib.contextmanager
-def _opened(name: str, flags: int, directory: int | None = None) -> Iterator[int]:
+def _open_fd(name: str, flags: int, directory: int | None = None) -> Iterator[int]:
     descriptor = os.open(name, flags, dir_fd=directory)
     try:
         yield descriptor
@@ -53,12 +53,12 @@ def _copy(handle: int, source: str, target: str, depth: int, *, with_files: bool
         os.mkdir(target, 0o700)
         for name in names if depth else ():
             try:
-                with _opened(name, os.O_PATH | os.O_NOFOLLOW, handle) as entry:
+                with _open_fd(name, os.O_PATH | os.O_NOFOLLOW, handle) as entry:
                     _copy(
                         entry, os.path.join(source, name), os.path.join(target, name), depth - 1, with_files=with_files
                     )
             except OSError as error:
-                if error.errno not in _GONE_OR_CLOSED:
+                if error.errno not in _SKIPPED_ERRORS:
                     raise
     elif with_files and stat.S_ISREG(status.st_mode):
         with open(pinned, "rb") as original, open(target, "xb") as copy:

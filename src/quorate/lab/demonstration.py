@@ -58,17 +58,17 @@ class StoryStep(msgspec.Struct, frozen=True, order=True):
 
 def log_steps(text: str, since: int, wall_minus_boottime_ns: int, codes: Iterable[str] = CODES) -> list[StoryStep]:
     """Return a step for each line in a node's log that has one of `codes` and was written at or after `since`."""
-    wanted = frozenset(codes)
-    found = []
+    code_set = frozenset(codes)
+    steps = []
     for line in text.splitlines():
         match = LOG_LINE.match(line)
-        if match is None or match[5] not in wanted or match[3] == "supervisor":
+        if match is None or match[5] not in code_set or match[3] == "supervisor":
             continue
         wall = datetime.datetime.fromisoformat(match[1] + "+00:00")
         at = round(wall.timestamp() * 1_000_000) * 1000 - wall_minus_boottime_ns
         if at >= since - 1_000_000:  # The log has only millisecond resolution.
-            found.append(StoryStep(max(at, since), match[2], f"{match[5]}: {match[6]}"))
-    return found
+            steps.append(StoryStep(max(at, since), match[2], f"{match[5]}: {match[6]}"))
+    return steps
 
 
 def first_of_each(steps: Iterable[StoryStep]) -> list[StoryStep]:
@@ -84,25 +84,25 @@ def first_of_each(steps: Iterable[StoryStep]) -> list[StoryStep]:
 
 def switch_steps(events: Iterable[Mapping[str, Any]], since: int) -> list[StoryStep]:
     """Return a step for each request to the fence device, and each confirmation, at or after `since`."""
-    found = []
+    steps = []
     for event in events:
         if event["t"] < since:
             continue
         if event["event"] == "switch-order":
-            found.append(
+            steps.append(
                 StoryStep(event["t"], event["by"], f"orders the power switch: {event['action']} {event['plug']}")
             )
         elif event["event"] == "switch-confirmed":
-            found.append(StoryStep(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))
-    return found
+            steps.append(StoryStep(event["t"], "switch", f"confirms: {event['action']} {event['plug']}"))
+    return steps
 
 
 def _address_steps(holdings: Mapping[str, Iterable[Holding]], address: str, since: int) -> list[StoryStep]:
     return [
-        StoryStep(each.begin, node, f"holds {address} now")
+        StoryStep(holding.begin, node, f"holds {address} now")
         for node, held in holdings.items()
-        for each in held
-        if each.begin >= since
+        for holding in held
+        if holding.begin >= since
     ]
 
 
@@ -141,10 +141,10 @@ def has_nginx() -> bool:
 def bring_up(stack: QuorateStack, lab: Laboratory) -> str:
     """Start the cluster and the service, and return the name of the node that serves."""
     say(f"Starting three nodes ({', '.join(NODES)}), each with its own network, processes, /etc, /var/lib and boot id")
-    began = boottime_ns()
+    start_ns = boottime_ns()
     lab.power_on()
     stack.all_online(lab)
-    say(f"  {(boottime_ns() - began) / 1e9:.1f} s: all three are online (two heartbeat links, encrypted)")
+    say(f"  {(boottime_ns() - start_ns) / 1e9:.1f} s: all three are online (two heartbeat links, encrypted)")
     server = None if has_nginx() else plain_server()
     agent = "nginx" if server is None else "anything (Python's web server)"
     say(f"Configuring: power fencing, and a group of ocf:heartbeat:IPaddr2 and ocf:heartbeat:{agent}")
@@ -155,7 +155,7 @@ def bring_up(stack: QuorateStack, lab: Laboratory) -> str:
     if answer not in NODES:
         raise DemoError(f"the page says {answer!r}, not a node's name")
     say(
-        f"  {(boottime_ns() - began) / 1e9:.1f} s: a client outside reads http://{FLOATING}/ every 5 ms; {answer} answers"
+        f"  {(boottime_ns() - start_ns) / 1e9:.1f} s: a client outside reads http://{FLOATING}/ every 5 ms; {answer} answers"
     )
     say("")
     say(lab.run(NODES[0], ["crm_mon", "-1"]).stdout.rstrip())
@@ -169,21 +169,23 @@ def strike(stack: QuorateStack, lab: Laboratory, victim: str) -> str:
     say("")
     say(f"Cutting the power of {victim}, the active node")
     wall_minus_boottime = time.time_ns() - boottime_ns()
-    struck = boottime_ns()
+    power_cut_at = boottime_ns()
     lab.power_off(victim)
-    lab.await_answer(struck, 60, survivors)
+    lab.await_answer(power_cut_at, 60, survivors)
     time.sleep(0.3)
-    outage = lab.outage(struck)
+    outage = lab.outage(power_cut_at)
     if outage is None:
         raise DemoError("the client's records show no outage")
-    steps = [StoryStep(struck, "-", f"the power of {victim} is cut")]
-    logged = [step for node in survivors for step in log_steps(stack.logs(lab, node), struck, wall_minus_boottime)]
+    steps = [StoryStep(power_cut_at, "-", f"the power of {victim} is cut")]
+    logged = [
+        step for node in survivors for step in log_steps(stack.logs(lab, node), power_cut_at, wall_minus_boottime)
+    ]
     steps += first_of_each(logged)
-    steps += switch_steps(lab.events(), struck)
-    steps += _address_steps(lab.holdings(FLOATING), FLOATING, struck)
+    steps += switch_steps(lab.events(), power_cut_at)
+    steps += _address_steps(lab.holdings(FLOATING), FLOATING, power_cut_at)
     steps += _client_steps(outage)
-    say(story_text([step for step in steps if step.at <= outage.first_good.ended], struck))
-    judge(lab, victim, struck)
+    say(story_text([step for step in steps if step.at <= outage.first_good.ended], power_cut_at))
+    judge(lab, victim, power_cut_at)
     say("")
     say(lab.run(survivors[0], ["crm_mon", "-1"]).stdout.rstrip())
     say("")
@@ -211,10 +213,12 @@ def judge(lab: Laboratory, victim: str, struck: int) -> None:
     ]
     if not confirmed:
         raise DemoError(f"{victim} was not fenced")
-    taken = [each.begin for held in lab.holdings(FLOATING).values() for each in held if each.begin >= struck]
-    if taken and min(taken) < min(confirmed):
+    takeover_times = [
+        holding.begin for held in lab.holdings(FLOATING).values() for holding in held if holding.begin >= struck
+    ]
+    if takeover_times and min(takeover_times) < min(confirmed):
         raise DemoError(
-            f"the address was taken over {(min(confirmed) - min(taken)) / 1e6:.0f} ms before the fencing was confirmed"
+            f"the address was taken over {(min(confirmed) - min(takeover_times)) / 1e6:.0f} ms before the fencing was confirmed"
         )
     doubles = lab.double_holders(FLOATING)
     if doubles:
@@ -243,18 +247,18 @@ def console_link(stack: QuorateStack, lab: Laboratory, node: str) -> str:
         start_new_session=True,
     )
     assert relay.stdout is not None
-    found = dict(each.split("=") for each in relay.stdout.readline().split())
-    if node not in found:
+    relay_ports = dict(pair.split("=") for pair in relay.stdout.readline().split())
+    if node not in relay_ports:
         return "none: the way into the laboratory could not be opened"
     links: list[str] = []
 
     def is_open() -> bool:
-        done = lab.run(node, [f"{BIN}/quorate", "console", "open"], check=False)
-        links.append(done.stdout.strip())
-        return done.returncode == 0
+        result = lab.run(node, [f"{BIN}/quorate", "console", "open"], check=False)
+        links.append(result.stdout.strip())
+        return result.returncode == 0
 
     stack.until("the console is open", is_open, timeout=60, step=0.5)
-    return links[-1].replace(f":{CONSOLE_PORT}/", f":{found[node]}/")
+    return links[-1].replace(f":{CONSOLE_PORT}/", f":{relay_ports[node]}/")
 
 
 def missing() -> str | None:

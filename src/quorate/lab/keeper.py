@@ -48,7 +48,7 @@ class PowerSwitch:
         self._modes: dict[str, str] = {}
         self._servers: list[asyncio.Server] = []
         self._restarts: set[asyncio.Task[None]] = set()
-        self._orders: Counter[str] = Counter()  # A later request for a machine supersedes an earlier one.
+        self._request_counts: Counter[str] = Counter()  # A later request for a machine supersedes an earlier one.
         self.unreachable: set[str] = set()
         # Machines that the device cannot start: it switches on, but no power arrives.
         self.unplugged: set[str] = set()
@@ -62,9 +62,9 @@ class PowerSwitch:
 
     async def listen(self, node: str, path: str) -> None:
         async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-            words = (await reader.readline()).decode().split()
+            argv = (await reader.readline()).decode().split()
             try:
-                answer = await self.answer(node, words)
+                answer = await self.answer(node, argv)
                 writer.write(answer.encode() + b"\n")
                 await writer.drain()
             except (ConnectionError, BrokenPipeError):
@@ -84,17 +84,17 @@ class PowerSwitch:
             case ["monitor"]:
                 return "ok"
             case [("status" | "off" | "on" | "reboot") as action, plug] if plug in self._machines:
-                return await self._act(asker, action, plug)
+                return await self._execute(asker, action, plug)
             case [_, plug]:
                 return f"error no plug {plug}; there are {' '.join(self._machines)}"
         return "error expected ACTION [PLUG]"
 
-    async def _act(self, asker: str, action: str, plug: str) -> str:
+    async def _execute(self, requester: str, action: str, plug: str) -> str:
         machine = self._machines[plug]
         if action == "status":
             return "off" if machine.is_off else "on"
         mode = self._modes.get(plug, "ok")
-        self._log("switch-order", by=asker, action=action, plug=plug, mode=mode)
+        self._log("switch-order", by=requester, action=action, plug=plug, mode=mode)
         if mode == "hang":
             await asyncio.sleep(3600)
         if mode == "fail":
@@ -104,35 +104,35 @@ class PowerSwitch:
             self.ordered(plug)
             if action in ("off", "reboot"):
                 await machine.power_off()
-                self._log("power", node=plug, on=False, by=asker)
+                self._log("power", node=plug, on=False, by=requester)
             if action == "on":
-                await self._power_on(machine, asker)
+                await self._power_on(machine, requester)
             elif action == "reboot":
-                self.boot_later(machine, asker)
-        self._log("switch-confirmed", by=asker, action=action, plug=plug)
+                self.boot_later(machine, requester)
+        self._log("switch-confirmed", by=requester, action=action, plug=plug)
         return "ok"
 
     def ordered(self, plug: str) -> None:
         """Record a power request for a machine, through this device or by hand. This cancels any boot that is still
         scheduled.
         """
-        self._orders[plug] += 1
+        self._request_counts[plug] += 1
 
     def boot_later(self, machine: Machine, asker: str) -> None:
         """Boot the machine after the plan's boot time, unless another power request for it arrives first."""
-        task = asyncio.create_task(self._start_again(machine, asker, self._orders[machine.name]))
+        task = asyncio.create_task(self._start_again(machine, asker, self._request_counts[machine.name]))
         self._restarts.add(task)
         task.add_done_callback(self._restarts.discard)
 
-    async def _start_again(self, machine: Machine, asker: str, order: int) -> None:
+    async def _start_again(self, machine: Machine, requester: str, request_number: int) -> None:
         await asyncio.sleep(self._boot_s)
-        if self._orders[machine.name] == order:
-            await self._power_on(machine, asker)
+        if self._request_counts[machine.name] == request_number:
+            await self._power_on(machine, requester)
 
-    async def _power_on(self, machine: Machine, asker: str) -> None:
+    async def _power_on(self, machine: Machine, requester: str) -> None:
         if machine.name not in self.unplugged:
             await machine.power_on()
-            self._log("power", node=machine.name, on=True, by=asker)
+            self._log("power", node=machine.name, on=True, by=requester)
 
 
 # A null-modem cable between two nodes: two pseudo-terminals, and a copy loop that is throttled to the line speed.
@@ -225,8 +225,8 @@ class Keeper:
         if self.plan.watchdog:
             be_punctual()
         loop = asyncio.get_running_loop()
-        for ending in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(ending, self.stopped.set)
+        for signal_number in (signal.SIGTERM, signal.SIGINT):
+            loop.add_signal_handler(signal_number, self.stopped.set)
         commands = ["link set lo up"]
         for number in range(len(self.plan.networks)):
             commands += [f"link add br{number} type bridge forward_delay 0", f"link set br{number} up"]
@@ -257,9 +257,9 @@ class Keeper:
         """Execute the commands that arrive on one control connection."""
         while line := await reader.readline():
             try:
-                order = json.loads(line)
-                handler: Callable[..., Awaitable[Answer]] = getattr(self, "do_" + order.pop("op"))
-                answer = {"result": await handler(**order)}
+                command = json.loads(line)
+                handler: Callable[..., Awaitable[Answer]] = getattr(self, "do_" + command.pop("op"))
+                answer = {"result": await handler(**command)}
             except Exception as error:  # It is reported to the client.
                 answer = {"error": f"{type(error).__name__}: {error}"}
             writer.write(json.dumps(answer).encode() + b"\n")
@@ -338,11 +338,11 @@ class Keeper:
         await self.execute("nsenter", f"--net=/proc/{process.host_pid}/ns/net", *argv)
 
     async def execute(self, *argv: str) -> None:
-        done = await asyncio.create_subprocess_exec(
+        process = await asyncio.create_subprocess_exec(
             *argv, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
         )
-        output, _ = await done.communicate()
-        if done.returncode:
+        output, _ = await process.communicate()
+        if process.returncode:
             raise LaboratoryError(f"{' '.join(argv)}: {output.decode().strip()}")
 
     async def do_cable(self, name: str, connected: bool) -> None:

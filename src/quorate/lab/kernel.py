@@ -33,27 +33,27 @@ PAUSE, RESUME = signal.SIGUSR1, signal.SIGUSR2
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def _checked(result: int, what: str) -> None:
+def _check_result(result: int, call: str) -> None:
     if result != 0:
         number = ctypes.get_errno()
-        raise OSError(number, f"{what}: {os.strerror(number)}")
+        raise OSError(number, f"{call}: {os.strerror(number)}")
 
 
 def unshare(flags: int) -> None:
-    _checked(_libc.unshare(flags), "unshare")
+    _check_result(_libc.unshare(flags), "unshare")
 
 
 def setns(path: str) -> None:
     fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     try:
-        _checked(_libc.setns(fd, 0), f"setns {path}")
+        _check_result(_libc.setns(fd, 0), f"setns {path}")
     finally:
         os.close(fd)
 
 
 def mount(source: str, target: str, kind: str = "", flags: int = 0, data: str = "") -> None:
     encoded = (source.encode(), target.encode(), kind.encode() or None, ctypes.c_ulong(flags), data.encode() or None)
-    _checked(_libc.mount(*encoded), f"mount {source} on {target}")
+    _check_result(_libc.mount(*encoded), f"mount {source} on {target}")
 
 
 def bind(source: str, target: str) -> None:
@@ -72,7 +72,7 @@ def set_writable(path: str, writable: bool) -> None:
         attributes,
         ctypes.c_size_t(ctypes.sizeof(attributes)),
     )
-    _checked(result, f"mount_setattr {path}")
+    _check_result(result, f"mount_setattr {path}")
 
 
 def die_with_parent(number: int = signal.SIGKILL) -> None:
@@ -81,7 +81,7 @@ def die_with_parent(number: int = signal.SIGKILL) -> None:
     The signal is sent when the parent *thread* exits, so such processes must be started from a main thread.
     """
     parent = os.getppid()
-    _checked(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl")
+    _check_result(_libc.prctl(PR_SET_PDEATHSIG, ctypes.c_ulong(number), 0, 0, 0), "prctl")
     if os.getppid() != parent:  # The parent exited before the prctl call.
         os.kill(os.getpid(), number)
 

@@ -41,17 +41,19 @@ PATIENCE_SECONDS = (
 )
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 # The directory of the programs that run in every node: init and the observer.
-_OWN = os.path.dirname(__file__) + "/"
+_LAB_PROGRAMS = os.path.dirname(__file__) + "/"
 
 
 def typed() -> str:
     """Return how the user must type `quorate`: with its path if the shell would not find this executable, as in a
     checkout.
     """
-    this, found = sys.argv[0], shutil.which("quorate")
-    if os.path.basename(this) != "quorate" or (found is not None and os.path.realpath(found) == os.path.realpath(this)):
+    executable, on_path = sys.argv[0], shutil.which("quorate")
+    if os.path.basename(executable) != "quorate" or (
+        on_path is not None and os.path.realpath(on_path) == os.path.realpath(executable)
+    ):
         return "quorate"
-    return this
+    return executable
 
 
 def needs() -> str | None:
@@ -73,8 +75,8 @@ def controls() -> list[str]:
 
 def left_up() -> list[str]:
     """Return the names of the named labs that were left running."""
-    found = (os.path.basename(directory) for directory in Laboratory.all_existing())
-    return [name.removeprefix(NAMED) for name in found if name.startswith(NAMED)]
+    names = (os.path.basename(directory) for directory in Laboratory.all_existing())
+    return [name.removeprefix(NAMED) for name in names if name.startswith(NAMED)]
 
 
 def make_named(name: str) -> str:
@@ -101,10 +103,10 @@ def _is_own(directory: str) -> bool:
     to it.
     """
     try:
-        found = os.lstat(directory)
+        info = os.lstat(directory)
     except FileNotFoundError:
         return False  # It has just been removed.
-    return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o022
+    return stat.S_ISDIR(info.st_mode) and info.st_uid == os.geteuid() and not info.st_mode & 0o022
 
 
 class Laboratory:
@@ -156,7 +158,7 @@ class Laboratory:
         """Return the directories of the labs that were deliberately left running, and remove what crashed ones have
         left on disk.
         """
-        found = []
+        directories = []
         # Only this user's: entering another user's nodes would run that user's programs.
         for path in controls():
             if not os.path.exists(f"{os.path.dirname(path)}/detached"):
@@ -164,10 +166,10 @@ class Laboratory:
             with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
                 try:
                     probe.connect(path)
-                    found.append(os.path.dirname(path))
+                    directories.append(os.path.dirname(path))
                 except ConnectionRefusedError:
                     shutil.rmtree(os.path.dirname(path), ignore_errors=True)
-        return found
+        return directories
 
     def _start(self) -> None:
         with open(f"{self.directory}/plan.json", "w") as file:
@@ -190,15 +192,15 @@ class Laboratory:
                 self._control.connect(f"{self.directory}/control")
                 break
             except OSError as error:
-                ended = self._keeper is not None and self._keeper.poll() is not None
-                if ended or kernel.boottime_ns() > deadline:
-                    said = self.keeper_log()
+                has_exited = self._keeper is not None and self._keeper.poll() is not None
+                if has_exited or kernel.boottime_ns() > deadline:
+                    log_tail = self.keeper_log()
                     self._control.close()
                     if self._keeper is not None:
                         self._keeper.kill()
                         self._keeper.wait()
                         shutil.rmtree(self.directory, ignore_errors=True)
-                    raise LaboratoryError(f"the keeper does not answer ({error}): {said}") from error
+                    raise LaboratoryError(f"the keeper does not answer ({error}): {log_tail}") from error
                 time.sleep(0.01)
         self._control.settimeout(PATIENCE_SECONDS)
         self._file = self._control.makefile("rwb")
@@ -285,8 +287,8 @@ class Laboratory:
         return bool(self.state(node)["on"])
 
     def state(self, node: str) -> dict[str, Any]:
-        found: dict[str, Any] = self.order("state")["nodes"][node]
-        return found
+        state: dict[str, Any] = self.order("state")["nodes"][node]
+        return state
 
     def cut(self, node: str, *networks: str) -> None:
         self.order("link", node=node, networks=list(networks or self.plan.networks), up=False)
@@ -350,7 +352,7 @@ class Laboratory:
         self, node: str, argv: Sequence[str], *, check: bool = True, timeout: float = 60, input: str | None = None
     ) -> subprocess.CompletedProcess[str]:
         """Run a command in a node. `timeout` is raised to at least `PATIENCE_SECONDS`."""
-        done = subprocess.run(
+        result = subprocess.run(
             self.enter_command(node) + list(argv),
             env=self.environment(),
             capture_output=True,
@@ -359,11 +361,11 @@ class Laboratory:
             check=False,
             **({"input": input} if input is not None else {"stdin": subprocess.DEVNULL}),
         )
-        if check and done.returncode:
+        if check and result.returncode:
             raise LaboratoryError(
-                f"{node}: {' '.join(argv)}: exit {done.returncode}: {(done.stderr + done.stdout).strip()[-1500:]}"
+                f"{node}: {' '.join(argv)}: exit {result.returncode}: {(result.stderr + result.stdout).strip()[-1500:]}"
             )
-        return done
+        return result
 
     def pids(self, node: str, *words: str) -> list[int]:
         """Return the host PIDs of a node's processes, or an empty list if the node is off.
@@ -378,7 +380,7 @@ class Laboratory:
             namespace = os.readlink(f"/proc/{init}/ns/pid")
         except (FileNotFoundError, ProcessLookupError):
             return []  # The node has self-fenced, or its watchdog has reset it.
-        found = []
+        pids = []
         for name in os.listdir("/proc"):
             if not name.isdigit():
                 continue
@@ -389,9 +391,9 @@ class Laboratory:
                     line = file.read().replace(b"\0", b" ").decode(errors="replace")
             except OSError:
                 continue  # The process has exited in the meantime.
-            if line and all(word in line for word in words) and not (words and _OWN in line):
-                found.append(int(name))
-        return sorted(found)
+            if line and all(pattern in line for pattern in words) and not (words and _LAB_PROGRAMS in line):
+                pids.append(int(name))
+        return sorted(pids)
 
     def signal(self, node: str, number: signal.Signals, *words: str) -> list[int]:
         pids = self.pids(node, *words)
@@ -407,9 +409,9 @@ class Laboratory:
         """Return the content of a file on the node's disk (/etc, /var/lib or /var/log). This also works while the node
         is off.
         """
-        for place, name in (("/etc/", "etc/"), ("/var/lib/", "lib/"), ("/var/log/", "log/")):
-            if path.startswith(place):
-                with open(os.path.join(self.directory, node, name, path[len(place) :]), errors="replace") as file:
+        for prefix, name in (("/etc/", "etc/"), ("/var/lib/", "lib/"), ("/var/log/", "log/")):
+            if path.startswith(prefix):
+                with open(os.path.join(self.directory, node, name, path[len(prefix) :]), errors="replace") as file:
                     return file.read()
         raise LaboratoryError(f"{path} is not on a node's disk")
 
@@ -437,10 +439,10 @@ class Laboratory:
             with open(f"{self.directory}/client.log", "rb") as file:
                 file.seek(0, os.SEEK_END)
                 file.seek(max(0, file.tell() - 4096))
-                found = parse_requests(file.read().split(b"\n", 1)[-1].decode(errors="replace"))
+                requests = parse_requests(file.read().split(b"\n", 1)[-1].decode(errors="replace"))
         except FileNotFoundError:
             return None
-        return found[-1] if found else None
+        return requests[-1] if requests else None
 
     def await_answer(self, since: int, timeout: float, from_nodes: Iterable[str] | None = None) -> Request:
         """Wait for a successful request that began after `since` (BOOTTIME ns) and was answered by one of `from_nodes`,
@@ -448,19 +450,19 @@ class Laboratory:
 
         `timeout` is raised to at least `PATIENCE_SECONDS`.
         """
-        wanted = None if from_nodes is None else set(from_nodes)
+        accepted_nodes = None if from_nodes is None else set(from_nodes)
         timeout = max(timeout, PATIENCE_SECONDS)
         deadline = kernel.boottime_ns() + int(timeout * 1e9)
         while True:
             last = self.last_request()
-            good = last is not None and last.answer is not None and last.began > since
-            if good and last is not None and (wanted is None or last.answer in wanted):
+            is_successful = last is not None and last.answer is not None and last.began > since
+            if is_successful and last is not None and (accepted_nodes is None or last.answer in accepted_nodes):
                 return last
             if kernel.boottime_ns() > deadline:
-                shown = (
+                detail = (
                     "no request was made" if last is None else f"the last one ended in {last.failure or last.answer!r}"
                 )
-                raise LaboratoryError(f"no answer for the client within {timeout:.0f} s: {shown}")
+                raise LaboratoryError(f"no answer for the client within {timeout:.0f} s: {detail}")
             time.sleep(0.02)
 
     def outage(self, since: int) -> Outage | None:
@@ -473,16 +475,16 @@ class Laboratory:
     def holdings(self, address: str) -> Mapping[str, list[Holding]]:
         """Return, by node, the periods in which each node held `address`."""
         events = self.events()
-        found = {}
+        by_node = {}
         for node in self.plan.nodes:
-            offs = [
+            power_off_times = [
                 event["t"]
                 for event in events
                 if event["event"] in ("power", "ended") and event["node"] == node and not event.get("on")
             ]
             with open(f"{self.directory}/{node}/observations") as file:
-                found[node] = holdings(node, file.read(), address, offs)
-        return found
+                by_node[node] = holdings(node, file.read(), address, power_off_times)
+        return by_node
 
     def double_holders(self, address: str) -> list[tuple[Holding, Holding]]:
         """Return the pairs of periods in which two nodes held `address` at the same time."""

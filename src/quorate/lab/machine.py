@@ -40,8 +40,8 @@ async def ip(*commands: str, may_be_gone: bool = False) -> None:
         stderr=asyncio.subprocess.STDOUT,
     )
     output, _ = await process.communicate("\n".join(commands).encode())
-    harmless = (b"No such device", b"Cannot find device", b"Command failed -")
-    if may_be_gone and all(any(text in line for text in harmless) for line in output.splitlines()):
+    ignorable_errors = (b"No such device", b"Cannot find device", b"Command failed -")
+    if may_be_gone and all(any(text in line for text in ignorable_errors) for line in output.splitlines()):
         return
     if process.returncode:
         raise LaboratoryError(f"ip: {output.decode().strip()} (in: {'; '.join(commands)})")
@@ -68,7 +68,7 @@ class IsolatedProcess:
     async def start(cls, argv: Sequence[str], log: str) -> IsolatedProcess:
         with open(log, "ab") as errors:
             process = await asyncio.create_subprocess_exec(
-                *python.file(*argv),
+                *python.script_argv(*argv),
                 stdin=asyncio.subprocess.PIPE,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=errors,
@@ -127,7 +127,7 @@ class Machine:
         self.process: IsolatedProcess | None = None
         self.boots = 0
         self.boot_id = ""
-        self._changing = asyncio.Lock()
+        self._power_lock = asyncio.Lock()
         self._is_dying = False
         self.faces: Machine | None = None  # The machine at the other end of the plan's direct cables.
         self.watchdog = Watchdog(self._on_watchdog_expiry)
@@ -157,8 +157,8 @@ class Machine:
         """
         os.makedirs(self.directory)
         copy_settings("/etc", f"{self.directory}/etc")
-        for place, name in (("/var/lib", "lib"), ("/var/log", "log")):
-            copy_directories(place, f"{self.directory}/{name}", depth=2)
+        for prefix, name in (("/var/lib", "lib"), ("/var/log", "log")):
+            copy_directories(prefix, f"{self.directory}/{name}", depth=2)
         if not os.path.exists(
             f"{self.directory}/etc/shadow"
         ):  # A normal user cannot read the original, but `su` needs an entry for each user.
@@ -173,9 +173,9 @@ class Machine:
         open(f"{self.directory}/observations", "ab").close()
 
     def write(self, path: str, content: str, mode: int) -> None:
-        for place, name in (("/etc/", "etc/"), ("/var/lib/", "lib/"), ("/var/log/", "log/")):
-            if path.startswith(place):
-                target = os.path.join(self.directory, name, path[len(place) :])
+        for prefix, name in (("/etc/", "etc/"), ("/var/lib/", "lib/"), ("/var/log/", "log/")):
+            if path.startswith(prefix):
+                target = os.path.join(self.directory, name, path[len(prefix) :])
                 break
         else:
             raise LaboratoryError(f"a node's disk holds /etc, /var/lib and /var/log only, not {path}")
@@ -218,7 +218,7 @@ class Machine:
         """Switch the machine on. This also reboots a node that has self-fenced or been reset."""
         if self.is_on and not self.runs:
             await self.power_off()
-        async with self._changing:
+        async with self._power_lock:
             if self.process is not None:
                 return
             self.boots += 1
@@ -231,11 +231,11 @@ class Machine:
             process = await IsolatedProcess.start([f"{HERE}/node_init.py", spec], log)
             commands = []
             for number in range(len(self.plan.networks)):
-                side = f"v{self.number}-{number}"
+                bridge_port = f"v{self.number}-{number}"
                 commands += [
-                    f"link add {side} type veth peer name eth{number} address {self.hardware_address(number)} netns {process.network}",
-                    f"link set {side} master br{number}",
-                    f"link set {side} {'down' if number in self.cut else 'up'}",
+                    f"link add {bridge_port} type veth peer name eth{number} address {self.hardware_address(number)} netns {process.network}",
+                    f"link set {bridge_port} master br{number}",
+                    f"link set {bridge_port} {'down' if number in self.cut else 'up'}",
                 ]
             await ip(*commands, *self._carriers(True))
             await process.go(log)
@@ -246,7 +246,7 @@ class Machine:
         await process.process.wait()
         if self.process is process:
             self.ended(self.name)
-            async with self._changing:  # The next boot creates interfaces with the same names.
+            async with self._power_lock:  # The next boot creates interfaces with the same names.
                 if self.process is process:
                     await self._unplug()
 
@@ -285,7 +285,7 @@ class Machine:
 
     async def power_off(self) -> None:
         """Switch the machine off. Returns when all its processes and interfaces are gone."""
-        async with self._changing:
+        async with self._power_lock:
             if self.process is None:
                 return
             process, self.process = self.process, None
@@ -295,7 +295,7 @@ class Machine:
             self._is_dying = False
 
     async def set_link(self, number: int, up: bool) -> None:
-        async with self._changing:  # A boot in progress creates its interfaces from the old state.
+        async with self._power_lock:  # A boot in progress creates its interfaces from the old state.
             (self.cut.discard if up else self.cut.add)(number)
             if self.is_on:
                 await ip(f"link set v{self.number}-{number} {'up' if up else 'down'}", may_be_gone=True)

@@ -39,19 +39,19 @@ def main() -> int:
     kernel.unshare(
         kernel.CLONE_NEWNS | kernel.CLONE_NEWUTS | kernel.CLONE_NEWIPC | kernel.CLONE_NEWNET | kernel.CLONE_NEWPID
     )
-    told, tell = os.pipe()
+    read_end, write_end = os.pipe()
     child = os.fork()
     if child:
         print(f"child {child}", flush=True)
-        os.close(tell)
+        os.close(write_end)
         signal.signal(signal.SIGTERM, lambda *_: os.kill(child, signal.SIGKILL))
         _, status = os.waitpid(child, 0)
         group.remove()
         return os.waitstatus_to_exitcode(status) & 0xFF
     kernel.die_with_parent()
-    os.close(tell)
-    os.read(told, 1)  # Wait until the parent has printed its line.
-    os.close(told)
+    os.close(write_end)
+    os.read(read_end, 1)  # Wait until the parent has printed its line.
+    os.close(read_end)
     host_pid = os.readlink("/proc/self")  # /proc is still the host's, so this is the host PID.
     try:
         if group.is_there:
@@ -80,11 +80,11 @@ def build_world(spec: dict[str, Any]) -> None:
     state = spec["state"]
     if spec["is_guarded"]:
         kernel.set_writable("/", False)
-    for place, directory in (("/etc", "etc"), ("/var/lib", "lib"), ("/var/log", "log")):
-        kernel.bind(f"{state}/{directory}", place)
-        kernel.set_writable(place, True)
-    for place, mode in (("/tmp", "1777"), ("/var/tmp", "1777")):
-        kernel.mount("tmpfs", place, "tmpfs", data=f"mode={mode}")
+    for mount_point, directory in (("/etc", "etc"), ("/var/lib", "lib"), ("/var/log", "log")):
+        kernel.bind(f"{state}/{directory}", mount_point)
+        kernel.set_writable(mount_point, True)
+    for mount_point, mode in (("/tmp", "1777"), ("/var/tmp", "1777")):
+        kernel.mount("tmpfs", mount_point, "tmpfs", data=f"mode={mode}")
     mount_run(spec["owners"])
     for path, fd in sorted(open_paths):  # Parents before their children.
         if not os.path.exists(path):
@@ -134,9 +134,9 @@ def mount_sbin(added: dict[str, str]) -> None:
         return
     os.makedirs("/run/laboratory-sbin")
     kernel.bind("/usr/sbin", "/run/laboratory-sbin")
-    found = {name: original(name) for name in os.listdir("/usr/sbin")}
+    targets = {name: original(name) for name in os.listdir("/usr/sbin")}
     kernel.mount("tmpfs", "/usr/sbin", "tmpfs", data="mode=755")
-    for name, path in found.items():
+    for name, path in targets.items():
         if name not in added:
             os.symlink(path, f"/usr/sbin/{name}")
     for name, path in added.items():

@@ -55,13 +55,13 @@ class AddressReader:
 
     def __init__(self) -> None:
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-        self._room = array.array("B", bytes(400 * IFREQ_BYTES))
-        self._question = struct.pack("iL", len(self._room), self._room.buffer_info()[0])
+        self._buffer = array.array("B", bytes(400 * IFREQ_BYTES))
+        self._ifconf = struct.pack("iL", len(self._buffer), self._buffer.buffer_info()[0])
 
     def look(self) -> bytes:
         """Return the kernel's raw address list. Equal bytes mean equal addresses."""
-        length, _ = struct.unpack("iL", fcntl.ioctl(self._socket, SIOCGIFCONF, self._question))
-        return self._room[:length].tobytes()
+        length, _ = struct.unpack("iL", fcntl.ioctl(self._socket, SIOCGIFCONF, self._ifconf))
+        return self._buffer[:length].tobytes()
 
 
 def addresses(answer: bytes) -> set[str]:
@@ -92,26 +92,26 @@ def main() -> None:
     events = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
     events.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
     events.bind((0, RTMGRP_IPV4_IFADDR))
-    waiting = select.poll()
-    waiting.register(events, select.POLLIN)
-    looks = AddressReader()
+    poller = select.poll()
+    poller.register(events, select.POLLIN)
+    reader = AddressReader()
     record(now(), "boot", "-")
     held: set[str] = set()
-    known = b""
+    previous_raw = b""
     last = now()
     while True:
         at = now()
         if at - last > 5 * STEP_MS * 1_000_000:
             record(at, "gap", str(at - last))
         last = at
-        answer = looks.look()
-        if answer != known:
-            known, found = answer, addresses(answer)
+        raw = reader.look()
+        if raw != previous_raw:
+            previous_raw, current = raw, addresses(raw)
             for address in watched:
-                if (address in found) != (address in held):
-                    record(at, "seen" if address in found else "gone", address)
-            held = found.intersection(watched)
-        if waiting.poll(STEP_MS):
+                if (address in current) != (address in held):
+                    record(at, "seen" if address in current else "gone", address)
+            held = current.intersection(watched)
+        if poller.poll(STEP_MS):
             for kind, address in messages(events.recv(65536)):
                 if address in watched:
                     record(now(), "up" if kind == RTM_NEWADDR else "down", address)

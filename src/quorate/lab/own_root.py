@@ -47,10 +47,10 @@ def enter(controls: Iterable[str]) -> str | None:
         return None
     if problem := _problem():
         return problem
-    os.environ[OWNERS] = json.dumps(dict(_owned()))
-    keeper = next(filter(None, map(_keeper, controls)), 0)
-    way = ["nsenter", "--target", str(keeper), "--user"] if keeper else ["unshare", *MAPPING]
-    os.execvp(way[0], [*way, "--", *sys.orig_argv])
+    os.environ[OWNERS] = json.dumps(dict(_directory_owners()))
+    keeper_pid = next(filter(None, map(_keeper_pid, controls)), 0)
+    launcher = ["nsenter", "--target", str(keeper_pid), "--user"] if keeper_pid else ["unshare", *MAPPING]
+    os.execvp(launcher[0], [*launcher, "--", *sys.orig_argv])
 
 
 def owners() -> dict[str, tuple[int, int]]:
@@ -58,12 +58,12 @@ def owners() -> dict[str, tuple[int, int]]:
     return {path: (user, group) for path, (user, group) in json.loads(os.environ.get(OWNERS, "{}")).items()}
 
 
-def _owned() -> Iterator[tuple[str, tuple[int, int]]]:
+def _directory_owners() -> Iterator[tuple[str, tuple[int, int]]]:
     for path in (path for pattern in OWNED for path in glob.iglob(pattern)):
         with contextlib.suppress(OSError):  # It has been removed.
-            found = os.lstat(path)
-            if stat.S_ISDIR(found.st_mode) and (found.st_uid or found.st_gid):
-                yield path, (found.st_uid, found.st_gid)
+            info = os.lstat(path)
+            if stat.S_ISDIR(info.st_mode) and (info.st_uid or info.st_gid):
+                yield path, (info.st_uid, info.st_gid)
 
 
 def _problem() -> str | None:
@@ -72,23 +72,23 @@ def _problem() -> str | None:
         return f"Without root, the laboratory needs the commands unshare and newuidmap: apt-get install util-linux uidmap. {AS_ROOT}"
     with tempfile.TemporaryFile(
         "w+"
-    ) as told:  # Not a pipe: a refused `unshare` leaves a child that would keep it open forever.
-        tried = subprocess.Popen(
-            ["unshare", *MAPPING, "--net", "true"], stdout=told, stderr=told, start_new_session=True
+    ) as output:  # Not a pipe: a refused `unshare` leaves a child that would keep it open forever.
+        probe = subprocess.Popen(
+            ["unshare", *MAPPING, "--net", "true"], stdout=output, stderr=output, start_new_session=True
         )
-        code = tried.wait()
+        code = probe.wait()
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(tried.pid, signal.SIGKILL)
-        told.seek(0)
-        said = told.read().strip().splitlines()[-1:] or [f"exit code {code}"]
-    if code and (missing := _without_range()):
+            os.killpg(probe.pid, signal.SIGKILL)
+        output.seek(0)
+        last_line = output.read().strip().splitlines()[-1:] or [f"exit code {code}"]
+    if code and (missing := _missing_range_message()):
         return missing
     if code:
-        return f"The laboratory needs root, or a system that lets users have namespaces. This one does not ({said[0]}). {AS_ROOT}"
+        return f"The laboratory needs root, or a system that lets users have namespaces. This one does not ({last_line[0]}). {AS_ROOT}"
     return None
 
 
-def _without_range() -> str | None:
+def _missing_range_message() -> str | None:
     """Return a message if this user has no subordinate ids (subuid(5)). The range that it suggests lies above all
     allocated ones.
     """
@@ -98,11 +98,11 @@ def _without_range() -> str | None:
         return None
     rows = {file: _rows(file) for file in RANGES}
     lacking = [
-        file for file, found in rows.items() if not any(owner in (name, str(os.getuid())) for owner, _, _ in found)
+        file for file, entries in rows.items() if not any(owner in (name, str(os.getuid())) for owner, _, _ in entries)
     ]
     if not lacking:
         return None
-    first = max((_FIRST_ID, *(int(begin) + int(count) for found in rows.values() for _, begin, count in found)))
+    first = max((_FIRST_ID, *(int(begin) + int(count) for entries in rows.values() for _, begin, count in entries)))
     options = " ".join(f"{RANGES[file]} {first}-{first + _IDS - 1}" for file in lacking)
     return (
         f"Without root, the laboratory needs subordinate ids, and {name} has none in {' and '.join(lacking)}: "
@@ -119,7 +119,7 @@ def _rows(file: str) -> list[list[str]]:
     return [row for row in rows if len(row) == 3 and row[1].isdecimal() and row[2].isdecimal()]
 
 
-def _keeper(control: str) -> int:
+def _keeper_pid(control: str) -> int:
     """Return the PID of the lab's supervisor that listens on this control socket, or 0 if it has exited."""
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
         try:

@@ -20,18 +20,18 @@ from .machine import LaboratoryError
 
 CONSOLE_PORT = 7480
 CONNECTIONS_MAX = 64
-_OWN = "/proc/self/ns/net"
+_OWN_NETNS = "/proc/self/ns/net"
 
 
 def inside(process: int) -> socket.socket:
     """Return a new socket in the network namespace of the process with the PID `process`."""
-    own = os.open(_OWN, os.O_RDONLY | os.O_CLOEXEC)
+    own_netns = os.open(_OWN_NETNS, os.O_RDONLY | os.O_CLOEXEC)
     try:
         kernel.setns(f"/proc/{process}/ns/net")
         return socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     finally:
-        kernel.setns(f"/proc/self/fd/{own}")
-        os.close(own)
+        kernel.setns(f"/proc/self/fd/{own_netns}")
+        os.close(own_netns)
 
 
 async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -48,23 +48,23 @@ class Relay:
     def __init__(self, lab: Laboratory, node: str) -> None:
         self._lab = lab
         self._node = node
-        self._open = 0
+        self._connection_count = 0
 
     async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Forward one browser connection to the node's console."""
-        self._open += 1
+        self._connection_count += 1
         try:
-            process = self._lab.state(self._node)["pid"]  # It changes with each boot.
-            if not process or self._open > CONNECTIONS_MAX:
+            pid = self._lab.state(self._node)["pid"]  # It changes with each boot.
+            if not pid or self._connection_count > CONNECTIONS_MAX:
                 return
-            with inside(process) as there:
-                await asyncio.get_running_loop().sock_connect(there, ("127.0.0.1", CONSOLE_PORT))
-                from_node, to_node = await asyncio.open_connection(sock=there)
+            with inside(pid) as node_socket:
+                await asyncio.get_running_loop().sock_connect(node_socket, ("127.0.0.1", CONSOLE_PORT))
+                from_node, to_node = await asyncio.open_connection(sock=node_socket)
                 await asyncio.gather(_copy(reader, to_node), _copy(from_node, writer))
         except (OSError, LaboratoryError):
             pass  # The node is off or has no console now. The browser will report it.
         finally:
-            self._open -= 1
+            self._connection_count -= 1
             writer.close()
 
 
@@ -82,16 +82,16 @@ def bind(port: int) -> socket.socket:
 async def serve(directory: str, wanted: dict[str, int]) -> None:
     """Relay connections until the lab's supervisor exits. `wanted` has the preferred port for each node."""
     lab = Laboratory.existing(directory)
-    ended = asyncio.Event()
+    lab_exited = asyncio.Event()
     keeper = os.pidfd_open(lab.order("state")["keeper"])
-    asyncio.get_running_loop().add_reader(keeper, ended.set)
-    found = {node: bind(port) for node, port in wanted.items()}
-    for node, listening in found.items():
+    asyncio.get_running_loop().add_reader(keeper, lab_exited.set)
+    listeners = {node: bind(port) for node, port in wanted.items()}
+    for node, listening in listeners.items():
         await asyncio.start_server(Relay(lab, node).connected, sock=listening)
-    print(*(f"{node}={listening.getsockname()[1]}" for node, listening in found.items()), flush=True)
-    await ended.wait()
+    print(*(f"{node}={listening.getsockname()[1]}" for node, listening in listeners.items()), flush=True)
+    await lab_exited.wait()
 
 
 if __name__ == "__main__":
-    given = (each.split("=") for each in sys.argv[2:])
+    given = (argument.split("=") for argument in sys.argv[2:])
     asyncio.run(serve(sys.argv[1], {node: int(port) for node, port in given}))

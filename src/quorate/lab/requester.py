@@ -66,14 +66,14 @@ class Requester:
             if now >= next_at:
                 next_at = max(next_at + self._every_ns, now)
                 if len(self._attempts) < ATTEMPTS_MAX:
-                    self._begin(now)
+                    self._start_attempt(now)
             for fd, _ in self._poll.poll(max(0.0, (next_at - kernel.boottime_ns()) / 1e9)):
                 self._advance(self._attempts[fd])
             now = kernel.boottime_ns()
-            for attempt in [each for each in self._attempts.values() if now - each.began > GIVE_UP_NS]:
-                self._end(attempt, "-", "timeout")
+            for attempt in [pending for pending in self._attempts.values() if now - pending.began > GIVE_UP_NS]:
+                self._finish_attempt(attempt, "-", "timeout")
 
-    def _begin(self, now: int) -> None:
+    def _start_attempt(self, now: int) -> None:
         attempt = Attempt(self._address, now)
         self._attempts[attempt.socket.fileno()] = attempt
         self._poll.register(attempt.socket, select.EPOLLOUT)
@@ -82,7 +82,7 @@ class Requester:
         try:
             if not attempt.sent:
                 if number := attempt.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-                    self._end(attempt, "-", errno.errorcode.get(number, str(number)))
+                    self._finish_attempt(attempt, "-", errno.errorcode.get(number, str(number)))
                     return
                 attempt.socket.send(self._request)
                 attempt.sent = True
@@ -92,18 +92,18 @@ class Requester:
         except BlockingIOError:
             return
         except OSError as error:
-            self._end(attempt, "-", errno.errorcode.get(error.errno or 0, str(error)))
+            self._finish_attempt(attempt, "-", errno.errorcode.get(error.errno or 0, str(error)))
             return
         if data:
             attempt.data += data
             return
         head, _, body = attempt.data.partition(b"\r\n\r\n")
         if head.startswith((b"HTTP/1.1 200", b"HTTP/1.0 200")) and is_whole(head, body):
-            self._end(attempt, "ok", body.decode(errors="replace").strip())
+            self._finish_attempt(attempt, "ok", body.decode(errors="replace").strip())
         else:
-            self._end(attempt, "-", head.split(b"\r\n")[0].decode(errors="replace") or "cut short")
+            self._finish_attempt(attempt, "-", head.split(b"\r\n")[0].decode(errors="replace") or "cut short")
 
-    def _end(self, attempt: Attempt, verdict: str, text: str) -> None:
+    def _finish_attempt(self, attempt: Attempt, verdict: str, text: str) -> None:
         del self._attempts[attempt.socket.fileno()]
         attempt.socket.close()
         os.write(self._file, f"{attempt.began} {kernel.boottime_ns()} {verdict}|{text}\n".encode())

@@ -18,13 +18,13 @@ _HEAD = re.compile(
 
 def main() -> None:
     with (
-        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as door,
+        socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log_socket,
         open(FILE, "a", buffering=1, encoding="utf-8") as file,
     ):
-        door.bind(DEVICE)
+        log_socket.bind(DEVICE)
         os.chmod(DEVICE, 0o666)
         while True:
-            text = _HEAD.sub("", door.recv(BYTES_MAX).decode(errors="replace").strip("\0\n"), count=1)
+            text = _HEAD.sub("", log_socket.recv(BYTES_MAX).decode(errors="replace").strip("\0\n"), count=1)
             line = " ".join(text.splitlines())
             file.write(f"{time.strftime('%b %e %H:%M:%S')} {os.uname().nodename} {line}\n")
 

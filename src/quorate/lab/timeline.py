@@ -46,10 +46,13 @@ def parse_requests(text: str) -> list[Request]:
         parts = times.split()
         if len(parts) != 3:
             continue  # The line that is still being written.
-        good = parts[2] == "ok"
+        is_successful = parts[2] == "ok"
         requests.append(
             Request(
-                began=int(parts[0]), ended=int(parts[1]), answer=rest if good else None, failure="" if good else rest
+                began=int(parts[0]),
+                ended=int(parts[1]),
+                answer=rest if is_successful else None,
+                failure="" if is_successful else rest,
             )
         )
     return sorted(requests, key=lambda request: request.ended)
@@ -60,15 +63,15 @@ def longest_outage(requests: Sequence[Request], since: int, until: int | None = 
 
     Return None if there is no such gap, because no request succeeded before it or none after.
     """
-    good = [request for request in requests if request.answer is not None]
-    found: Outage | None = None
-    for before, after in zip(good, good[1:], strict=False):
+    successful = [request for request in requests if request.answer is not None]
+    longest: Outage | None = None
+    for before, after in zip(successful, successful[1:], strict=False):
         if after.ended < since or (until is not None and before.ended > until):
             continue
         outage = Outage(last_good=before, first_good=after)
-        if found is None or outage.duration_ns > found.duration_ns:
-            found = outage
-    return found
+        if longest is None or outage.duration_ns > longest.duration_ns:
+            longest = outage
+    return longest
 
 
 def holdings(node: str, observations: str, address: str, power_offs: Iterable[int]) -> list[Holding]:
@@ -78,32 +81,32 @@ def holdings(node: str, observations: str, address: str, power_offs: Iterable[in
         parts = line.split()
         if len(parts) != 3:
             continue
-        time, what, subject = parts
-        if what == "boot":
+        time, event, subject = parts
+        if event == "boot":
             marks.append((int(time), False))
-        elif subject == address and what in ("up", "seen", "down", "gone"):
-            marks.append((int(time), what in ("up", "seen")))
-    found: list[Holding] = []
+        elif subject == address and event in ("up", "seen", "down", "gone"):
+            marks.append((int(time), event in ("up", "seen")))
+    periods: list[Holding] = []
     begin: int | None = None
-    for at, has in sorted(marks):
-        if has and begin is None:
+    for at, is_held in sorted(marks):
+        if is_held and begin is None:
             begin = at
-        elif not has and begin is not None:
-            found.append(Holding(begin=begin, end=at, node=node))
+        elif not is_held and begin is not None:
+            periods.append(Holding(begin=begin, end=at, node=node))
             begin = None
     if begin is not None:
-        found.append(Holding(begin=begin, end=None, node=node))
-    return found
+        periods.append(Holding(begin=begin, end=None, node=node))
+    return periods
 
 
 def overlaps(held: Mapping[str, Sequence[Holding]]) -> list[tuple[Holding, Holding]]:
     """Return the pairs of periods of different nodes that overlap."""
-    ordered = sorted(holding for each in held.values() for holding in each)
-    found = []
+    ordered = sorted(holding for periods in held.values() for holding in periods)
+    pairs = []
     for number, first in enumerate(ordered):
         for second in ordered[number + 1 :]:
             if first.end is not None and second.begin >= first.end:
                 break
             if first.node != second.node:
-                found.append((first, second))
-    return found
+                pairs.append((first, second))
+    return pairs

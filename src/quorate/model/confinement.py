@@ -57,9 +57,9 @@ def name_of(module: str, role: str) -> str:
     return f"quorate-{role}" if module == APPARMOR else f"quorate_{role}_t"
 
 
-def label_files(module: str, process: int | str) -> tuple[str, ...]:
+def label_files(module: str, pid: int | str) -> tuple[str, ...]:
     """Return the files that may hold a process's label; the first that exists counts. AppArmor has had its own file
     since Linux 5.8.
     """
-    shared = f"/proc/{process}/attr/current"
-    return (f"/proc/{process}/attr/apparmor/current", shared) if module == APPARMOR else (shared,)
+    shared = f"/proc/{pid}/attr/current"
+    return (f"/proc/{pid}/attr/apparmor/current", shared) if module == APPARMOR else (shared,)

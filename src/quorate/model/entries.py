@@ -22,7 +22,7 @@ from quorate.model.ids import ViewId
 from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.shared_settings import SHARED_KEYS
-from quorate.model.words import readable
+from quorate.model.words import message_or_fallback
 
 MAJORITY_STEP = (
     # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
@@ -65,7 +65,7 @@ MEASURED_FENCINGS = 7  # The state records how long a fence device took.
 # The history records how often an agent that only fails was retried, and when by the DC's clock.
 COUNTED_QUESTIONS = 8
 # The state records, with its message code, why an action failed and why a node is or is not fenced.
-SAID_REASONS = 8
+LOCALIZED_REASONS = 8
 # A probe that began before a migration to its node does not show whether the resource has arrived.
 OUTDATED_PROBES = 8
 WON_KEYS = 8  # Keys that a node has won in the store count like services when two partitions may both fence.
@@ -192,11 +192,11 @@ class Part(msgspec.Struct, frozen=True, kw_only=True, tag="part"):
     data: bytes
 
 
-def coded(said: Said) -> Sentence | msgspec.UnsetType:
+def localized_field(message: Said) -> Sentence | msgspec.UnsetType:
     """Return the value for the `said` field that accompanies an English text: the localized message, or unset for plain
     text.
     """
-    return said if isinstance(said, Sentence) else msgspec.UNSET
+    return message if isinstance(message, Sentence) else msgspec.UNSET
 
 
 _IN_A_SECTION = frozenset({"create", "modify", "replace", "delete", "delete-all"})
@@ -232,7 +232,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, tag="change"):
         return is_of_status(self.kind, self.section, self.xpath)
 
     @property
-    def repeats_itself(self) -> bool:
+    def is_replayable(self) -> bool:
         """Return whether replaying the request without the status, which is not stored on disk, gives the same
         configuration.
 
@@ -348,7 +348,7 @@ class ActionResult(msgspec.Struct, frozen=True, kw_only=True, tag="result"):
     )  # Earlier releases ignore it, and it changes no replicated state.
 
 
-def is_of(resource: str | None, id: str) -> bool:
+def matches_resource(resource: str | None, id: str) -> bool:
     """Return whether `id` belongs to `resource`. A clone's plain name also matches its numbered instances, and None
     matches all.
     """
@@ -378,7 +378,7 @@ class HistoryCleared(msgspec.Struct, frozen=True, kw_only=True, tag="clear"):
 
     def concerns(self, resource: str) -> bool:
         """Return whether this applies to the resource that has this ID in the status section."""
-        return self.resource == resource if self.exact else is_of(self.resource, resource)
+        return self.resource == resource if self.exact else matches_resource(self.resource, resource)
 
 
 class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
@@ -407,7 +407,7 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
 
     @property
     def why(self) -> Said:
-        return readable(self.said, self.cause)
+        return message_or_fallback(self.said, self.cause)
 
 
 class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
@@ -431,7 +431,7 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
 
     @property
     def why(self) -> Said:
-        return readable(self.said, self.reason)
+        return message_or_fallback(self.said, self.reason)
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):
@@ -475,7 +475,7 @@ class ArbiterGrant(msgspec.Struct, frozen=True, kw_only=True, tag="arbiter"):
     unsettles: tuple[str, ...] = ()
 
     @property
-    def takes_back(self) -> bool:
+    def is_withdrawal(self) -> bool:
         return not self.key
 
 
@@ -609,7 +609,7 @@ ENTRY_TYPES = (
     PromisesStored,
     LineageOpened,
 )
-_OF_ITS_VIEW = (
+_VIEW_BOUND = (
     ActionRequest,
     ActionCancel,
     FenceRequest,
@@ -650,13 +650,13 @@ Message = Union[
 ]
 
 
-def is_of_its_view(entry: Entry) -> bool:
+def is_view_bound(entry: Entry) -> bool:
     """Return whether an entry was decided from the current view, and so becomes void with that view even if it has not
     been sent.
 
     This includes forced changes: one that was requested with quorum must not create a fork in the next view.
     """
-    return isinstance(entry, _OF_ITS_VIEW) or (isinstance(entry, Change) and entry.forced)
+    return isinstance(entry, _VIEW_BOUND) or (isinstance(entry, Change) and entry.forced)
 
 
 class Envelope(msgspec.Struct, frozen=True, array_like=True):

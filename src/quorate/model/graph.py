@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said
-from quorate.model.time import interval_text
+from quorate.model.time import format_interval
 
 
 class ActionKind(enum.Enum):
@@ -84,8 +84,8 @@ _NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_.-]*")
 
 def to_element(graph: Graph) -> etree._Element:
     root = etree.Element("transition_graph")
-    root.set("cluster-delay", interval_text(graph.cluster_delay_ms))
-    root.set("fencing-timeout", interval_text(graph.stonith_timeout_ms))
+    root.set("cluster-delay", format_interval(graph.cluster_delay_ms))
+    root.set("fencing-timeout", format_interval(graph.stonith_timeout_ms))
     root.set("failed-stop-offset", graph.failed_stop_offset)
     root.set("failed-start-offset", graph.failed_start_offset)
     if graph.batch_limit:
@@ -96,9 +96,9 @@ def to_element(graph: Graph) -> etree._Element:
     if graph.recheck_at is not None:
         root.set("recheck-by", str(graph.recheck_at))
     if graph.node_pending_timeout_ms:
-        root.set("node-pending-timeout", interval_text(graph.node_pending_timeout_ms))
+        root.set("node-pending-timeout", format_interval(graph.node_pending_timeout_ms))
     if graph.shutdown_lock_ms:
-        root.set("shutdown-lock-limit", interval_text(graph.shutdown_lock_ms))
+        root.set("shutdown-lock-limit", format_interval(graph.shutdown_lock_ms))
     by_id = {action.id: action for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         element = etree.SubElement(root, "synapse", {"id": str(synapse.id)})
@@ -106,16 +106,16 @@ def to_element(graph: Graph) -> etree._Element:
             element.set("priority", str(synapse.priority))
         actions = etree.SubElement(element, "action_set")
         for action in synapse.actions:
-            _action(actions, action, True)
+            _add_action(actions, action, True)
         inputs = etree.SubElement(element, "inputs")
         for number in synapse.inputs:
-            found = by_id.get(number)
-            if found is not None:
-                _action(etree.SubElement(inputs, "trigger"), found, False)
+            input_action = by_id.get(number)
+            if input_action is not None:
+                _add_action(etree.SubElement(inputs, "trigger"), input_action, False)
     return root
 
 
-def _action(parent: etree._Element, action: Action, whole: bool) -> None:
+def _add_action(parent: etree._Element, action: Action, with_details: bool) -> None:
     element = etree.SubElement(parent, action.kind.value)
     element.set("id", str(action.id))
     element.set("operation", action.operation)
@@ -128,7 +128,7 @@ def _action(parent: etree._Element, action: Action, whole: bool) -> None:
         element.set("on_node_uuid", action.node_uuid)
     if action.router is not None and action.router != action.node:
         element.set("router_node", action.router)
-    if not whole:
+    if not with_details:
         return
     if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
         primitive = etree.SubElement(element, "primitive", {"id": action.resource})
@@ -167,7 +167,7 @@ def _escape(match: re.Match[str]) -> str:
     return named if named is not None else f"&#{ord(character)};"
 
 
-def _quoted(value: str) -> str:
+def _escape_value(value: str) -> str:
     return _SPECIAL.sub(_escape, value) if _SPECIAL.search(value) is not None else value
 
 
@@ -178,7 +178,7 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
         yield head.encode() + b"\n"
         return
     yield head.removesuffix("/>").encode() + b">\n"
-    starts = {action.id: _start(action) for synapse in graph.synapses for action in synapse.actions}
+    starts = {action.id: _start_tag(action) for synapse in graph.synapses for action in synapse.actions}
     for synapse in graph.synapses:
         priority = f' priority="{synapse.priority}"' if synapse.priority else ""
         rows = [
@@ -187,13 +187,13 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
             else f'  <synapse id="{synapse.id}"{priority}>\n    <action_set/>\n'
         ]
         for action in synapse.actions:
-            _whole(rows, starts[action.id], action)
+            _append_action(rows, starts[action.id], action)
         if synapse.actions:
             rows.append("    </action_set>\n")
-        known = [starts[number] for number in synapse.inputs if number in starts]
-        if known:
+        input_tags = [starts[number] for number in synapse.inputs if number in starts]
+        if input_tags:
             rows.append("    <inputs>\n")
-            rows += [f"      <trigger>\n        {start}/>\n      </trigger>\n" for start in known]
+            rows += [f"      <trigger>\n        {start}/>\n      </trigger>\n" for start in input_tags]
             rows.append("    </inputs>\n  </synapse>\n")
         else:
             rows.append("    <inputs/>\n  </synapse>\n")
@@ -201,28 +201,30 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
     yield b"</transition_graph>\n"
 
 
-def _start(action: Action) -> str:
+def _start_tag(action: Action) -> str:
     """Return the action's start tag, without the closing bracket."""
-    text = f'<{action.kind.value} id="{action.id}" operation="{_quoted(action.operation)}" operation_key="{_quoted(action.key)}"'
+    text = f'<{action.kind.value} id="{action.id}" operation="{_escape_value(action.operation)}" operation_key="{_escape_value(action.key)}"'
     if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
-        text += f' internal_operation_key="{_quoted(action.resource_long + action.key[len(action.resource) :])}"'
+        text += f' internal_operation_key="{_escape_value(action.resource_long + action.key[len(action.resource) :])}"'
     if action.node is not None:
-        text += f' on_node="{_quoted(action.node)}"'
+        text += f' on_node="{_escape_value(action.node)}"'
     if action.node_uuid is not None:
-        text += f' on_node_uuid="{_quoted(action.node_uuid)}"'
+        text += f' on_node_uuid="{_escape_value(action.node_uuid)}"'
     if action.router is not None and action.router != action.node:
-        text += f' router_node="{_quoted(action.router)}"'
+        text += f' router_node="{_escape_value(action.router)}"'
     return text
 
 
-def _whole(rows: list[str], start: str, action: Action) -> None:
+def _append_action(rows: list[str], start: str, action: Action) -> None:
     rows.append(f"      {start}>\n")
     if action.kind is not ActionKind.PSEUDO and action.resource is not None and action.resource_class is not None:
-        long = f' long-id="{_quoted(action.resource_long)}"' if action.resource_long is not None else ""
-        provider = f' provider="{_quoted(action.resource_provider)}"' if action.resource_provider is not None else ""
+        long = f' long-id="{_escape_value(action.resource_long)}"' if action.resource_long is not None else ""
+        provider = (
+            f' provider="{_escape_value(action.resource_provider)}"' if action.resource_provider is not None else ""
+        )
         rows.append(
-            f'        <primitive id="{_quoted(action.resource)}"{long} class="{_quoted(action.resource_class)}"'
-            f'{provider} type="{_quoted(action.resource_type or "")}"/>\n'
+            f'        <primitive id="{_escape_value(action.resource)}"{long} class="{_escape_value(action.resource_class)}"'
+            f'{provider} type="{_escape_value(action.resource_type or "")}"/>\n'
         )
     attributes = action.attributes
     search = _SPECIAL.search
@@ -232,9 +234,9 @@ def _whole(rows: list[str], start: str, action: Action) -> None:
     for name in sorted(attributes):
         value = attributes[name]
         if search(value) is not None:
-            value = _quoted(value)
+            value = _escape_value(value)
         if is_name(name) is None:
-            params.append(f'          <param name="{_quoted(name)}" value="{value}"/>\n')
+            params.append(f'          <param name="{_escape_value(name)}" value="{value}"/>\n')
         else:
             rows.append(f' {name}="{value}"')
     if params:
@@ -243,6 +245,6 @@ def _whole(rows: list[str], start: str, action: Action) -> None:
         rows.append("/>\n")
     if action.downed:
         rows.append("        <downed>\n")
-        rows += [f'          <node id="{_quoted(node)}"/>\n' for node in action.downed]
+        rows += [f'          <node id="{_escape_value(node)}"/>\n' for node in action.downed]
         rows.append("        </downed>\n")
     rows.append(f"      </{action.kind.value}>\n")

@@ -15,13 +15,13 @@ from typing import TextIO
 
 from quorate.model.patterns import lazy_pattern
 
-_MOVING = "\x00-\x08\x0b-\x1f\x7f-\x9f"  # The control characters except tab and line feed.
-_TURNING = "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # Source: Unicode Standard Annex 9, "Directional Formatting Characters"
-_PARTING = "\u2028\u2029"  # The line and paragraph separators.
+_CONTROL = "\x00-\x08\x0b-\x1f\x7f-\x9f"  # The control characters except tab and line feed.
+_DIRECTIONAL = "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # Source: Unicode Standard Annex 9, "Directional Formatting Characters"
+_SEPARATORS = "\u2028\u2029"  # The line and paragraph separators.
 # Non-characters, from bytes that were not UTF-8. A terminal may take those for control characters.
 _BROKEN = "\ud800-\udfff\ufffe\uffff"
-UNSEEN = re.compile(f"[{_MOVING}{_TURNING}{_PARTING}{_BROKEN}]")
-_IN_A_LINE = re.compile(f"[\n{_MOVING}{_TURNING}{_PARTING}{_BROKEN}]")
+UNSEEN = re.compile(f"[{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_BROKEN}]")
+_IN_A_LINE = re.compile(f"[\n{_CONTROL}{_DIRECTIONAL}{_SEPARATORS}{_BROKEN}]")
 # Also matches the colour codes that quorate's own commands use, so that they can be kept.
 _AT_TERMINAL = re.compile(rf"\x1b\[(?:0|1|3[1-6]|1;31)m|{UNSEEN.pattern}")
 _NAMED = {"\n": "\\n", "\r": "\\r"}
@@ -29,46 +29,50 @@ _NAMED = {"\n": "\\n", "\r": "\\r"}
 
 def one_line(text: str) -> str:
     """Escape a value that must stay on one line, or a whole line."""
-    return text if text.isprintable() else _IN_A_LINE.sub(_written_out, text)
+    return text if text.isprintable() else _IN_A_LINE.sub(_backslash_escape, text)
 
 
-def harmless(text: str) -> str:
+def escape_lines(text: str) -> str:
     """Escape text whose line feeds are intended. Each value in it must have passed through `one_line`, or be unable to
     contain one.
     """
-    return UNSEEN.sub(_written_out, text)
+    return UNSEEN.sub(_backslash_escape, text)
 
 
-def at_terminal(text: str) -> str:
+def escape_for_terminal(text: str) -> str:
     """Escape any output just before it goes to a terminal. Colours are kept. XML gets character references, so it stays
     the same document.
     """
-    return _AT_TERMINAL.sub(_referred_to if text.startswith("<") else _written_out, text)
+    return _AT_TERMINAL.sub(_character_reference if text.startswith("<") else _backslash_escape, text)
 
 
-def in_xml(text: str) -> str:
+def escape_xml(text: str) -> str:
     """Replace such characters in an XML document with character references, so that a parser still gets the original
     text.
     """
-    return UNSEEN.sub(_referred_to, text)
+    return UNSEEN.sub(_character_reference, text)
 
 
-def _written_out(found: re.Match[str]) -> str:
-    sign = found[0]
-    if len(sign) > 1:
-        return sign
-    return _NAMED.get(sign) or (f"\\x{ord(sign):02x}" if ord(sign) < 256 else f"\\u{ord(sign):04x}")
+def _backslash_escape(match: re.Match[str]) -> str:
+    character = match[0]
+    if len(character) > 1:
+        return character
+    return _NAMED.get(character) or (f"\\x{ord(character):02x}" if ord(character) < 256 else f"\\u{ord(character):04x}")
 
 
-def _referred_to(found: re.Match[str]) -> str:
-    sign = found[0]
-    return f"&#x{ord(sign):X};" if len(sign) == 1 and "\x7f" <= sign < "\ud800" else _written_out(found)
+def _character_reference(match: re.Match[str]) -> str:
+    character = match[0]
+    return (
+        f"&#x{ord(character):X};"
+        if len(character) == 1 and "\x7f" <= character < "\ud800"
+        else _backslash_escape(match)
+    )
 
 
 # The output encoding, which is the same for every command.
 
 
-def speak(*streams: TextIO | None) -> None:
+def set_output_encoding(*streams: TextIO | None) -> None:
     """Configure the encoding of output streams. None stands for a closed stream.
 
     Redirected output is UTF-8 in every locale, as in Pacemaker. A terminal keeps its own encoding, and gets escapes for
@@ -89,39 +93,39 @@ def speak(*streams: TextIO | None) -> None:
 
 _SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
 _LINE_ENDS = "\u2028\u2029"
-_WIDTHLESS = "\u00ad\u180e\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufeff"
-_RUN = f"[{_SPACES}{_LINE_ENDS}{_WIDTHLESS}]++"
+_ZERO_WIDTH = "\u00ad\u180e\u200b-\u200f\u202a-\u202e\u2060-\u2064\u2066-\u2069\ufeff"
+_RUN = f"[{_SPACES}{_LINE_ENDS}{_ZERO_WIDTH}]++"
 _MISREAD = lazy_pattern(rf"(?<![^\x00-\x7f]){_RUN}|{_RUN}(?![^\x00-\x7f])")
 _MEANINGS = (
     (lazy_pattern(f"[{_SPACES}]"), " "),
     (lazy_pattern(f"[{_LINE_ENDS}]"), "\n"),
-    (lazy_pattern(f"[{_WIDTHLESS}]"), ""),
+    (lazy_pattern(f"[{_ZERO_WIDTH}]"), ""),
 )
 
 
 def visible(text: str) -> str:
     """Return the text with invisible characters replaced by what was meant."""
-    return text if text.isascii() else _MISREAD.sub(_meant, text)
+    return text if text.isascii() else _MISREAD.sub(_replacement, text)
 
 
-def unseen(text: str) -> tuple[str, ...]:
+def invisible_names(text: str) -> tuple[str, ...]:
     """Return the distinct names of the characters that `visible` would change, such as ("no-break space (U+00A0)",)."""
     if text.isascii():
         return ()
     import unicodedata
 
-    found = dict.fromkeys(character for run in _MISREAD.findall(text) for character in run)
-    return tuple(f"{unicodedata.name(each).lower()} (U+{ord(each):04X})" for each in found)
+    characters = dict.fromkeys(character for run in _MISREAD.findall(text) for character in run)
+    return tuple(f"{unicodedata.name(invisible).lower()} (U+{ord(invisible):04X})" for invisible in characters)
 
 
-def in_arguments(arguments: Iterable[str]) -> str:
+def format_invisible_warning(arguments: Iterable[str]) -> str:
     """Return a warning about invisible characters in a command line, or "" if there are none."""
-    names = unseen(" ".join(arguments))
+    names = invisible_names(" ".join(arguments))
     return f"nobody can see {', '.join(names)} in the arguments; if a space was meant, type it again" if names else ""
 
 
-def _meant(found: re.Match[str]) -> str:
-    run = found[0]
+def _replacement(match: re.Match[str]) -> str:
+    run = match[0]
     for characters, meaning in _MEANINGS:
         run = characters.sub(meaning, run)
     return run

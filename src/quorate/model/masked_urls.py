@@ -19,8 +19,8 @@ _SECRET_PARAMETERS = frozenset(
 
 def mask_urls(
     text: str,
-    hides: Callable[[str], bool] = names_a_secret,
-    instead: Callable[[str, str], str] = lambda name, value: MASKED,
+    is_secret_name: Callable[[str], bool] = names_a_secret,
+    replacement: Callable[[str, str], str] = lambda name, value: MASKED,
 ) -> str:
     """Return a text with the passwords and the secret query values of its URLs masked.
 
@@ -32,18 +32,20 @@ def mask_urls(
 
     def mask_query(query: str) -> str:
         pieces: list[str] = []
-        done = 0
+        copied_up_to = 0
         for name in _PARAMETER_NAME.finditer(query):
-            is_secret = name.start() >= done and (hides(name[1]) or name[1].lower() in _SECRET_PARAMETERS)
+            is_secret = name.start() >= copied_up_to and (
+                is_secret_name(name[1]) or name[1].lower() in _SECRET_PARAMETERS
+            )
             if is_secret and (value := _SECRET_VALUE.match(query, name.end())):
-                pieces += [query[done : name.end()], instead(name[1], value[0])]
-                done = value.end()
-        return "".join(pieces) + query[done:]
+                pieces += [query[copied_up_to : name.end()], replacement(name[1], value[0])]
+                copied_up_to = value.end()
+        return "".join(pieces) + query[copied_up_to:]
 
-    text = _URL_PASSWORD.sub(lambda match: match[1] + instead("password", match[2]), text)
+    text = _URL_PASSWORD.sub(lambda match: match[1] + replacement("password", match[2]), text)
     return _URL_QUERY.sub(lambda match: match[1] + mask_query(match[2]), text)
 
 
 def has_masked_url(text: str) -> bool:
     """Return whether a URL in a text has a mask in place of a secret."""
-    return MASKED in text and mask_urls(text, instead=lambda name, value: value.replace(MASKED, "")) != text
+    return MASKED in text and mask_urls(text, replacement=lambda name, value: value.replace(MASKED, "")) != text

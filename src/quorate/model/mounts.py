@@ -39,21 +39,21 @@ def on_disks(mountinfo: str, before: Iterable[Mount] = ()) -> Iterator[Mount]:
     `before` is the result of the previous call.
     """
     by_source: dict[str, list[_Line]] = {}
-    found = list(_lines(mountinfo))
-    for each in found:
-        by_source.setdefault(each.source, []).append(each)
-    known = {each.number: each for each in before}
-    apart = _with_own_reason(found, known)
-    failed = {source for source, mounts in by_source.items() if _has_failed(mounts, apart)}
-    for each in found:
+    lines = list(_lines(mountinfo))
+    for line in lines:
+        by_source.setdefault(line.source, []).append(line)
+    previous = {mount.number: mount for mount in before}
+    own_reason_ids = _with_own_reason(lines, previous)
+    failed = {source for source, mounts in by_source.items() if _has_failed(mounts, own_reason_ids)}
+    for line in lines:
         yield Mount(
-            number=each.number,
-            place=_plain(each.fields[4]),
-            device=each.fields[2],
-            kind=each.kind,
-            source=_plain(each.source),
-            has_failed=each.source in failed,
-            has_own_reason=each.number in apart,
+            number=line.number,
+            place=_unescape(line.fields[4]),
+            device=line.fields[2],
+            kind=line.kind,
+            source=_unescape(line.source),
+            has_failed=line.source in failed,
+            has_own_reason=line.number in own_reason_ids,
         )
 
 
@@ -63,7 +63,7 @@ class _Line(NamedTuple):
     fields: list[str]  # The fields before the dash.
     kind: str
     source: str
-    says: list[str]  # The options of the file system itself.
+    super_options: list[str]  # The options of the file system itself.
 
     @property
     def number(self) -> str:
@@ -77,8 +77,8 @@ class _Line(NamedTuple):
 
 def _lines(mountinfo: str) -> Iterator[_Line]:
     for line in mountinfo.split("\n"):  # A mount point may contain other line-ending characters.
-        before, _, behind = line.partition(" - ")
-        fields, last = before.split(" "), behind.split(" ")
+        before, _, after = line.partition(" - ")
+        fields, last = before.split(" "), after.split(" ")
         if len(fields) < 6 or len(last) < 3 or not last[1].startswith("/dev/"):
             continue
         if last[0] in _ALWAYS_READ_ONLY or last[0].startswith("fuse"):
@@ -86,44 +86,44 @@ def _lines(mountinfo: str) -> Iterator[_Line]:
         yield _Line(fields, last[0], last[1], last[2].split(","))
 
 
-def _with_own_reason(found: Iterable[_Line], known: Mapping[str, Mount]) -> set[str]:
-    sources = {each.source for each in known.values()}
+def _with_own_reason(lines: Iterable[_Line], previous: Mapping[str, Mount]) -> set[str]:
+    sources = {mount.source for mount in previous.values()}
 
-    def has_it(line: _Line) -> bool:
-        if "ro" not in line.says:
+    def has_own_reason(line: _Line) -> bool:
+        if "ro" not in line.super_options:
             return True
-        return known[line.number].has_own_reason if line.number in known else _plain(line.source) in sources
+        return previous[line.number].has_own_reason if line.number in previous else _unescape(line.source) in sources
 
-    return {each.number for each in found if each.is_read_only and has_it(each)}
+    return {entry.number for entry in lines if entry.is_read_only and has_own_reason(entry)}
 
 
-def _has_failed(mounts: Sequence[_Line], apart: Container[str]) -> bool:
+def _has_failed(mounts: Sequence[_Line], own_reason_ids: Container[str]) -> bool:
     """Return whether an error has broken a file system, or made it read-only.
 
     `mounts` are all mounts of one file system. `own_reason_ids` are those that are read-only for a reason of their own;
     in the first sample none is known. But a subdirectory that is mounted read-only beside the whole, as for a
     container, never shows that an administrator made the whole read-only.
     """
-    if any(not _BROKEN.isdisjoint(each.says) for each in mounts):
+    if any(not _BROKEN.isdisjoint(mount.super_options) for mount in mounts):
         return True
-    if not any("ro" in each.says for each in mounts):
+    if not any("ro" in mount.super_options for mount in mounts):
         return False
-    writable = {each.fields[3] for each in mounts if not each.is_read_only}
-    closed = {each.fields[3] for each in mounts if each.is_read_only and each.number not in apart}
-    return bool(writable) and all(any(_is_below(part, top) for top in writable) for part in closed)
+    writable = {mount.fields[3] for mount in mounts if not mount.is_read_only}
+    read_only = {mount.fields[3] for mount in mounts if mount.is_read_only and mount.number not in own_reason_ids}
+    return bool(writable) and all(any(_is_below(part, top) for top in writable) for part in read_only)
 
 
-def holding(mounts: list[Mount], path: str) -> Mount | None:
+def mount_of(mounts: list[Mount], path: str) -> Mount | None:
     """Return the mount that contains a path."""
-    found = [each for each in mounts if path == each.place or _is_below(path, each.place)]
-    return max(enumerate(found), key=lambda pair: (len(pair[1].place), pair[0]))[1] if found else None
+    candidates = [mount for mount in mounts if path == mount.place or _is_below(path, mount.place)]
+    return max(enumerate(candidates), key=lambda pair: (len(pair[1].place), pair[0]))[1] if candidates else None
 
 
-def _is_below(path: str, place: str) -> bool:
-    return path != place and path.startswith(place.rstrip("/") + "/")
+def _is_below(path: str, directory: str) -> bool:
+    return path != directory and path.startswith(directory.rstrip("/") + "/")
 
 
-def _plain(text: str) -> str:
+def _unescape(text: str) -> str:
     """Unescape a field of mountinfo. The kernel writes spaces and some other characters in octal."""
     for code, character in _ESCAPED:
         text = text.replace(code, character)

@@ -55,7 +55,7 @@ def parse_echo_reply(version: int, packet: bytes, *, has_ip_header: bool = False
 def checksum(data: bytes) -> int:
     """Return the Internet checksum (RFC 1071). It is 0 for data that contains its own valid checksum."""
     padded = data + b"\0" * (len(data) % 2)
-    total = sum(int.from_bytes(padded[place : place + 2], "big") for place in range(0, len(padded), 2))
+    total = sum(int.from_bytes(padded[offset : offset + 2], "big") for offset in range(0, len(padded), 2))
     while total >> 16:
         total = (total & 0xFFFF) + (total >> 16)
     return ~total & 0xFFFF
@@ -137,15 +137,15 @@ def parse_advertisement(message: bytes, hop_limit: int) -> AddressHolder | None:
     target = IPv6Address(message[8:24])
     if target.is_multicast:
         return None
-    place = 24
+    offset = 24
     for _ in range(_OPTIONS_MAX):
-        if place + 8 > len(message) or message[place + 1] == 0:
+        if offset + 8 > len(message) or message[offset + 1] == 0:
             return None
-        size = message[place + 1] * 8
-        if message[place] == _TARGET_LINK and size == 8:
-            mac = message[place + 2 : place + 8]
+        size = message[offset + 1] * 8
+        if message[offset] == _TARGET_LINK and size == 8:
+            mac = message[offset + 2 : offset + 8]
             return AddressHolder(address=str(target), mac=mac_text(mac)) if _is_unicast(mac) else None
-        place += size
+        offset += size
     return None
 
 

@@ -19,14 +19,14 @@ Value = TypeVar("Value")
 Default = TypeVar("Default")
 
 
-def same(one: str, other: str) -> bool:
-    return one == other or one.lower() == other.lower()
+def is_same_name(first: str, second: str) -> bool:
+    return first == second or first.lower() == second.lower()
 
 
-def as_known(name: str, known: Iterable[str]) -> str:
+def canonical_name(name: str, known: Iterable[str]) -> str:
     """Return the name as it is spelled among the known nodes, or unchanged if it is not one of them."""
     names = tuple(known)
-    return name if name in names else next((each for each in names if same(each, name)), name)
+    return name if name in names else next((candidate for candidate in names if is_same_name(candidate, name)), name)
 
 
 class ByNodeName(dict[str, Value]):
@@ -37,23 +37,23 @@ class ByNodeName(dict[str, Value]):
 
     def __init__(self, values: Mapping[str, Value] | Iterable[tuple[str, Value]] = ()) -> None:
         super().__init__()
-        self._spelt: dict[str, str] = {}
+        self._spellings: dict[str, str] = {}
         for name, value in dict(values).items():
             self[name] = value
 
     def __setitem__(self, name: str, value: Value) -> None:
         super().__setitem__(name, value)
-        self._spelt.setdefault(name.lower(), name)
+        self._spellings.setdefault(name.lower(), name)
 
     def __reduce__(self) -> tuple[type[ByNodeName[Value]], tuple[dict[str, Value]]]:
         """Rebuild the dict from its items when it is copied, or pickled for a recording."""
         return type(self), (dict(self),)
 
     def __missing__(self, name: str) -> Value:
-        return super().__getitem__(self._spelt[name.lower()])
+        return super().__getitem__(self._spellings[name.lower()])
 
     def __contains__(self, name: object) -> bool:
-        return super().__contains__(name) or (isinstance(name, str) and name.lower() in self._spelt)
+        return super().__contains__(name) or (isinstance(name, str) and name.lower() in self._spellings)
 
     @overload
     def get(self, name: str, default: None = None, /) -> Value | None: ...

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorate.model.messages.protocol import NodePromise
-from quorate.model.promises import describe
+from quorate.model.promises import describe_promise
 from quorate.model.sentences import Sentence, say
 
 
@@ -19,18 +19,18 @@ def summarize_promises(promises: Sequence[NodePromise]) -> tuple[Sentence, ...]:
     """
     groups: list[tuple[Sentence, list[str]]] = []
     for entry in promises:
-        description = describe(entry.promise)
+        description = describe_promise(entry.promise)
         if (nodes := next((names for known, names in groups if known == description), None)) is None:
             groups.append((description, [entry.node]))
         else:
             nodes.append(entry.node)
-    sentences = [_sentence(description, nodes, is_all=len(groups) == 1) for description, nodes in groups]
+    sentences = [_format_group(description, nodes, is_all=len(groups) == 1) for description, nodes in groups]
     if any(entry.promise.off_ms for entry in promises):
         sentences[-1] = say("promise.with-pause", promises=sentences[-1])
     return tuple(sentences)
 
 
-def _sentence(description: Sentence, nodes: Sequence[str], *, is_all: bool) -> Sentence:
+def _format_group(description: Sentence, nodes: Sequence[str], *, is_all: bool) -> Sentence:
     if len(nodes) == 1:
         return say("promise.of-node", node=nodes[0], promise=description)
     return (

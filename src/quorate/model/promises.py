@@ -69,14 +69,16 @@ def strongest(first: Promise, second: Promise) -> Promise:
     )
 
 
-def describe(promise: Promise) -> Sentence:
+def describe_promise(promise: Promise) -> Sentence:
     """Return a message that describes the promise. It is worded to follow the name of the node."""
-    why = say(f"promise.why-{promise.reason or 'unknown'}")
+    reason = say(f"promise.why-{promise.reason or 'unknown'}")
     if not promise.off_ms:
-        return say("promise.nothing", why=why)
+        return say("promise.nothing", why=reason)
     if promise.has_watchdog and promise.resets_when_idle:
-        return say("promise.by-watchdog-always", off_ms=promise.off_ms, why=why)
-    return say("promise.by-watchdog" if promise.has_watchdog else "promise.by-feeder", off_ms=promise.off_ms, why=why)
+        return say("promise.by-watchdog-always", off_ms=promise.off_ms, why=reason)
+    return say(
+        "promise.by-watchdog" if promise.has_watchdog else "promise.by-feeder", off_ms=promise.off_ms, why=reason
+    )
 
 
 def wait_ms(off_ms: int, drift_ppm: int = DRIFT_PPM) -> int:

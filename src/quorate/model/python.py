@@ -19,11 +19,11 @@ from quorate import _build
 _COMMAND = "quorate.command"  # the name that all releases have: the installed one may be earlier than the caller
 
 
-def options() -> str:
+def interpreter_options() -> str:
     return "-EP" if sys.flags.ignore_environment else "-P"
 
 
-def without_variables(environment: Mapping[str, str]) -> dict[str, str]:
+def without_python_variables(environment: Mapping[str, str]) -> dict[str, str]:
     """Return the environment without PYTHONPATH, PYTHONSTARTUP and so on.
 
     This is for third-party programs, which may be written in Python and start it without these options.
@@ -33,7 +33,7 @@ def without_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 def module(name: str, *arguments: str) -> list[str]:
     """Return the command line that runs a module of quorate from the same build as this process."""
-    return [sys.executable, options(), _build.pinned_copy() or "-m", name, *arguments]
+    return [sys.executable, interpreter_options(), _build.pinned_copy() or "-m", name, *arguments]
 
 
 def command(*arguments: str) -> list[str]:
@@ -43,9 +43,9 @@ def command(*arguments: str) -> list[str]:
 
 def installed_command(*arguments: str) -> list[str]:
     """Return the command line that runs `quorate ARGUMENTS` from the build that is installed now."""
-    return [sys.executable, options(), "-m", _COMMAND, *arguments]
+    return [sys.executable, interpreter_options(), "-m", _COMMAND, *arguments]
 
 
-def file(path: str, *arguments: str) -> list[str]:
+def script_argv(path: str, *arguments: str) -> list[str]:
     """Return the command line that runs a script that needs only the standard library. It starts in half the time."""
     return [sys.executable, "-IBS", path, *arguments]

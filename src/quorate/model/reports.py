@@ -132,7 +132,7 @@ def exit_description(code: int) -> str:
     return EXIT_DESCRIPTIONS.get(code, "Unknown exit status")
 
 
-class ReportPlace(msgspec.Struct, frozen=True, kw_only=True):
+class Location(msgspec.Struct, frozen=True, kw_only=True):
     """The location of a problem in a document. All fields are optional, and `line` counts from 1."""
 
     element: str | None = None
@@ -146,26 +146,30 @@ class ReportPlace(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def said(self) -> Said:
         """Return the location as a localized message."""
-        where: Said = "" if self.id is None else repr(self.id)
+        location: Said = "" if self.id is None else repr(self.id)
         if self.element is not None:
-            where = f"<{self.element} id={self.id!r}>" if self.id is not None else f"<{self.element}>"
+            location = f"<{self.element} id={self.id!r}>" if self.id is not None else f"<{self.element}>"
         if self.line is not None:
-            where = say("flaws.line-of", element=where, line=self.line) if where else say("flaws.line", line=self.line)
+            location = (
+                say("flaws.line-of", element=location, line=self.line)
+                if location
+                else say("flaws.line", line=self.line)
+            )
         if self.file is None:
-            return where
-        return say("flaws.in-file", file=self.file, place=where) if where else self.file
+            return location
+        return say("flaws.in-file", file=self.file, place=location) if location else self.file
 
 
-NOWHERE = ReportPlace()
+NO_LOCATION = Location()
 
 
-class Flaw(msgspec.Struct, frozen=True, kw_only=True):
+class Diagnostic(msgspec.Struct, frozen=True, kw_only=True):
     """A problem with a document, a value or a change."""
 
     code: str  # stable, because tests and scripts match it
     what: Said  # what is wrong
     severity: Severity = Severity.ERROR
-    place: ReportPlace = NOWHERE
+    place: Location = NO_LOCATION
     remedy: Said = ""  # what to do about it; continues the sentence that `what` begins
     exit_code: int = 1
 
@@ -180,6 +184,6 @@ class Flaw(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def said(self) -> Said:
         """Return the complete localized message: the location, the problem and the remedy."""
-        place = self.place.said
-        placed = say("flaws.at", place=place, problem=self.what) if place else self.what
-        return say("flaws.with-remedy", problem=placed, remedy=self.remedy) if self.remedy else placed
+        location = self.place.said
+        located = say("flaws.at", place=location, problem=self.what) if location else self.what
+        return say("flaws.with-remedy", problem=located, remedy=self.remedy) if self.remedy else located

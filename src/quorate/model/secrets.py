@@ -36,19 +36,19 @@ MASKED = "******"  # shown in place of a hidden value
 # hiding those is harmless.
 SECRET_NAMES = (
     "*passw*", "*pass[ _.-]phrase*", "*passphrase*", "*secret*", "*token*", "*credential*", "*authorization",
-    *(f"*{whose}key*" for whose in ("api", "auth", "access", "priv", "private", "ssh", "shared", "encryption")),
+    *(f"*{prefix}key*" for prefix in ("api", "auth", "access", "priv", "private", "ssh", "shared", "encryption")),
     *(form for word in ("key", "keys", "pass", "pwd", "psk", "pin", "community")
       for form in (word, f"*[_.-]{word}", f"{word}[_.-]*", f"*[_.-]{word}[_.-]*")),
 )  # fmt: skip
 _SECRET_NAME = lazy_pattern("|".join(fnmatch.translate(name) for name in SECRET_NAMES), re.IGNORECASE)
 # Names that match the patterns but hold no secret: CIB attributes, timeouts in quorate.toml and corosync.conf, the
 # codes that begin log lines, and a Python exception.
-OPEN_NAMES = frozenset({
+NON_SECRET_NAMES = frozenset({
     "transition-key", "operation_key", "internal_operation_key", "notify_key_operation", "notify_key_type",
     "token_ms", *SHARED_KEYS, "token_retransmit", "token_retransmits_before_loss_const", "token_coefficient", "token_warning",
     "keys-read", "keys-refused", "key-sends", "key-dropped", "key-waiting", "key-old", "wire-wrong-key", "wire-key-epoch", "KeyError",
 })  # fmt: skip
-_NEW_WORD = lazy_pattern(r"(?<=[a-z0-9])(?=[A-Z])")
+_CAMEL_CASE_BOUNDARY = lazy_pattern(r"(?<=[a-z0-9])(?=[A-Z])")
 
 
 def names_a_secret(name: str) -> bool:
@@ -56,12 +56,15 @@ def names_a_secret(name: str) -> bool:
 
     This is the only such rule. It is used for agent parameters, for displayed output and for reports.
     """
-    if name in OPEN_NAMES:
+    if name in NON_SECRET_NAMES:
         return False
-    return _SECRET_NAME.fullmatch(name) is not None or _SECRET_NAME.fullmatch(_NEW_WORD.sub("_", name)) is not None
+    return (
+        _SECRET_NAME.fullmatch(name) is not None
+        or _SECRET_NAME.fullmatch(_CAMEL_CASE_BOUNDARY.sub("_", name)) is not None
+    )
 
 
-_WORDS = (
+_SECRET_SUBSTRINGS = (
     "pass",
     "secret",
     "token",
@@ -81,8 +84,12 @@ def permission_xpath() -> str:
     XPath has no patterns, so it selects a few more than `names_a_secret`. It does not select fail counts, whose names
     contain resource names.
     """
-    kinds = (_WORDS, tuple(map(str.capitalize, _WORDS)), tuple(map(str.upper, _WORDS)))
-    tests = (" or ".join(f"contains(@name,'{word}')" for word in words) for words in kinds)
+    spellings = (
+        _SECRET_SUBSTRINGS,
+        tuple(map(str.capitalize, _SECRET_SUBSTRINGS)),
+        tuple(map(str.upper, _SECRET_SUBSTRINGS)),
+    )
+    tests = (" or ".join(f"contains(@name,'{word}')" for word in substrings) for substrings in spellings)
     return " | ".join(f"/cib/configuration//nvpair[{test}]" for test in tests)
 
 
@@ -109,7 +116,7 @@ def next_version(known: Iterable[int], wall_ns: int) -> int:
     return max([wall_ns, *(version + SECOND + wall_ns % SECOND for version in known)])
 
 
-def problem_of(secret: Secret) -> Sentence | None:
+def validate_secret(secret: Secret) -> Sentence | None:
     """Return why the secret cannot be stored, or None if it can."""
     if not _NAME.fullmatch(secret.resource):
         return say("configuration.secret-resource", name=secret.resource)

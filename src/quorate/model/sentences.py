@@ -37,27 +37,29 @@ def with_remedy(problem: Said, remedy: Said) -> Said:
     return say("flaws.and-remedy", problem=problem, remedy=remedy) if remedy else problem
 
 
-def halves(said: Said) -> tuple[Said, Said]:
+def unpack_remedy(message: Said) -> tuple[Said, Said]:
     """Return the problem and the remedy in a message. The remedy is "" if there is none."""
-    if isinstance(said, Sentence) and said.code == "flaws.and-remedy":
-        problem, remedy = said.fields["problem"], said.fields["remedy"]
+    if isinstance(message, Sentence) and message.code == "flaws.and-remedy":
+        problem, remedy = message.fields["problem"], message.fields["remedy"]
         if isinstance(problem, (Sentence, str)) and isinstance(remedy, (Sentence, str)):
             return problem, remedy
-    return said, ""
+    return message, ""
 
 
-def with_texts(said: Sentence, change: Callable[[str], str]) -> Sentence:
+def map_texts(message: Sentence, transform: Callable[[str], str]) -> Sentence:
     """Return a copy of the message with `transform` applied to every string in its fields, recursively."""
 
-    def changed(field: Field) -> Field:
+    def map_field(field: Field) -> Field:
         if isinstance(field, tuple):
-            return tuple(with_texts(each, change) if isinstance(each, Sentence) else change(each) for each in field)
+            return tuple(
+                map_texts(item, transform) if isinstance(item, Sentence) else transform(item) for item in field
+            )
         return (
-            with_texts(field, change)
+            map_texts(field, transform)
             if isinstance(field, Sentence)
-            else change(field)
+            else transform(field)
             if isinstance(field, str)
             else field
         )
 
-    return Sentence(said.code, {name: changed(field) for name, field in said.fields.items()})
+    return Sentence(message.code, {name: map_field(field) for name, field in message.fields.items()})

@@ -26,9 +26,9 @@ class SharedKey(msgspec.Struct, frozen=True, kw_only=True):
     during_change: Callable[[Any, Any], Any] = lambda new, former: new
 
 
-def longer_or_off(one_ms: int, other_ms: int) -> int:
+def longer_or_off(first_ms: int, second_ms: int) -> int:
     """Return the longer of two timeouts, or 0 if either is disabled (0)."""
-    return max(one_ms, other_ms) if one_ms and other_ms else 0
+    return max(first_ms, second_ms) if first_ms and second_ms else 0
 
 
 class SharedSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -58,7 +58,7 @@ SHARED_KEYS: dict[str, SharedKey] = {
 SHARED_DEFAULTS = msgspec.structs.asdict(SharedSettings())
 
 
-def not_at_default(settings: SharedSettings) -> dict[str, Any]:
+def non_default_values(settings: SharedSettings) -> dict[str, Any]:
     """Return the shared settings that differ from their defaults, by name."""
     return {
         name: getattr(settings, name) for name, default in SHARED_DEFAULTS.items() if getattr(settings, name) != default

@@ -29,10 +29,10 @@ def read(text: str, kind: type[Kind], key: str, purpose: str) -> Kind | None:
 
     Return None if it was not signed with this key for this purpose, or if it comes from an incompatible release.
     """
-    body, _, given = text.partition(".")
+    body, _, received_signature = text.partition(".")
     if not key or len(text) > CHARACTERS_MAX or not text.isascii():
         return None
-    if not hmac.compare_digest(given, signature(body, key, purpose)):
+    if not hmac.compare_digest(received_signature, signature(body, key, purpose)):
         return None
     try:
         return decode_json(base64.urlsafe_b64decode(body + "=" * (-len(body) % 4)), kind)

@@ -11,34 +11,38 @@ FINE, DEGRADED = ("0", "8"), ("190", "191")
 Element = etree._Element
 
 
-def worry_of(root: Element, resource: str, node_id: str = "") -> str | None:
+def degraded_reason(root: Element, resource: str, node_id: str = "") -> str | None:
     """Return why a running resource is degraded, "" if it is healthy, or None if no monitor has reported since it
     started.
 
     `node_id` selects the node, and "" means wherever it runs. Only the recurring monitor counts, because a probe checks
     less.
     """
-    states = [each for each in root.iterfind("status/node_state") if node_id in ("", each.get("id"))]
-    found = [look for state in states for look in _looks(state, resource)]
-    if not found:
+    states = [node_state for node_state in root.iterfind("status/node_state") if node_id in ("", node_state.get("id"))]
+    results = [result for state in states for result in _monitor_results(state, resource)]
+    if not results:
         return None
-    last = max(found, key=_age)
+    last = max(results, key=_recency)
     return "" if last.get("rc-code") in FINE else last.get("exit-reason") or f"{resource} runs, and is not whole"
 
 
-def _looks(state: Element, resource: str) -> Iterator[Element]:
+def _monitor_results(state: Element, resource: str) -> Iterator[Element]:
     """Yield a node's healthy and degraded results of the resource's recurring monitors since its last stop."""
     for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
         if (entry.get("id") or "").partition(":")[0] != resource:
             continue
-        stopped = max((_age(each) for each in entry if each.get("operation") == "stop"), default=(-1, 0))
-        for each in entry:
-            is_look = each.get("operation") == "monitor" and each.get("interval", "0") != "0"
-            if is_look and each.get("rc-code") in (*FINE, *DEGRADED) and _age(each) > stopped:
-                yield each
+        stopped = max((_recency(stop) for stop in entry if stop.get("operation") == "stop"), default=(-1, 0))
+        for operation in entry:
+            is_recurring_monitor = operation.get("operation") == "monitor" and operation.get("interval", "0") != "0"
+            if (
+                is_recurring_monitor
+                and operation.get("rc-code") in (*FINE, *DEGRADED)
+                and _recency(operation) > stopped
+            ):
+                yield operation
 
 
-def _age(entry: Element) -> tuple[int, int]:
+def _recency(entry: Element) -> tuple[int, int]:
     """Return a sort key that is greater for a later history entry.
 
     The last failure of a recurring monitor stays in the history next to its later result, with the same call id, so the

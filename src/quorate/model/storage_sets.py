@@ -82,9 +82,9 @@ class StorageSet(msgspec.Struct, frozen=True, kw_only=True):
         return (*self.disks, self.journal) if self.journal else self.disks
 
     @property
-    def exported(self) -> tuple[str, ...]:
+    def exported_names(self) -> tuple[str, ...]:
         """Return the names of the volumes that clients can use."""
-        return (*(each.name for each in self.volumes), *(each.name for each in self.shares))
+        return (*(volume.name for volume in self.volumes), *(volume.name for volume in self.shares))
 
 
 class Storage(msgspec.Struct, frozen=True, kw_only=True):
@@ -94,49 +94,51 @@ class Storage(msgspec.Struct, frozen=True, kw_only=True):
     controllers: Mapping[str, str] = {}  # for each node, the resource that claims its disks when it is dead
     monitored: tuple[Port, ...] = ()  # all monitored ports
 
-    def named(self, name: str) -> StorageSet | None:
+    def find_set(self, name: str) -> StorageSet | None:
         """Return the set with this name or resource id, or None."""
-        return next((each for each in self.sets if name in (each.name, each.resource)), None)
+        return next(
+            (storage_set for storage_set in self.sets if name in (storage_set.name, storage_set.resource)), None
+        )
 
 
 def storage_of(root: Element) -> Storage:
     """Return the storage sets that the `cib` element `root` describes. The result is empty if there are none."""
     primitives = list(root.iterfind("configuration/resources//primitive"))
-    if not any(each.get("type") in (RAID, *_ATTRIBUTES) or each.get("template") for each in primitives):
+    if not any(primitive.get("type") in (RAID, *_ATTRIBUTES) or primitive.get("template") for primitive in primitives):
         return Storage()
-    templates = {each.get("id"): each for each in root.iterfind("configuration/resources/template")}
-    found = [(each, templates.get(each.get("template"))) for each in primitives]
+    templates = {template.get("id"): template for template in root.iterfind("configuration/resources/template")}
+    with_templates = [(primitive, templates.get(primitive.get("template"))) for primitive in primitives]
     raids = [
-        (each.get("id", ""), written_parameters(each, template))
-        for each, template in found
-        if is_agent(each, template, RAID)
+        (primitive.get("id", ""), written_parameters(primitive, template))
+        for primitive, template in with_templates
+        if is_agent(primitive, template, RAID)
     ]
-    volumes = list(_volumes(found))
-    ports = _ports(found)
+    volumes = list(_find_volumes(with_templates))
+    ports = _ports(with_templates)
     locations = [
-        each
-        for each in root.iterfind("configuration/constraints/rsc_location")
-        if not each.get("id", "").startswith(MOVE)
+        location
+        for location in root.iterfind("configuration/constraints/rsc_location")
+        if not location.get("id", "").startswith(MOVE)
     ]
     return Storage(
         sets=tuple(
             StorageSet(
-                name=given["set"],
+                name=parameters["set"],
                 resource=resource,
-                disks=tuple(given.get("disks", "").replace(",", " ").split()),
-                journal=given.get("journal", ""),
-                home=_home([each for each in locations if _is_about(each, resource)]),
-                ports=_needed([each for each in locations if _is_about(each, resource)], ports),
-                volumes=tuple(volume for owner, volume in volumes if owner == given["set"]),
-                shares=tuple(_shares(root, given["set"])),
+                disks=tuple(parameters.get("disks", "").replace(",", " ").split()),
+                journal=parameters.get("journal", ""),
+                home=_home([location for location in locations if _applies_to(location, resource)]),
+                ports=_required_ports([location for location in locations if _applies_to(location, resource)], ports),
+                volumes=tuple(volume for owner, volume in volumes if owner == parameters["set"]),
+                shares=tuple(_shares(root, parameters["set"])),
             )
-            for resource, given in raids
-            if given.get("set")
+            for resource, parameters in raids
+            if parameters.get("set")
         ),
         controllers={
-            given["controller"]: resource
-            for resource, given in raids
-            if given.get("controller") and not given.get("set")
+            parameters["controller"]: resource
+            for resource, parameters in raids
+            if parameters.get("controller") and not parameters.get("set")
         },
         monitored=tuple(ports.values()),
     )
@@ -147,46 +149,46 @@ def is_agent(primitive: Element, template: Element | None, kind: str) -> bool:
     return (source.get("class"), source.get("provider"), source.get("type")) == ("ocf", _PROVIDERS[kind], kind)
 
 
-def _volumes(found: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, Volume]]:
+def _find_volumes(with_templates: list[tuple[Element, Element | None]]) -> Iterator[tuple[str, Volume]]:
     """Yield each volume together with the name of its set."""
-    for primitive, template in found:
+    for primitive, template in with_templates:
         if is_agent(primitive, template, FRONT):
-            given = written_parameters(primitive, template)
-            clone = next((each.get("id", "") for each in primitive.iterancestors(*_CLONES)), "")
-            name = given.get("volume", "")
+            parameters = written_parameters(primitive, template)
+            clone = next((ancestor.get("id", "") for ancestor in primitive.iterancestors(*_CLONES)), "")
+            name = parameters.get("volume", "")
             yield (
-                given.get("set", ""),
+                parameters.get("set", ""),
                 Volume(
                     name=name,
                     front=primitive.get("id", ""),
                     clone=clone,
-                    serial=given.get("serial", ""),
-                    user=given.get("user", ""),
-                    clients=tuple(given.get("clients", "").replace(",", " ").split()),
-                    known_as=given.get("known_as") or f"{given.get('set', '')}-{name}",
+                    serial=parameters.get("serial", ""),
+                    user=parameters.get("user", ""),
+                    clients=tuple(parameters.get("clients", "").replace(",", " ").split()),
+                    known_as=parameters.get("known_as") or f"{parameters.get('set', '')}-{name}",
                 ),
             )
 
 
 def _shares(root: Element, name: str) -> Iterator[Share]:
     """Yield the file systems on the set's volume group whose directories are exported over NFS."""
-    begins = (f"/dev/mapper/v{name}-", f"/dev/v{name}/")
+    prefixes = (f"/dev/mapper/v{name}-", f"/dev/v{name}/")
     for group in root.iterfind("configuration/resources//group"):
-        inside = [
-            (each.get("id") or "", each.get("type"), written_parameters(each))
-            for each in group.iterchildren("primitive")
+        members = [
+            (primitive.get("id") or "", primitive.get("type"), written_parameters(primitive))
+            for primitive in group.iterchildren("primitive")
         ]
         exports = {
-            given.get("directory", ""): (id, given.get("clientspec", ""))
-            for id, kind, given in inside
+            parameters.get("directory", ""): (id, parameters.get("clientspec", ""))
+            for id, kind, parameters in members
             if kind == NFS_EXPORT
         }
-        addresses = tuple(id for id, kind, _ in inside if kind == ADDRESS)
-        keeper = next((id for id, kind, _ in inside if kind == NFS_KEEPER), "")
-        for id, kind, given in inside:
-            device, directory = given.get("device", ""), given.get("directory", "")
-            if kind == MOUNT and device.startswith(begins) and directory in exports:
-                volume = device.removeprefix(begins[0]).removeprefix(begins[1]).replace("--", "-")
+        addresses = tuple(id for id, kind, _ in members if kind == ADDRESS)
+        nfs_state_resource = next((id for id, kind, _ in members if kind == NFS_KEEPER), "")
+        for id, kind, parameters in members:
+            device, directory = parameters.get("device", ""), parameters.get("directory", "")
+            if kind == MOUNT and device.startswith(prefixes) and directory in exports:
+                volume = device.removeprefix(prefixes[0]).removeprefix(prefixes[1]).replace("--", "-")
                 export, clients = exports[directory]
                 yield Share(
                     name=volume,
@@ -196,42 +198,50 @@ def _shares(root: Element, name: str) -> Iterator[Share]:
                     group=group.get("id") or "",
                     clients=clients,
                     addresses=addresses,
-                    keeper=keeper,
+                    keeper=nfs_state_resource,
                 )
 
 
-def _ports(found: list[tuple[Element, Element | None]]) -> dict[str, Port]:
+def _ports(with_templates: list[tuple[Element, Element | None]]) -> dict[str, Port]:
     """Return the monitored ports, by node attribute."""
     ports: dict[str, Port] = {}
-    for primitive, template in found:
-        if begin := next((each for kind, each in _ATTRIBUTES.items() if is_agent(primitive, template, kind)), ""):
-            given = written_parameters(primitive, template)
-            interface = given.get("interface", "")
-            attribute = given.get("name") or f"{begin}-{interface}"
+    for primitive, template in with_templates:
+        if prefix := next(
+            (default_prefix for kind, default_prefix in _ATTRIBUTES.items() if is_agent(primitive, template, kind)), ""
+        ):
+            parameters = written_parameters(primitive, template)
+            interface = parameters.get("interface", "")
+            attribute = parameters.get("name") or f"{prefix}-{interface}"
             ports[attribute] = Port(interface=interface, attribute=attribute, monitor=primitive.get("id", ""))
     return ports
 
 
-def _is_about(location: Element, resource: str) -> bool:
-    return location.get("rsc") == resource or any(each.get("id") == resource for each in location.iter("resource_ref"))
+def _applies_to(location: Element, resource: str) -> bool:
+    return location.get("rsc") == resource or any(
+        reference.get("id") == resource for reference in location.iter("resource_ref")
+    )
 
 
 def _home(locations: list[Element]) -> str:
     """Return the node with the highest positive score, from a plain location constraint or a rule on the node name."""
-    wishes = [(score(each.get("score") or "0"), each.get("node") or "") for each in locations if each.get("node")]
-    for rule in (rule for each in locations for rule in each.iterchildren("rule")):
+    preferences = [
+        (score(location.get("score") or "0"), location.get("node") or "")
+        for location in locations
+        if location.get("node")
+    ]
+    for rule in (rule for location in locations for rule in location.iterchildren("rule")):
         expressions = list(rule.iter("expression"))
         if len(expressions) == 1 and (expressions[0].get("attribute"), expressions[0].get("operation")) == (
             "#uname",
             "eq",
         ):
-            wishes.append((score(rule.get("score") or "0"), expressions[0].get("value") or ""))
-    best = max((each for each, _ in wishes), default=0)
-    return next(node for each, node in wishes if each == best) if best > 0 else ""
+            preferences.append((score(rule.get("score") or "0"), expressions[0].get("value") or ""))
+    best = max((value for value, _ in preferences), default=0)
+    return next(node for value, node in preferences if value == best) if best > 0 else ""
 
 
-def _needed(locations: list[Element], ports: Mapping[str, Port]) -> tuple[Port, ...]:
-    names = [expression.get("attribute") or "" for each in locations for expression in each.iter("expression")]
+def _required_ports(locations: list[Element], ports: Mapping[str, Port]) -> tuple[Port, ...]:
+    names = [expression.get("attribute") or "" for location in locations for expression in location.iter("expression")]
     return tuple(ports[name] for name in dict.fromkeys(names) if name in ports)
 
 

@@ -17,7 +17,7 @@ from .patterns import lazy_pattern
 from .sentences import Sentence, say
 from .values import parse_integer
 from .words import SaidError
-from .zones import UTC, LocalTime, Zone, fixed, zone_of
+from .zones import UTC, LocalTime, Zone, fixed_zone, zone_of
 
 EPOCH_DAY = datetime.date(1970, 1, 1).toordinal()
 DAY = 86_400
@@ -49,7 +49,7 @@ _DATE_FORMS = (
     (lazy_pattern(r"^(\d{4})(\d{3})$"), "ordinal"),
     (_MONTH, "month"),
 )
-_AT_HOME = lazy_pattern(r"^(\d{1,2})([./-])(\d{1,2})\2(\d{4})$")
+_REGIONAL_DATE = lazy_pattern(r"^(\d{1,2})([./-])(\d{1,2})\2(\d{4})$")
 _TIME = lazy_pattern(r"^(\d{1,2})(?::?(\d{2}))?(?::?(\d{2}))?(?:[.,]\d+)?$")
 _ZONE = lazy_pattern(r"^([+-])(\d{2})(?::?(\d{2}))?$")
 
@@ -75,10 +75,10 @@ def _parse_day(text: str) -> datetime.date:
         if day.year != start.year:
             raise SaidError(say("values.no-day", text=text, day=second))
         return day
-    raise SaidError(say("values.no-date", text=text, instead=_as_meant(text)))
+    raise SaidError(say("values.no-date", text=text, instead=_suggest_iso_date(text)))
 
 
-def other_day(text: str) -> Sentence | None:
+def ambiguous_month_warning(text: str) -> Sentence | None:
     """Return a warning if the text is a month without a day, such as 2026-03.
 
     ISO 8601 means the first day of that month, but Pacemaker reads the number as a day of the year.
@@ -89,15 +89,15 @@ def other_day(text: str) -> Sentence | None:
     )
 
 
-def _as_meant(text: str) -> str:
+def _suggest_iso_date(text: str) -> str:
     """Return the ISO form of a date in a regional format, such as 24.12.2026 or 12/24/2026, or "YYYY-MM-DD" if it is
     unclear.
     """
-    match = _AT_HOME.match(text)
+    match = _REGIONAL_DATE.match(text)
     if match is not None:
-        first, mark, second, year = int(match[1]), match[2], int(match[3]), int(match[4])
-        day, month = (first, second) if mark == "." or first > 12 else (second, first)
-        if 1 <= month <= 12 and 1 <= day <= 31 and (mark == "." or max(first, second) > 12 or first == second):
+        first, separator, second, year = int(match[1]), match[2], int(match[3]), int(match[4])
+        day, month = (first, second) if separator == "." or first > 12 else (second, first)
+        if 1 <= month <= 12 and 1 <= day <= 31 and (separator == "." or max(first, second) > 12 or first == second):
             return f"{year:04}-{month:02}-{day:02}"
     return "YYYY-MM-DD"
 
@@ -110,18 +110,18 @@ def _parse_time(text: str) -> tuple[int, int | None]:
         text = text[:-1].strip()
         offset = 0
     else:
-        at = max(text.rfind("+"), text.rfind("-"))
-        if at > 0:
-            zone = _ZONE.match(text[at:].strip())
+        sign_index = max(text.rfind("+"), text.rfind("-"))
+        if sign_index > 0:
+            zone = _ZONE.match(text[sign_index:].strip())
             if zone is None:
-                raise SaidError(say("values.no-zone", text=text[at:]))
+                raise SaidError(say("values.no-zone", text=text[sign_index:]))
             hours, minutes = int(zone[2]), int(zone[3] or 0)
             if hours > 23 or minutes > 59:
-                raise SaidError(say("values.no-zone", text=text[at:]))
+                raise SaidError(say("values.no-zone", text=text[sign_index:]))
             offset = hours * 3600 + minutes * 60
             if zone[1] == "-":
                 offset = -offset
-            text = text[:at].strip()
+            text = text[:sign_index].strip()
     match = _TIME.match(text)
     if match is None:
         raise SaidError(say("values.no-time", text=text))
@@ -152,14 +152,14 @@ def parse_zoned(text: str, now: int | None = None, zone: Zone | None = None) -> 
     for separator in ("T", " "):
         if separator in text and not text.startswith("T"):
             day, _, clock = text.partition(separator)
-            return _place(day_seconds(_parse_day(day)), clock, zone)
+            return _moment_on_day(day_seconds(_parse_day(day)), clock, zone)
     if text.startswith("T") or (":" in text and now is not None):
         today = 0 if now is None else now + zone.offset(now)
-        return _place(today - today % DAY, text.removeprefix("T"), zone)
+        return _moment_on_day(today - today % DAY, text.removeprefix("T"), zone)
     return day_seconds(_parse_day(text)), UTC
 
 
-def given_time(text: str, now: LocalTime) -> LocalTime:
+def parse_rule_time(text: str, now: LocalTime) -> LocalTime:
     """Parse a time at which a user wants rules to be evaluated. Its local time is the one in the text. Raises
     ValueError.
     """
@@ -167,11 +167,11 @@ def given_time(text: str, now: LocalTime) -> LocalTime:
     return LocalTime(moment, now.zone, clock)
 
 
-def _place(day: int, clock: str, zone: Zone) -> tuple[int, Zone]:
+def _moment_on_day(day: int, clock: str, zone: Zone) -> tuple[int, Zone]:
     seconds, offset = _parse_time(clock)
     if offset is None:
         return zone.moment(day + seconds), zone
-    return day + seconds - offset, fixed(offset)
+    return day + seconds - offset, fixed_zone(offset)
 
 
 _DURATION = lazy_pattern(r"(-?\d{1,100})([YMWDHS])")
@@ -183,7 +183,7 @@ def parse_duration(text: str) -> Duration:
     if not text.startswith("P") or len(text) < 2:
         raise SaidError(say("values.no-duration", text=text))
     day_part, has_time, time_part = text[1:].partition("T")
-    found: dict[str, int] = {}
+    fields: dict[str, int] = {}
     for part, names in (
         (
             day_part,
@@ -196,10 +196,10 @@ def parse_duration(text: str) -> Duration:
         for number, unit in _DURATION.findall(part):
             if unit not in names:
                 raise SaidError(say("values.no-duration", text=text))
-            found[names[unit]] = int(number)
+            fields[names[unit]] = int(number)
     if has_time and not time_part:
         raise SaidError(say("values.no-duration", text=text))
-    return Duration(**found)
+    return Duration(**fields)
 
 
 def add_months(day: datetime.date, months: int) -> datetime.date:
@@ -223,7 +223,7 @@ def add_duration(moment: int, span: Duration) -> int:
         day = add_months(day, span.months)
     except OverflowError:
         raise SaidError(say("values.beyond-calendar")) from None
-    found = (
+    result = (
         day_seconds(day)
         + rest
         + (span.weeks * 7 + span.days) * DAY
@@ -231,9 +231,9 @@ def add_duration(moment: int, span: Duration) -> int:
         + span.minutes * 60
         + span.seconds
     )
-    if not _FIRST <= found < _END:
+    if not _FIRST <= result < _END:
         raise SaidError(say("values.beyond-calendar"))
-    return found
+    return result
 
 
 def duration_seconds(span: Duration) -> int:
@@ -305,19 +305,19 @@ def parse_interval_ms(text: str | None, default: int | None = None) -> int | Non
     return int(max(-INTERVAL_MS_MAX, min(INTERVAL_MS_MAX, (parse_integer(match[1]) or 0) * factor)))
 
 
-def interval_text(ms: int) -> str:
+def format_interval(ms: int) -> str:
     """Format a time for the configuration: "10s", or "1500ms" if it is not a whole number of seconds."""
     return f"{ms // 1000}s" if ms % 1000 == 0 else f"{ms}ms"
 
 
-def in_calendar(moment: float) -> float:
+def clamp_to_calendar(moment: float) -> float:
     """Clamp a moment to the range of the calendar. External data may hold values outside it, which cannot be shown as
     dates.
     """
     return max(_FIRST, min(_END, moment))
 
 
-def moment_text(moment: int) -> str:
+def format_utc_moment(moment: int) -> str:
     """Format a moment in UTC, as in 2024-01-31 12:00:00Z."""
-    c = calendar_moment(moment)
-    return f"{c.years:04}-{c.months:02}-{c.monthdays:02} {c.hours:02}:{c.minutes:02}:{c.seconds:02}Z"
+    fields = calendar_moment(moment)
+    return f"{fields.years:04}-{fields.months:02}-{fields.monthdays:02} {fields.hours:02}:{fields.minutes:02}:{fields.seconds:02}Z"

@@ -17,7 +17,7 @@ from quorate.model.decoding import Decoder, decoded
 
 MESSAGE_DEPTH_MAX = 64  # the nesting depth of containers in a msgpack message
 ATTRIBUTE_CHARACTERS_MAX = 256 * 1024  # the length of a node attribute that holds JSON
-_NO_CHARACTERS = "[\ud800-\udfff\ufffe\uffff]"
+_NON_CHARACTERS = "[\ud800-\udfff\ufffe\uffff]"
 _T = TypeVar("_T")
 
 
@@ -67,7 +67,7 @@ def decode_attribute(text: str | None, kind: type[_T]) -> _T | None:
     try:
         value = decode_json(text, kind)
         encoded = msgspec.json.encode(value).decode()
-        return value if encoded.isascii() else decode_json(re.sub(_NO_CHARACTERS, "\ufffd", encoded), kind)
+        return value if encoded.isascii() else decode_json(re.sub(_NON_CHARACTERS, "\ufffd", encoded), kind)
     except msgspec.DecodeError:
         return None
 

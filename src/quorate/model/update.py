@@ -16,7 +16,7 @@ import msgspec
 from quorate.model.sentences import Said
 from quorate.model.untrusted import decode_attribute
 
-WORD: Final = "quorate-update"  # the node attribute that holds the `OrderResult`
+RESULT_ATTRIBUTE: Final = "quorate-update"  # the node attribute that holds the `OrderResult`
 STEP: Final = "update:"  # the id prefix of the changes that an update makes
 EARLIER_MAX = 12  # finished runs that are kept
 STOPS_MAX = 5  # per run
@@ -49,8 +49,8 @@ class UpdateStep(enum.Enum):
     ABANDONED = "abandoned"
 
 
-OF_ALL = (UpdateStep.SURVEYING, UpdateStep.FETCHING)
-OF_ONE = (
+ALL_NODE_STEPS = (UpdateStep.SURVEYING, UpdateStep.FETCHING)
+PER_NODE_STEPS = (
     UpdateStep.CLEARING,
     UpdateStep.EMPTYING,
     UpdateStep.INSTALLING,
@@ -58,7 +58,7 @@ OF_ONE = (
     UpdateStep.RETURNING,
     UpdateStep.WATCHING,
 )
-AT_REST = (UpdateStep.HELD, UpdateStep.STOPPED)
+PAUSED_STEPS = (UpdateStep.HELD, UpdateStep.STOPPED)
 
 
 class Options(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -131,7 +131,7 @@ class UpdateRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return next((turn for turn in self.turns if turn.node == self.node), None)
 
     @property
-    def preferred(self) -> tuple[tuple[str, str], ...]:
+    def trial_placements(self) -> tuple[tuple[str, str], ...]:
         """Return (service, node) for each service that is being tried on an updated node."""
         if self.step is UpdateStep.FINISHING:
             return ()
@@ -201,29 +201,29 @@ class OrderResult(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
         return msgspec.json.encode(self).decode()
 
 
-def read_word(text: str | None) -> OrderResult | None:
+def parse_order_result(text: str | None) -> OrderResult | None:
     """Return the result that a node reports in its attribute, or None if it is invalid.
 
     A remote node may be untrusted, and parts of the result go into the configuration, so each part is truncated to its
     limit.
     """
-    word = decode_attribute(text, OrderResult)
+    result = decode_attribute(text, OrderResult)
     if (
-        word is None
-        or max(len(word.boot_id), len(word.key)) > TEXT_MAX
-        or (word.survey and not 0 <= word.survey.count <= _COUNT_MAX)
+        result is None
+        or max(len(result.boot_id), len(result.key)) > TEXT_MAX
+        or (result.survey and not 0 <= result.survey.count <= _COUNT_MAX)
     ):
         return None
-    notes = tuple(note[:TEXT_MAX] for note in word.notes[:LISTED_MAX])
+    notes = tuple(note[:TEXT_MAX] for note in result.notes[:LISTED_MAX])
     return msgspec.structs.replace(
-        word, problem=word.problem[:TEXT_MAX], notes=notes, survey=word.survey and _bounded(word.survey)
+        result, problem=result.problem[:TEXT_MAX], notes=notes, survey=result.survey and _truncate_survey(result.survey)
     )
 
 
-def _bounded(survey: Survey) -> Survey:
+def _truncate_survey(survey: Survey) -> Survey:
     packages = (
-        Package(*(text[:_NAME_MAX] for text in (each.name, each.version, each.former)))
-        for each in survey.packages[:LISTED_MAX]
+        Package(*(text[:_NAME_MAX] for text in (package.name, package.version, package.former)))
+        for package in survey.packages[:LISTED_MAX]
     )
     return Survey(
         manager=survey.manager[:_NAME_MAX],
@@ -240,6 +240,6 @@ def has_work(survey: Survey, options: Options) -> bool:
     return bool(survey.count or options.program) or reboots
 
 
-def clock_of(between: tuple[int, int]) -> str:
+def format_window(between: tuple[int, int]) -> str:
     """Format a daily time window in the syntax of `--between`."""
     return "-".join(f"{minute // 60:02}:{minute % 60:02}" for minute in between)

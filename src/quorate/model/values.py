@@ -36,8 +36,8 @@ def boolean(text: str | None) -> bool | None:
 
 def is_true(text: str | None, default: bool = False) -> bool:
     """Return the boolean value of the text, or `default` if it is absent or invalid."""
-    found = boolean(text)
-    return default if found is None else found
+    value = boolean(text)
+    return default if value is None else value
 
 
 def parse_integer(text: str) -> int | None:
@@ -49,10 +49,10 @@ def parse_integer(text: str) -> int | None:
     end = len(digits) - len(digits.lstrip("0123456789"))
     if not end:
         return None
-    return -whole(digits[:end]) if text[0] == "-" else whole(digits[:end])
+    return -parse_digits(digits[:end]) if text[0] == "-" else parse_digits(digits[:end])
 
 
-def whole(digits: str) -> int:
+def parse_digits(digits: str) -> int:
     """Convert a string of digits to an integer.
 
     As in Pacemaker, a number that exceeds 64 bits is capped at the maximum. Otherwise later code would fail to read,
@@ -97,7 +97,7 @@ def expand_score(old: str | None, name: str, value: str) -> str:
 
 def score(text: str) -> int:
     """Return the numeric value of a score. As in Pacemaker, invalid text counts as 0."""
-    words = {
+    keywords = {
         "INFINITY": INFINITY,
         "+INFINITY": INFINITY,
         "-INFINITY": -INFINITY,
@@ -105,8 +105,8 @@ def score(text: str) -> int:
         "yellow": 0,
         "green": 0,
     }
-    if text in words:
-        return words[text]
+    if text in keywords:
+        return keywords[text]
     digits = text.strip().lstrip("+-")
     number = "".join(digits[: next((i for i, c in enumerate(digits) if not ("0" <= c <= "9")), len(digits))])
     if not number:
@@ -129,7 +129,7 @@ def add_scores(a: int, b: int) -> int:
     return total
 
 
-def score_text(value: int) -> str:
+def format_score(value: int) -> str:
     if value >= INFINITY:
         return "INFINITY"
     if value <= -INFINITY:

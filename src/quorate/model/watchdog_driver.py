@@ -20,7 +20,7 @@ FILE_BYTES_MAX = 256
 SOFTDOG = "Software Watchdog"  # the identity of the module softdog
 _LOGGED_NOBOOT = lazy_pattern(r"(?:softdog|Software Watchdog)[^\n]*initialized[^\n]*soft_noboot=(-?\d+)")
 _NOBOOT = lazy_pattern(r"(?:^|[\s.])soft[_-]noboot=(\S+)")
-_FIRST = (10, 130)  # /dev/watchdog, the legacy name of /dev/watchdog0, has no sysfs files of its own
+_LEGACY_DEVICE = (10, 130)  # /dev/watchdog, the legacy name of /dev/watchdog0, has no sysfs files of its own
 
 
 class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,16 +32,16 @@ class DriverLimits(msgspec.Struct, frozen=True, kw_only=True):
     is_for_good: bool = False  # nowayout: once armed, it cannot be disarmed
 
     @property
-    def shown(self) -> str:
+    def identity_suffix(self) -> str:
         return f" ({self.identity})" if self.identity else ""
 
 
-def directory(major: int, minor: int) -> str:
+def sysfs_directory(major: int, minor: int) -> str:
     """Return the sysfs directory of the device with these numbers."""
-    return "/sys/class/watchdog/watchdog0" if (major, minor) == _FIRST else f"/sys/dev/char/{major}:{minor}"
+    return "/sys/class/watchdog/watchdog0" if (major, minor) == _LEGACY_DEVICE else f"/sys/dev/char/{major}:{minor}"
 
 
-def driver(files: Mapping[str, str]) -> DriverLimits:
+def parse_limits(files: Mapping[str, str]) -> DriverLimits:
     """Return the driver's capabilities from the contents of its sysfs files. Missing or invalid files are ignored."""
 
     def number(name: str) -> int:
@@ -61,23 +61,25 @@ def seconds(timeout_ms: int) -> int:
     return -(-timeout_ms // 1000)
 
 
-def problem_of_time(known: DriverLimits, timeout_ms: int) -> Said:
+def timeout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
     """Return why the watchdog cannot be armed with this timeout, with the remedy, or "" if it can."""
-    wanted = seconds(timeout_ms)
-    if wanted < known.least_s:
-        return _with_time(say("watchdog.time-short", least_s=known.least_s, wanted_s=wanted), known.least_s)
-    if known.most_s and wanted > known.most_s:
-        return _with_time(say("watchdog.time-long", most_s=known.most_s, wanted_s=wanted), known.most_s)
+    timeout_s = seconds(timeout_ms)
+    if timeout_s < limits.least_s:
+        return _with_timeout_remedy(
+            say("watchdog.time-short", least_s=limits.least_s, wanted_s=timeout_s), limits.least_s
+        )
+    if limits.most_s and timeout_s > limits.most_s:
+        return _with_timeout_remedy(say("watchdog.time-long", most_s=limits.most_s, wanted_s=timeout_s), limits.most_s)
     return ""
 
 
-def _with_time(problem: Said, possible_s: int) -> Said:
+def _with_timeout_remedy(problem: Said, possible_s: int) -> Said:
     return with_remedy(problem, say("watchdog.write-timeout", timeout_ms=possible_s * 1000))
 
 
-def problem_of_stopping(known: DriverLimits, timeout_ms: int) -> Said:
+def nowayout_problem(limits: DriverLimits, timeout_ms: int) -> Said:
     """Return a warning with a remedy if the watchdog cannot be disarmed, or "" if it can."""
-    if not known.is_for_good:
+    if not limits.is_for_good:
         return ""
     return with_remedy(say("watchdog.not-disarmed", end_s=seconds(timeout_ms)), say("watchdog.let-disarm"))
 
@@ -96,11 +98,11 @@ def noboot_in_log(records: Iterable[str]) -> bool | None:
 def is_noboot_configured(command_line: str, modprobe_files: Iterable[str]) -> bool:
     """Return whether the kernel's command line or the files of modprobe set `soft_noboot`. The last value counts."""
     lines = (line.split() for text in modprobe_files for line in text.replace("\\\n", " ").splitlines())
-    options = [word for words in lines if words[:2] == ["options", "softdog"] for word in words[2:]]
-    options += [word for word in command_line.split() if word.startswith("softdog.")]
+    options = [argument for fields in lines if fields[:2] == ["options", "softdog"] for argument in fields[2:]]
+    options += [argument for argument in command_line.split() if argument.startswith("softdog.")]
     values = [value for option in options for value in _NOBOOT.findall(option)]
     return bool(values) and values[-1] != "0"
 
 
-def problem_of_noboot() -> Said:
+def noboot_problem() -> Said:
     return with_remedy(say("watchdog.never-resets"), say("watchdog.let-reset"))

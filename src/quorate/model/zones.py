@@ -54,9 +54,9 @@ class Zone(msgspec.Struct, frozen=True):
         for moment in sorted((early, late)):
             if moment + self.offset(moment) == local:
                 return moment
-        return self.first_other(min(early, late), max(early, late))
+        return self.next_offset_change(min(early, late), max(early, late))
 
-    def first_other(self, start: int, end: int) -> int:
+    def next_offset_change(self, start: int, end: int) -> int:
         """Return the first moment after `start` with a different offset, or `end` if there is none. The range may
         contain at most one change.
         """
@@ -90,16 +90,16 @@ class LocalTime(int):
     clock: Zone  # the zone of this moment itself, which differs if a user wrote it with another zone
 
     def __new__(cls, seconds: float, zone: Zone = UTC, clock: Zone | None = None) -> LocalTime:
-        made = super().__new__(cls, seconds)
-        made.zone, made.clock = zone, clock or zone
-        return made
+        instance = super().__new__(cls, seconds)
+        instance.zone, instance.clock = zone, clock or zone
+        return instance
 
 
 def zone_of(now: int | None) -> Zone:
     return now.zone if isinstance(now, LocalTime) else UTC
 
 
-def fixed(offset: int) -> Zone:
+def fixed_zone(offset: int) -> Zone:
     """Return the zone that is always `offset` seconds ahead of UTC."""
     if offset == 0:
         return UTC

@@ -25,7 +25,7 @@ from quorate.model.messages import protocol
 
 CONNECTIONS_MAX = ANSWERS_BACKEND.limits[CONNECTIONS].others
 REPLY_BYTES_MAX = 64 * 1024
-QUESTION_SECONDS = 5.0
+REQUEST_SECONDS = 5.0
 
 
 class AnswerSocket:
@@ -35,7 +35,7 @@ class AnswerSocket:
 
     def __init__(self, manager: Path) -> None:
         self._manager = manager
-        self._open = 0
+        self._connection_count = 0
 
     async def open(self, run: Path) -> asyncio.Server:
         """Listen in the run directory. Only the receiver's user and root can connect."""
@@ -43,24 +43,26 @@ class AnswerSocket:
         listener = listen(path, 0o600, backlog=CONNECTIONS_MAX)
         if os.geteuid() == 0:
             os.chown(path, unprivileged.account(answers.USER)[0], -1)
-        return await asyncio.start_unix_server(self.connected, sock=listener)
+        return await asyncio.start_unix_server(self.on_connection, sock=listener)
 
-    async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._open += 1
+    async def on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._connection_count += 1
         try:
-            if self._open <= CONNECTIONS_MAX:
-                async with asyncio.timeout(QUESTION_SECONDS):
-                    question = protocol.decode_request(await frames.read(reader, QUESTION_BYTES_MAX))
-                if ANSWERS_BACKEND.allows(Role.SERVICE, question) and isinstance(
-                    question, protocol.AnswerGiven | protocol.AnswerQuery
+            if self._connection_count <= CONNECTIONS_MAX:
+                async with asyncio.timeout(REQUEST_SECONDS):
+                    request = protocol.decode_request(await frames.read(reader, QUESTION_BYTES_MAX))
+                if ANSWERS_BACKEND.allows(Role.SERVICE, request) and isinstance(
+                    request, protocol.AnswerGiven | protocol.AnswerQuery
                 ):
-                    bare = type(question)(serial=question.serial, token=question.token, client="answers")
+                    token_only = type(request)(serial=request.serial, token=request.token, client="answers")
                     async with asyncio.timeout(MANAGER_SECONDS):
-                        writer.write(frames.frame(await manager_client.pass_on(self._manager, bare, REPLY_BYTES_MAX)))
+                        writer.write(
+                            frames.frame(await manager_client.ask_raw(self._manager, token_only, REPLY_BYTES_MAX))
+                        )
                         await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
             pass  # The receiver tells its client that there was no reply.
         finally:
-            self._open -= 1
+            self._connection_count -= 1
             with contextlib.suppress(OSError):
                 writer.close()

@@ -37,7 +37,7 @@ from quorate.model.state.console import (
     book_of,
 )
 
-KEPT = "console.pem"  # In STATE_DIR.
+NODE_CERTIFICATE_FILE = "console.pem"  # In STATE_DIR.
 AUTHORITY_DAYS, AUTHORITY_LEFT_DAYS = 3650, 400  # The validity, and how long before expiry it is renewed.
 DAYS, LEFT_DAYS = 397, 30  # The same for a node's certificate. Some browsers accept no longer validity.
 _SEPARATOR = "-----BEGIN PRIVATE KEY-----"
@@ -46,9 +46,9 @@ _SEPARATOR = "-----BEGIN PRIVATE KEY-----"
 class ConsoleFiles:
     """Keeps the console's files up to date. Its methods are called in threads, one at a time."""
 
-    def __init__(self, chosen: Settings, where: Places, store: SecretStore) -> None:
-        self._chosen = chosen
-        self._where = where
+    def __init__(self, settings: Settings, paths: Places, store: SecretStore) -> None:
+        self._settings = settings
+        self._paths = paths
         self._store = store
 
     def refresh(self) -> bool:
@@ -59,62 +59,66 @@ class ConsoleFiles:
         been written.
         """
         secrets = [secret for resource in (KEYS, TOKENS, CLOSED) for secret in self._store.of(resource)]
-        authority = _pair(next((secret.value or "" for secret in secrets if secret.parameter == AUTHORITY), ""))
-        url = "" if self._chosen.console.is_plain else address_of(self._chosen, names_of(self._chosen)[0])
-        book = msgspec.structs.replace(book_of(secrets), url=url)
+        authority = _parse_key_pair(
+            next((secret.value or "" for secret in secrets if secret.parameter == AUTHORITY), "")
+        )
+        url = "" if self._settings.console.is_plain else address_of(self._settings, names_of(self._settings)[0])
+        registry = msgspec.structs.replace(book_of(secrets), url=url)
         if (
-            not book.key
+            not registry.key
             or authority is None
             or is_due(authority.certificate, clock.wall(), left_days=AUTHORITY_LEFT_DAYS)
         ):
             return False
-        directories.make(self._where.console, 0o700)
-        table = self._chosen.console
+        directories.make(self._paths.console, 0o700)
+        table = self._settings.console
         # Root only: with it, the console could forge the signed links of alerts.
-        self._put(BOOK, msgspec.json.encode(book).decode(), 0o600)
+        self._write_if_changed(BOOK, msgspec.json.encode(registry).decode(), 0o600)
         if table.certificate:
-            (self._where.console / AUTHORITY_FILE).unlink(missing_ok=True)
+            (self._paths.console / AUTHORITY_FILE).unlink(missing_ok=True)
             tls.server_context(table.certificate, table.certificate_key)
-            self._put(CERTIFICATE, Path(table.certificate_key).read_text() + Path(table.certificate).read_text())
+            self._write_if_changed(
+                CERTIFICATE, Path(table.certificate_key).read_text() + Path(table.certificate).read_text()
+            )
         elif not table.is_plain:
-            self._put(AUTHORITY_FILE, authority.certificate)
-            self._put(CERTIFICATE, self._own(authority))
+            self._write_if_changed(AUTHORITY_FILE, authority.certificate)
+            self._write_if_changed(CERTIFICATE, self._node_certificate(authority))
         return True
 
     def make_keys(self) -> tuple[Secret, ...]:
         """Create or renew the cluster's console keys, store them here, and return them to be offered to all nodes.
         Raises SecretError.
         """
-        made = make(f"{self._chosen.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), signs_others=True)
-        values = {AUTHORITY: made.certificate + made.key, SESSIONS: os.urandom(32).hex()}
+        authority = make(f"{self._settings.cluster} cluster console", AUTHORITY_DAYS, clock.wall(), signs_others=True)
+        values = {AUTHORITY: authority.certificate + authority.key, SESSIONS: os.urandom(32).hex()}
         now = time.time_ns()
         return self._store.overwrite(
             Secret(resource=KEYS, parameter=name, value=value, changed_at=now) for name, value in values.items()
         )
 
-    def _own(self, authority: KeyPair) -> str:
+    def _node_certificate(self, authority: KeyPair) -> str:
         """Return this node's certificate and key as PEM, issuing a new pair if necessary."""
-        path = self._where.state / KEPT
-        kept = _pair(path.read_text()) if path.exists() else None
-        names = names_of(self._chosen)
-        if kept is None or is_due(
-            kept.certificate, clock.wall(), left_days=LEFT_DAYS, names=names, authority=authority.certificate
+        path = self._paths.state / NODE_CERTIFICATE_FILE
+        key_pair = _parse_key_pair(path.read_text()) if path.exists() else None
+        names = names_of(self._settings)
+        if key_pair is None or is_due(
+            key_pair.certificate, clock.wall(), left_days=LEFT_DAYS, names=names, authority=authority.certificate
         ):
-            kept = make(self._chosen.node, DAYS, clock.wall(), names=names, signed_by=authority)
-            atomic_file.write(path, (kept.certificate + kept.key).encode(), 0o600)
-        return kept.certificate + kept.key
+            key_pair = make(self._settings.node, DAYS, clock.wall(), names=names, signed_by=authority)
+            atomic_file.write(path, (key_pair.certificate + key_pair.key).encode(), 0o600)
+        return key_pair.certificate + key_pair.key
 
-    def _put(self, name: str, text: str, mode: int = 0o640) -> None:
+    def _write_if_changed(self, name: str, text: str, mode: int = 0o640) -> None:
         """Write a file unless it is already correct. It gets the directory's group, which the console sets to its own
         when it starts.
         """
-        path = self._where.console / name
-        group = self._where.console.stat().st_gid
-        facts = path.stat() if path.exists() else None
-        if facts is None or (facts.st_gid, stat.S_IMODE(facts.st_mode)) != (group, mode) or path.read_text() != text:
+        path = self._paths.console / name
+        group = self._paths.console.stat().st_gid
+        info = path.stat() if path.exists() else None
+        if info is None or (info.st_gid, stat.S_IMODE(info.st_mode)) != (group, mode) or path.read_text() != text:
             atomic_file.write(path, text.encode(), mode, prepare=lambda descriptor: os.fchown(descriptor, -1, group))
 
 
-def _pair(text: str) -> KeyPair | None:
+def _parse_key_pair(text: str) -> KeyPair | None:
     certificate, separator, key = text.partition(_SEPARATOR)
     return KeyPair(certificate=certificate, key=separator + key) if separator else None

@@ -35,49 +35,49 @@ from quorate.tools.client import Connection
 from quorate.tools.commands.agents import metadata
 from quorate.tools.failure import CommandFailed, Exit
 
-LOOK_SECONDS = 240.0
-_DISKS = ("Filesystem",)
+CHECK_SECONDS = 240.0
+_FILESYSTEM_AGENTS = ("Filesystem",)
 
 
-def could_start(asked: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
+def could_start(request: CouldStart, settings: Settings, store: SecretStore) -> Readiness:
     """Check whether this node could start the services that a drill asks about. Raises CommandFailed."""
     with Connection(settings.run_dir, client="quorate drill") as connection:
         status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
     text = status.cib or b""
-    marks = _marks(settings, text.decode(errors="replace"))
-    if asked.also:
-        return _looked(Look(node=settings.node, candidates=(), salt=asked.salt, also=asked.also, marks=marks))
+    marks = _node_identifiers(settings, text.decode(errors="replace"))
+    if request.also:
+        return _run_check(Look(node=settings.node, candidates=(), salt=request.salt, also=request.also, marks=marks))
     ws = unpack(Cib.parse(text).root, int(time.time()))
-    wanted: dict[str, Resource] = {}
+    resources: dict[str, Resource] = {}
     for top in ws.resources:
         for rsc in primitives(top):
             is_here = any(node.name == settings.node for node in rsc.running_on)
-            if rsc.history_id in asked.services and not rsc.removed and (is_here or rsc.history_id not in wanted):
-                wanted[rsc.history_id] = rsc  # For a clone, prefer the instance on this node.
+            if rsc.history_id in request.services and not rsc.removed and (is_here or rsc.history_id not in resources):
+                resources[rsc.history_id] = rsc  # For a clone, prefer the instance on this node.
     run = Path(settings.run_dir)
     variables = {"QUORATE_CONFIG": settings.source, "QUORATE_RUN": settings.run_dir}
     for_agents = AgentSettings(run_directory=run, variables=variables, secrets=Path(settings.state_dir) / "secrets")
     groups = Groups(run)
     groups.prepare()
-    candidates = tuple(_candidate(ws, rsc, settings.node, for_agents, store, groups) for rsc in wanted.values())
-    look = Look(
+    candidates = tuple(_candidate(ws, rsc, settings.node, for_agents, store, groups) for rsc in resources.values())
+    check = Look(
         node=settings.node,
         candidates=candidates,
-        salt=asked.salt,
-        with_agents=asked.with_agents,
+        salt=request.salt,
+        with_agents=request.with_agents,
         disks=_disks(ws, settings.node),
         marks=marks,
     )
-    return _looked(look)
+    return _run_check(check)
 
 
 def _candidate(
     ws: WorkingSet, rsc: Resource, name: str, settings: AgentSettings, store: SecretStore, groups: Groups
 ) -> Candidate:
     node = ws.node_by_name.get(name)
-    given, no_secret = parameters(ws, rsc, node), ""
+    params, no_secret = parameters(ws, rsc, node), ""
     try:
-        given = with_secrets(store, rsc.history_id, given)
+        params = with_secrets(store, rsc.history_id, params)
     except SecretError as error:  # The service could not start here either.
         no_secret = str(error)
     try:
@@ -97,22 +97,22 @@ def _candidate(
         operation="validate-all",
         interval_ms=0,
         timeout_ms=20_000,
-        parameters=given,
+        parameters=params,
         meta=_meta(rsc),
     )
-    place = groups.of(rsc.history_id)
+    cgroup = groups.of(rsc.history_id)
     if rsc.agent_class in ("systemd", "service"):
-        place = Path("/sys/fs/cgroup/system.slice", f"{rsc.agent_type.removesuffix('.service')}.service")
+        cgroup = Path("/sys/fs/cgroup/system.slice", f"{rsc.agent_type.removesuffix('.service')}.service")
     return Candidate(
         id=rsc.history_id,
         standard=rsc.agent_class,
         agent=rsc.agent_type,
         program=program,
-        parameters=given,
+        parameters=params,
         defaults=_defaults(rsc, settings) if program and rsc.agent_class == "ocf" else {},
         environment=ocf_environment(shared_environment(settings, os.environ), settings, effect),
-        is_active=any(each.name == name for each in rsc.running_on),
-        group="" if place is None else str(place),
+        is_active=any(host.name == name for host in rsc.running_on),
+        group="" if cgroup is None else str(cgroup),
         no_secret=no_secret,
     )
 
@@ -123,41 +123,47 @@ def _meta(rsc: Resource) -> dict[str, str]:
     if clone is None or clone.clone is None:
         return {}
     info = clone.clone
-    found = {
+    meta = {
         "clone": "0",
         "clone-max": str(info.clone_max),
         "clone-node-max": str(info.clone_node_max),
         "notify": str(clone.notify).lower(),
     }
-    found["globally-unique"] = str(clone.unique).lower()
+    meta["globally-unique"] = str(clone.unique).lower()
     if clone.promotable:
-        found |= {"promoted-max": str(info.promoted_max), "promoted-node-max": str(info.promoted_node_max)}
-        found |= {"master-max": str(info.promoted_max), "master-node-max": str(info.promoted_node_max)}
-    return found
+        meta |= {"promoted-max": str(info.promoted_max), "promoted-node-max": str(info.promoted_node_max)}
+        meta |= {"master-max": str(info.promoted_max), "master-node-max": str(info.promoted_node_max)}
+    return meta
 
 
 def _defaults(rsc: Resource, settings: AgentSettings) -> dict[str, str]:
     try:
         text = metadata({**os.environ, **settings.variables}, f"ocf:{rsc.agent_provider}:{rsc.agent_type}")
-        return {each.name: each.default for each in parse_metadata(text.encode()).parameters if each.default}
+        return {
+            parameter.name: parameter.default
+            for parameter in parse_metadata(text.encode()).parameters
+            if parameter.default
+        }
     except (AgentError, CommandFailed):
         return {}  # Then only the configured parameters are checked.
 
 
 def _disks(ws: WorkingSet, name: str) -> dict[str, bool]:
     """Return the mount points of the cluster's file systems, and whether each is mounted on this node."""
-    found = {}
+    mounted = {}
     for top in ws.resources:
         for rsc in primitives(top):
-            place = (
-                parameters(ws, rsc, ws.node_by_name.get(name)).get("directory", "") if rsc.agent_type in _DISKS else ""
+            directory = (
+                parameters(ws, rsc, ws.node_by_name.get(name)).get("directory", "")
+                if rsc.agent_type in _FILESYSTEM_AGENTS
+                else ""
             )
-            if place.startswith("/"):
-                found[os.path.normpath(place)] = any(each.name == name for each in rsc.running_on)
-    return found
+            if directory.startswith("/"):
+                mounted[os.path.normpath(directory)] = any(host.name == name for host in rsc.running_on)
+    return mounted
 
 
-def _marks(settings: Settings, cib: str) -> tuple[str, ...]:
+def _node_identifiers(settings: Settings, cib: str) -> tuple[str, ...]:
     """Return the names and addresses that identify this node.
 
     Addresses that occur in the CIB are omitted, because they may move. Names are kept even so: they occur there for
@@ -170,25 +176,29 @@ def _marks(settings: Settings, cib: str) -> tuple[str, ...]:
         address = getattr(link, "addresses", {}).get(settings.node, "")
         addresses += [str(address).rpartition(":")[0] or str(address), str(address)]
     return tuple(
-        dict.fromkeys(each for each in (*names, *(each for each in addresses if f'value="{each}"' not in cib)) if each)
+        dict.fromkeys(
+            identifier
+            for identifier in (*names, *(identifier for identifier in addresses if f'value="{identifier}"' not in cib))
+            if identifier
+        )
     )
 
 
-def _looked(look: Look) -> Readiness:
+def _run_check(check: Look) -> Readiness:
     """Run the checking program and return its result. Raises CommandFailed."""
     # The lowest best-effort I/O priority.
     last = ["ionice", "-c", "2", "-n", "7"] if shutil.which("ionice") else []
     argv = [*last, *python.module("quorate.host.readiness.look")]
     try:
         result = programs.run(
-            argv, environ=os.environ, stdin=msgspec.msgpack.encode(look), seconds=LOOK_SECONDS, bytes_max=None
+            argv, environ=os.environ, stdin=msgspec.msgpack.encode(check), seconds=CHECK_SECONDS, bytes_max=None
         )
     except programs.NotChecked as refusal:
         raise CommandFailed(Exit.ERROR, str(refusal)) from None
     if result.code is None:
-        raise CommandFailed(Exit.TIMEOUT, f"the look at {look.node} did not end within {LOOK_SECONDS:g} s")
+        raise CommandFailed(Exit.TIMEOUT, f"the look at {check.node} did not end within {CHECK_SECONDS:g} s")
     try:
         return decode_readiness(result.data)
     except msgspec.MsgspecError:
         last = result.errors.strip().splitlines()[-1:] or ["it ended without an answer"]
-        raise CommandFailed(Exit.ERROR, f"the look at {look.node} failed: {last[0]}") from None
+        raise CommandFailed(Exit.ERROR, f"the look at {check.node} failed: {last[0]}") from None

@@ -41,10 +41,10 @@ from .work import Worker
 # of requests and the size of an answer are limited.
 
 
-ERRANDS_MAX = 16
+REQUESTS_MAX = 16
 
 
-class _Open(msgspec.Struct):
+class _PendingRequest(msgspec.Struct):
     waiting: set[str]
     pieces: dict[str, list[bytes]] = msgspec.field(default_factory=dict)
     answers: dict[str, courier.NodeAnswer] = msgspec.field(default_factory=dict)
@@ -57,60 +57,60 @@ class OpenPeerRequests:
 
     def __init__(self, nodes: tuple[str, ...]) -> None:
         self._nodes = nodes
-        self._open: dict[str, _Open] = {}
+        self._open: dict[str, _PendingRequest] = {}
         self.members: tuple[str, ...] = ()
 
     def begin(self, key: str, nodes: tuple[str, ...] | None) -> tuple[str, ...]:
         """Register a request and return the group members to ask. Raises ValueError if too many are in flight, or a
         node does not exist.
         """
-        if len(self._open) >= ERRANDS_MAX:
-            raise ValueError(f"{ERRANDS_MAX} errands are under way; try again")
-        wanted = tuple(dict.fromkeys(nodes)) if nodes is not None else tuple(sorted({*self._nodes, *self.members}))
-        if unknown := [name for name in wanted if name not in self._nodes and name not in self.members]:
+        if len(self._open) >= REQUESTS_MAX:
+            raise ValueError(f"{REQUESTS_MAX} errands are under way; try again")
+        targets = tuple(dict.fromkeys(nodes)) if nodes is not None else tuple(sorted({*self._nodes, *self.members}))
+        if unknown := [name for name in targets if name not in self._nodes and name not in self.members]:
             raise ValueError(f"{', '.join(unknown)}: no such node; the cluster has {', '.join(self._nodes)}")
-        asked = tuple(name for name in wanted if name in self.members)
-        book = self._open[key] = _Open(set(asked))
-        for name in wanted:
+        reachable = tuple(name for name in targets if name in self.members)
+        pending = self._open[key] = _PendingRequest(set(reachable))
+        for name in targets:
             if name not in self.members:
-                book.answers[name] = courier.refusal(courier.NOT_UP)
-        return asked
+                pending.answers[name] = courier.refusal(courier.NOT_UP)
+        return reachable
 
-    def arrived(self, sender: str, piece: courier.AnswerPiece) -> None:
-        book = self._open.get(piece.id)
-        if book is None or sender not in book.waiting:
+    def on_piece(self, sender: str, piece: courier.AnswerPiece) -> None:
+        pending = self._open.get(piece.id)
+        if pending is None or sender not in pending.waiting:
             return
-        pieces = book.pieces.setdefault(sender, [])
+        pieces = pending.pieces.setdefault(sender, [])
         pieces.append(piece.data)
         if sum(map(len, pieces)) > courier.ANSWER_BYTES_MAX:
-            self._settle(book, sender, courier.refusal(say("errands.too-long")))
+            self._record_answer(pending, sender, courier.refusal(say("errands.too-long")))
         elif piece.is_last:
-            self._settle(
-                book, sender, courier.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
+            self._record_answer(
+                pending, sender, courier.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
             )
 
-    def view(self, members: tuple[str, ...]) -> None:
+    def on_view(self, members: tuple[str, ...]) -> None:
         self.members = members
-        for book in self._open.values():
-            for name in sorted(book.waiting - set(members)):
-                self._settle(book, name, courier.refusal(courier.WENT_AWAY))
+        for pending in self._open.values():
+            for name in sorted(pending.waiting - set(members)):
+                self._record_answer(pending, name, courier.refusal(courier.WENT_AWAY))
 
-    def _settle(self, book: _Open, sender: str, answer: courier.NodeAnswer) -> None:
-        book.waiting.discard(sender)
-        book.pieces.pop(sender, None)
-        book.answers[sender] = answer
+    def _record_answer(self, pending: _PendingRequest, sender: str, answer: courier.NodeAnswer) -> None:
+        pending.waiting.discard(sender)
+        pending.pieces.pop(sender, None)
+        pending.answers[sender] = answer
 
     def is_complete(self, key: str) -> bool:
         return not self._open[key].waiting
 
     def close(self, key: str) -> dict[str, courier.NodeAnswer]:
         """Finish a request and return its answers, sorted by node. A node that has not answered gets an error."""
-        book = self._open.pop(key)
-        late = {name: courier.refusal(say("errands.late")) for name in book.waiting}
-        return dict(sorted({**book.answers, **late}.items()))
+        pending = self._open.pop(key)
+        late = {name: courier.refusal(say("errands.late")) for name in pending.waiting}
+        return dict(sorted({**pending.answers, **late}.items()))
 
 
-def pieces_of(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]:
+def split_answer(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]:
     step = courier.PIECE_BYTES
     parts = [answer.data[at : at + step] for at in range(0, len(answer.data), step)] or [b""]
     *others, last = parts
@@ -123,174 +123,174 @@ def pieces_of(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]
 REJOIN_SECONDS = 1.0
 _JOINING_SECONDS = 5.0  # How long a request waits for this node to join the group.
 OFFER_SECRETS = 16  # Secrets per message. Each is at most 16 KiB, and most are short.
-_ERRAND_BYTES_MAX = 4 * 1024 * 1024
-_ERRAND_SECONDS = 30.0  # How long a local client may take to send its request.
-LOOK_SECONDS = 5.0  # How often to check whether a certificate must be renewed.
+_REQUEST_BYTES_MAX = 4 * 1024 * 1024
+_REQUEST_SECONDS = 30.0  # How long a local client may take to send its request.
+RENEWAL_POLL_SECONDS = 5.0  # How often to check whether a certificate must be renewed.
 OFFERS_SECONDS = 3.0  # How long it takes for other nodes' secrets to arrive.
-_PROGRAMS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
+_CLIENTS_MAX = PEER_REQUESTS.limits[CONNECTIONS].root
 _TIMEOUT_MS_MAX = 600_000
 
 
-class Courier:
+class PeerRpcService:
     """Sends local clients' requests to other nodes, answers the requests of other nodes, and replicates secrets."""
 
-    def __init__(self, config: Path, chosen: settings.Settings, where: places.Places, log: Log) -> None:
+    def __init__(self, config: Path, node_settings: settings.Settings, paths: places.Places, log: Log) -> None:
         self._config = config
-        self._where = where
+        self._paths = paths
         self._log = log
-        self._worker = Worker(config, SecretStore(where.secrets))
-        self._open_requests = OpenPeerRequests(tuple(node.name for node in chosen.nodes))
+        self._worker = Worker(config, SecretStore(paths.secrets))
+        self._open_requests = OpenPeerRequests(tuple(node.name for node in node_settings.nodes))
         self._group: group.Group | None = None
-        self._news = asyncio.Condition()
+        self._state_changed = asyncio.Condition()
         self._tasks: set[asyncio.Task[None]] = set()
-        self._hands = asyncio.Semaphore(4)
-        self._programs = 0
-        self._has_console = chosen.console.is_on
-        self._settings = chosen
-        self._secrets_news = asyncio.Event()
-        self._viewed_at = 0.0
+        self._work_slots = asyncio.Semaphore(4)
+        self._client_count = 0
+        self._has_console = node_settings.console.is_enabled
+        self._settings = node_settings
+        self._secrets_changed = asyncio.Event()
+        self._last_view_at = 0.0
         self._answer_server: asyncio.Server | None = None  # For the process that receives answers to alerts.
-        self._doors: list[asyncio.Server] = []
+        self._console_servers: list[asyncio.Server] = []
 
     async def run(self) -> None:
         """Serve requests until cancelled."""
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
-        path = self._where.courier_socket
+        path = self._paths.courier_socket
         path.unlink(missing_ok=True)
-        former = os.umask(0o177)  # The socket is accessible only to root from the moment it exists.
+        previous_umask = os.umask(0o177)  # The socket is accessible only to root from the moment it exists.
         try:
             server = await asyncio.start_unix_server(self._serve, path)
         finally:
-            os.umask(former)
+            os.umask(previous_umask)
         if self._settings.alerts.listen:
             from .answers import AnswerSocket
 
-            self._answer_server = await AnswerSocket(self._where.manager_socket).open(self._where.run)
+            self._answer_server = await AnswerSocket(self._paths.manager_socket).open(self._paths.run)
         if self._has_console:
-            self._begin(self._keep_console())
-            await self._receive_visitors()
+            self._spawn(self._maintain_console_files())
+            await self._open_console_sockets()
         async with server:
             while True:
                 try:
                     async with await group.join(courier.GROUP, config=self._config) as self._group:
                         async for event in self._group:
-                            await self._take(event)
+                            await self._on_event(event)
                 except group.Ended:
                     # The manager or the engine is restarting. Pending requests fail as if the nodes had left.
                     pass
                 self._group = None
-                self._open_requests.view(())
-                async with self._news:
-                    self._news.notify_all()
+                self._open_requests.on_view(())
+                async with self._state_changed:
+                    self._state_changed.notify_all()
                 await asyncio.sleep(REJOIN_SECONDS)
 
-    async def _take(self, event: group.Event) -> None:
+    async def _on_event(self, event: group.Event) -> None:
         assert self._group is not None
         if isinstance(event, group.View):
-            self._open_requests.view(event.members)
-            self._viewed_at = asyncio.get_running_loop().time()
+            self._open_requests.on_view(event.members)
+            self._last_view_at = asyncio.get_running_loop().time()
             if event.members != event.together and min(event.together) == self._group.node:
-                self._begin(self._offer())
+                self._spawn(self._offer_secrets())
         else:
             try:
-                parcel = courier.decode_parcel(event.payload)
+                parcel = courier.decode_group_payload(event.payload)
             except msgspec.MsgspecError:
                 return  # It is from another release. The requester will see no answer.
             match parcel:
                 case courier.Ask() if self._group.node in parcel.nodes:
-                    self._begin(self._answer(parcel))
+                    self._spawn(self._answer(parcel))
                 case courier.AnswerPiece():
-                    self._open_requests.arrived(event.sender, parcel)
+                    self._open_requests.on_piece(event.sender, parcel)
                 case courier.Offer() if not event.is_own:
-                    self._begin(self._accept(parcel))
+                    self._spawn(self._accept_secrets(parcel))
                 case _:
                     pass
-        async with self._news:
-            self._news.notify_all()
+        async with self._state_changed:
+            self._state_changed.notify_all()
 
-    def _begin(self, work: Coroutine[None, None, None]) -> None:
+    def _spawn(self, work: Coroutine[None, None, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _send(self, parcel: courier.Parcel) -> None:
+    async def _send(self, parcel: courier.GroupPayload) -> None:
         """Send a message to the group. Raises GroupError if it is unknown whether the message arrived."""
         if self._group is None:
             raise group.Ended("this node is not in the cluster")
         await self._group.send(courier.encode(parcel))
 
     async def _answer(self, ask: courier.Ask) -> None:
-        async with self._hands:
+        async with self._work_slots:
             answer = await asyncio.to_thread(self._worker.do, ask.work)
-            self._secrets_news.set()
+            self._secrets_changed.set()
             with contextlib.suppress(group.GroupError):  # The requester sees that this node has left.
-                for piece in pieces_of(ask.id, answer):
+                for piece in split_answer(ask.id, answer):
                     await self._send(piece)
 
-    async def _offer(self) -> None:
-        known = await asyncio.to_thread(self._worker.store.all)
+    async def _offer_secrets(self) -> None:
+        all_secrets = await asyncio.to_thread(self._worker.store.all)
         with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
-            for at in range(0, len(known), OFFER_SECRETS):
-                for parcel in _fitting(known[at : at + OFFER_SECRETS]):
+            for at in range(0, len(all_secrets), OFFER_SECRETS):
+                for parcel in _pack_offers(all_secrets[at : at + OFFER_SECRETS]):
                     await self._send(parcel)
 
-    async def _accept(self, offer: courier.Offer) -> None:
+    async def _accept_secrets(self, offer: courier.Offer) -> None:
         try:
-            await asyncio.to_thread(self._worker.store.keep, offer.secrets)
+            await asyncio.to_thread(self._worker.store.merge, offer.secrets)
         except SecretError as error:
             self._log.write("error", "secret", {"problem": str(error)})
-        self._secrets_news.set()
+        self._secrets_changed.set()
 
-    async def _receive_visitors(self) -> None:
+    async def _open_console_sockets(self) -> None:
         """Open the sockets on which the console's users are authenticated. The console authenticates nobody itself."""
         from .visitors.console_socket import ConsoleSocket
         from .visitors.judge import Authenticator
         from .visitors.login_socket import LoginSocket
 
-        def complain(text: str) -> None:
+        def report_error(text: str) -> None:
             self._log.write("error", "internal-error", {"at": text})
 
-        judge = Authenticator(self._where, is_plain=self._settings.console.is_plain, complain=complain)
-        directories.make(self._where.console, 0o700)
+        authenticator = Authenticator(self._paths, is_plain=self._settings.console.is_plain, complain=report_error)
+        directories.make(self._paths.console, 0o700)
         # The directory's permissions keep other users out.
-        visited = listen(self._where.console_socket, 0o666, backlog=16)
-        asked = listen_for_group(self._where.door_socket, backlog=128)
+        console_listener = listen(self._paths.console_socket, 0o666, backlog=16)
+        login_listener = listen_for_group(self._paths.door_socket, backlog=128)
         console, login = (
-            ConsoleSocket(judge, self._where.manager_socket, complain),
-            LoginSocket(judge, self._settings, self._where),
+            ConsoleSocket(authenticator, self._paths.manager_socket, report_error),
+            LoginSocket(authenticator, self._settings, self._paths),
         )
-        self._doors = [
-            await asyncio.start_unix_server(console.connected, sock=visited),
-            await asyncio.start_unix_server(login.connected, sock=asked),
+        self._console_servers = [
+            await asyncio.start_unix_server(console.connected, sock=console_listener),
+            await asyncio.start_unix_server(login.connected, sock=login_listener),
         ]
 
-    async def _keep_console(self) -> None:
+    async def _maintain_console_files(self) -> None:
         """Keep the console's files up to date as secrets change and certificates age."""
         from quorate.host.arbiters.tls import TlsError
 
         from .console import ConsoleFiles  # Imported late, because certificates need a large library.
 
-        files = ConsoleFiles(self._settings, self._where, self._worker.store)
-        askers = LateGroup(self._where.door_socket, await asyncio.to_thread(group_id, GROUP))
-        told = ""
+        files = ConsoleFiles(self._settings, self._paths, self._worker.store)
+        socket_group = LateGroup(self._paths.door_socket, await asyncio.to_thread(group_id, GROUP))
+        last_error = ""
         while True:
-            askers.look()
-            self._secrets_news.clear()
+            socket_group.poll()
+            self._secrets_changed.clear()
             try:
-                if not await asyncio.to_thread(files.refresh) and self._makes_keys():
+                if not await asyncio.to_thread(files.refresh) and self._should_make_keys():
                     keys = await asyncio.to_thread(files.make_keys)
                     with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
                         await self._send(courier.Offer(secrets=keys))
                     continue
-                told = ""
+                last_error = ""
             except (OSError, ValueError, SecretError, TlsError) as error:
-                if str(error) != told:
-                    told = str(error)
-                    self._log.write("error", "cannot-start", {"error": f"the console: {told}"})
+                if str(error) != last_error:
+                    last_error = str(error)
+                    self._log.write("error", "cannot-start", {"error": f"the console: {last_error}"})
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._secrets_news.wait(), LOOK_SECONDS)
+                await asyncio.wait_for(self._secrets_changed.wait(), RENEWAL_POLL_SECONDS)
 
-    def _makes_keys(self) -> bool:
+    def _should_make_keys(self) -> bool:
         """Return whether this node should create the console keys.
 
         The member with the lowest name does so once all nodes have had time to offer existing keys. The others wait
@@ -298,14 +298,14 @@ class Courier:
         """
         if self._group is None or not self._open_requests.members:
             return False
-        waited = asyncio.get_running_loop().time() - self._viewed_at
+        waited = asyncio.get_running_loop().time() - self._last_view_at
         return waited > (OFFERS_SECONDS if min(self._open_requests.members) == self._group.node else 5 * OFFERS_SECONDS)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._programs += 1
+        self._client_count += 1
         try:
-            if self._programs <= _PROGRAMS_MAX:
-                request = await _told(reader)
+            if self._client_count <= _CLIENTS_MAX:
+                request = await _read_request(reader)
                 if is_allowed(PEER_REQUESTS, writer.get_extra_info("socket"), request.work):
                     data = courier.encode(await self._ask_nodes(request))
                 else:
@@ -316,54 +316,54 @@ class Courier:
             # The client disconnected, is too slow, or is of another release. It sees the connection close.
             pass
         finally:
-            self._programs -= 1
+            self._client_count -= 1
             writer.close()
 
-    async def _ask_nodes(self, errand: PeerRequest) -> PeerAnswers:
+    async def _ask_nodes(self, request: PeerRequest) -> PeerAnswers:
         # The engine may have just disconnected this process, which rejoins in a moment.
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_JOINING_SECONDS), self._news:
-                await self._news.wait_for(lambda: self._group is not None)
-        mine = self._group
-        if mine is None:
+            async with asyncio.timeout(_JOINING_SECONDS), self._state_changed:
+                await self._state_changed.wait_for(lambda: self._group is not None)
+        membership = self._group
+        if membership is None:
             return PeerAnswers(
                 problem="this node is not in the cluster yet (or no more); try again when `crm_mon -1` shows it"
             )
         key = secrets.token_hex(8)
         try:
-            asked = self._open_requests.begin(key, errand.nodes)
+            targets = self._open_requests.begin(key, request.nodes)
         except ValueError as error:
-            return PeerAnswers(node=mine.node, problem=str(error))
+            return PeerAnswers(node=membership.node, problem=str(error))
         problem = ""
         try:
-            if asked:
-                await self._send(courier.Ask(id=key, nodes=asked, work=errand.work))
-            async with asyncio.timeout(min(errand.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._news:
-                await self._news.wait_for(lambda: self._open_requests.is_complete(key))
+            if targets:
+                await self._send(courier.Ask(id=key, nodes=targets, work=request.work))
+            async with asyncio.timeout(min(request.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._state_changed:
+                await self._state_changed.wait_for(lambda: self._open_requests.is_complete(key))
         except TimeoutError:
             pass  # The result has an error for each node that did not answer.
         except group.GroupError as error:
             problem = str(error)
-        return PeerAnswers(node=mine.node, problem=problem, answers=self._open_requests.close(key))
+        return PeerAnswers(node=membership.node, problem=problem, answers=self._open_requests.close(key))
 
 
-async def _told(reader: asyncio.StreamReader) -> PeerRequest:
+async def _read_request(reader: asyncio.StreamReader) -> PeerRequest:
     """Read one request from a local client. Raises TimeoutError if it does not arrive completely in time."""
-    async with asyncio.timeout(_ERRAND_SECONDS):
-        return courier.decode_errand(await frames.read(reader, _ERRAND_BYTES_MAX))
+    async with asyncio.timeout(_REQUEST_SECONDS):
+        return courier.decode_request(await frames.read(reader, _REQUEST_BYTES_MAX))
 
 
-def _fitting(secrets_: list[Secret]) -> list[courier.Offer]:
+def _pack_offers(secrets_: list[Secret]) -> list[courier.Offer]:
     """Pack secrets into one offer if they fit into one message, and otherwise into one offer each."""
     together = courier.Offer(secrets=tuple(secrets_))
     if len(courier.encode(together)) <= courier.PIECE_BYTES:
         return [together]
-    return [courier.Offer(secrets=(each,)) for each in secrets_]
+    return [courier.Offer(secrets=(secret,)) for secret in secrets_]
 
 
-def run(chosen: settings.Settings, config: Path) -> int:
+def run(node_settings: settings.Settings, config: Path) -> int:
     """Run the service in a child of the supervisor. It exits when its parent does."""
-    where = places.places(chosen)
-    service = Courier(config, chosen, where, Log(chosen.node, "courier", chosen.log_file))
+    paths = places.places(node_settings)
+    service = PeerRpcService(config, node_settings, paths, Log(node_settings.node, "courier", node_settings.log_file))
     asyncio.run(service.run())
     return 0

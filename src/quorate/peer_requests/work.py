@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.kept_settings import bring_in_line, is_written
+from quorate.host.kept_settings import matches_agreed, update_config_file
 from quorate.host.places import PlaceError
 from quorate.host.secrets import SecretError, SecretStore
 from quorate.model.messages import courier
@@ -19,10 +19,10 @@ from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state.drills import KeepDrills
 from quorate.model.state.history import TakeFork
-from quorate.model.words import said_by
+from quorate.model.words import error_message
 from quorate.tools import drills
-from quorate.tools.changes.fitness import fitness
-from quorate.tools.changes.leave import see_out
+from quorate.tools.changes.fitness import check_fitness
+from quorate.tools.changes.leave import remove_leaving_node
 from quorate.tools.doctor import gathering
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history.book import take_fork
@@ -43,7 +43,7 @@ class Worker:
         try:
             data = courier.encode(self._do(work))
         except (SecretError, MaskError, SettingsError, OSError, UnicodeError) as error:
-            return courier.refusal(said_by(error))
+            return courier.refusal(error_message(error))
         except CommandFailed as failure:
             return courier.NodeAnswer(problem=failure.message)
         if len(data) > courier.ANSWER_BYTES_MAX:
@@ -53,7 +53,7 @@ class Worker:
     def _do(self, work: courier.Work) -> object:
         match work:
             case courier.KeepSecrets():
-                return self.store.keep(work.secrets)
+                return self.store.merge(work.secrets)
             case courier.ReadSecret():
                 return self.store.get(work.resource, work.parameter)
             case courier.AllSecrets():
@@ -61,19 +61,19 @@ class Worker:
             case courier.Collect():
                 return material.collect(str(self._config), work, execute)
             case courier.Examine():
-                return gathering.examined(self._config)
+                return gathering.examine_for_peer(self._config)
             case Fit():
                 return self._fitness(work.agreed)
             case SeeOut():
-                return see_out(self._config, work.node, work.force)
+                return remove_leaving_node(self._config, work.node, work.force)
             case Follow():
-                return bring_in_line(self._config, work.agreed)
+                return update_config_file(self._config, work.agreed)
             case CouldStart():
                 from .readiness import could_start  # Imported late, because it loads the scheduler.
 
                 return could_start(work, read_settings(self._config), self.store)
             case KeepDrills():
-                drills.keep(read_settings(self._config).state_dir, work.news)
+                drills.store_update(read_settings(self._config).state_dir, work.news)
                 return True
             case TakeFork():
                 return take_fork(Path(read_settings(self._config).state_dir), work)
@@ -84,9 +84,9 @@ class Worker:
         A node writes its settings file shortly after the cluster has agreed. Until then the file is merely out of date,
         not edited by hand.
         """
-        found = fitness(self._config, agreed)
+        result = check_fitness(self._config, agreed)
         try:
-            is_behind = found.file is not None and is_written(read_settings(self._config))
+            is_behind = result.file is not None and matches_agreed(read_settings(self._config))
         except (PlaceError, SettingsError):
             is_behind = False
-        return msgspec.structs.replace(found, is_behind=is_behind)
+        return msgspec.structs.replace(result, is_behind=is_behind)

@@ -23,8 +23,8 @@ from .services import (
     AgentFaults,
     SimulatedAgents,
     SimulatedResult,
-    hear,
-    whom_to_follow,
+    apply_notification,
+    node_to_follow,
 )
 from .world import World
 
@@ -39,9 +39,9 @@ class AgentNode(Protocol):
 
     @property
     def wall(self) -> int: ...
-    def learns(self, event: ev.Outer) -> None: ...
-    def learns_later(self, delay: int, event: ev.Event) -> None: ...
-    def give_score(self, effect: fx.RunAgent, score: str | None) -> None: ...
+    def deliver(self, event: ev.Outer) -> None: ...
+    def deliver_later(self, delay: int, event: ev.Event) -> None: ...
+    def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None: ...
     def set_attribute(self, purpose: str, name: str, value: str | None) -> None: ...
 
 
@@ -55,40 +55,40 @@ class AgentSurroundings(Protocol):
     def chance(self, probability: float) -> bool: ...
     def between(self, low: int, high: int) -> int: ...
     def notify(self, event: Callable[[Observer], None]) -> None: ...
-    def moves(self, source: str, target: str, resource: str) -> None: ...
-    def dies(self, node: str, resource: str) -> None: ...
+    def migrate_service(self, source: str, target: str, resource: str) -> None: ...
+    def crash_service(self, node: str, resource: str) -> None: ...
 
 
 class SimulatedRunner:
     """The agents of one node. Their results and durations come from `SimulatedAgents`."""
 
-    def __init__(self, node: AgentNode, around: AgentSurroundings) -> None:
-        self._node, self._around = node, around
+    def __init__(self, node: AgentNode, cluster: AgentSurroundings) -> None:
+        self._node, self._around = node, cluster
         self._machine, self._name = node.machine, node.machine.name
 
     def run(self, effect: fx.RunAgent) -> None:
-        around, machine = self._around, self._machine
-        outcome = around.agents.outcome(self._name, effect, machine.services.get(effect.resource))
+        cluster, machine = self._around, self._machine
+        outcome = cluster.agents.outcome(self._name, effect, machine.services.get(effect.resource))
         running = self._begin(effect)
-        around.notify(lambda observer: observer.begins(self._name, effect))
+        cluster.notify(lambda observer: observer.on_action_started(self._name, effect))
         if effect.operation == "start" and outcome.rc == 0 and effect.resource not in machine.services:
-            life = RunningService(
-                since=around.world.now, agent=effect.agent, parameters=effect.parameters, is_whole=False
+            service = RunningService(
+                since=cluster.world.now, agent=effect.agent, parameters=effect.parameters, is_fully_started=False
             )
-            life.follows = whom_to_follow(self._name, effect.meta)
-            machine.services[effect.resource] = life
-            around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
+            service.follows = node_to_follow(self._name, effect.meta)
+            machine.services[effect.resource] = service
+            cluster.notify(lambda observer: observer.on_service_started(self._name, effect.resource))
         elif effect.operation == "promote" and outcome.rc == 0:
             machine.services[effect.resource].is_promoted = True
-            around.notify(lambda observer: observer.promoted(self._name, effect.resource))
+            cluster.notify(lambda observer: observer.on_promoted(self._name, effect.resource))
         timeout = effect.timeout_ms * MILLISECOND
         boot = machine.boot
-        around.world.after(min(outcome.ns, timeout), lambda: self._ends(effect, running, boot, outcome))
+        cluster.world.after(min(outcome.ns, timeout), lambda: self._on_action_end(effect, running, boot, outcome))
 
     def end_orphans(self) -> None:
         """Kill the actions that an earlier manager process has left running."""
         for running in list(self._machine.agents.values()):
-            self._cut_short(running)
+            self._interrupt(running)
 
     def _begin(self, effect: fx.RunAgent) -> RunningAction:
         now, run = self._around.world.now, self._node.manager_process.run
@@ -101,86 +101,86 @@ class SimulatedRunner:
     def _is_current(self, running: RunningAction, boot: int) -> bool:
         return self._machine.is_on and self._machine.boot == boot and self._machine.agents.get(running.key) is running
 
-    def _ends(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
+    def _on_action_end(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
         if not self._is_current(running, boot):
             return
         timed_out = outcome.ns > effect.timeout_ms * MILLISECOND
         if timed_out:
-            self._cut_short(running)
+            self._interrupt(running)
         else:
             del self._machine.agents[running.key]
             if outcome.rc in (OCF_OK, OCF_PROMOTED):
-                self._has_done(effect)
+                self._apply_success(effect)
         rc = 1 if timed_out else outcome.rc
         if rc == 0 and effect.operation in MIGRATIONS and effect.resource not in self._machine.services:
             rc = 0 if effect.operation == "migrate_to" else 1
-        self._around.notify(lambda observer: observer.ended(self._name, effect, rc))
-        self._tell_end(running, rc, timed_out)
+        self._around.notify(lambda observer: observer.on_action_finished(self._name, effect, rc))
+        self._report_end(running, rc, timed_out)
 
-    def _tell_end(self, running: RunningAction, rc: int, timed_out: bool) -> None:
+    def _report_end(self, running: RunningAction, rc: int, timed_out: bool) -> None:
         """Report the end of an action to the manager process that started it, if that process is still running."""
         if self._node.manager_process.run == running.manager_run:
-            self._node.learns(self._describe_end(running, rc, timed_out))
+            self._node.deliver(self._exit_event(running, rc, timed_out))
 
-    def _describe_end(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
+    def _exit_event(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
         took_ms = (self._around.world.now - running.began_at) // MILLISECOND
         return ev.AgentExited(
             key=running.key, rc=rc, timed_out=timed_out, started_at=self._node.wall, execution_ms=took_ms
         )
 
-    def _has_done(self, effect: fx.RunAgent) -> None:
+    def _apply_success(self, effect: fx.RunAgent) -> None:
         """Apply the effect of a successful action to the machine."""
-        lives, resource = self._machine.services, effect.resource
-        life = lives.get(resource)
+        services, resource = self._machine.services, effect.resource
+        service = services.get(resource)
         match effect.operation:
             case "stop":
-                if lives.pop(resource, None) is not None:
-                    self._around.notify(lambda observer: observer.ended_life(self._name, resource))
-                    if life is not None and self._around.agents.kind(resource, life.agent).is_promotable:
-                        self._node.give_score(effect, None)
+                if services.pop(resource, None) is not None:
+                    self._around.notify(lambda observer: observer.on_service_stopped(self._name, resource))
+                    if service is not None and self._around.agents.kind(resource, service.agent).is_promotable:
+                        self._node.set_promotion_score(effect, None)
                 return
             case "migrate_to":
-                self._around.moves(self._name, effect.meta.get("migrate_target", ""), resource)
+                self._around.migrate_service(self._name, effect.meta.get("migrate_target", ""), resource)
                 return
-        if life is None:
+        if service is None:
             return
-        kind = self._around.agents.kind(resource, life.agent)
+        kind = self._around.agents.kind(resource, service.agent)
         match effect.operation:
             case "start":
-                life.is_whole = True
+                service.is_fully_started = True
                 if kind.is_flaky:
-                    self._around.dies(self._name, resource)
+                    self._around.crash_service(self._name, resource)
                     return
             case "demote":
-                life.is_promoted = False
+                service.is_promoted = False
             case "reload" | "reload-agent":
-                life.parameters = effect.parameters
+                service.parameters = effect.parameters
             case "notify":
-                hear(life, self._name, effect.meta)
+                apply_notification(service, self._name, effect.meta)
                 return
             case "monitor" if kind.writes:
-                self._write(f"{effect.resource.partition(':')[0]}-seen", kind.writes)
+                self._write_attribute(f"{effect.resource.partition(':')[0]}-seen", kind.writes)
         if kind.is_promotable:
-            self._node.give_score(effect, PROMOTED_SCORE if life.is_promoted else REPLICA_SCORE)
+            self._node.set_promotion_score(effect, PROMOTED_SCORE if service.is_promoted else REPLICA_SCORE)
 
-    def _cut_short(self, running: RunningAction) -> None:
+    def _interrupt(self, running: RunningAction) -> None:
         """Kill an action midway. Whether it has done its work is decided at random."""
         self._machine.agents.pop(running.key, None)
-        life = self._machine.services.get(running.resource)
-        if life is None or not self._around.chance(0.5):
+        service = self._machine.services.get(running.resource)
+        if service is None or not self._around.chance(0.5):
             return
         if running.operation in ("start", "stop"):
             del self._machine.services[running.resource]
-            self._around.notify(lambda observer: observer.ended_life(self._name, running.resource))
+            self._around.notify(lambda observer: observer.on_service_stopped(self._name, running.resource))
         elif running.operation in ("promote", "demote"):
-            life.is_promoted = False
+            service.is_promoted = False
 
     def kill(self, key: str) -> None:
         running = self._machine.agents.get(key)
         if running is not None:
-            self._cut_short(running)
-            self._node.learns_later(MILLISECOND, ev.AgentExited(key=key, rc=1, killed=True))
+            self._interrupt(running)
+            self._node.deliver_later(MILLISECOND, ev.AgentExited(key=key, rc=1, killed=True))
 
-    def _write(self, name: str, how: str) -> None:
+    def _write_attribute(self, name: str, mode: str) -> None:
         """Set an attribute as `attrd_updater` does, even if it already has this value."""
-        self._node.set_attribute("written", name, "yes" if how == "same" else str(self._node.wall))
+        self._node.set_attribute("written", name, "yes" if mode == "same" else str(self._node.wall))

@@ -22,7 +22,7 @@ from quorate.model.ids import MILLISECOND
 
 from .world import World
 
-Answered = Callable[[ArbiterAnswer], None]
+AnswerCallback = Callable[[ArbiterAnswer], None]
 
 
 class ArbiterModel(msgspec.Struct):
@@ -64,7 +64,7 @@ class ArbiterModel(msgspec.Struct):
     def answer(self, question: Question, node: str, now: int) -> ArbiterAnswer:
         """Execute a request that has reached the arbiter, and return the answer."""
 
-        def told(verdict: Verdict) -> ArbiterAnswer:
+        def reply(verdict: Verdict) -> ArbiterAnswer:
             return ArbiterAnswer(
                 arbiter=question.arbiter,
                 key=question.key,
@@ -76,44 +76,46 @@ class ArbiterModel(msgspec.Struct):
             )
 
         if self.arbiter.nature is Nature.VETO:
-            return told(self.says.get(node, Verdict.CLEAR))
-        own = self.clock(now)
-        live = self.holder != "" and own < self.until
+            return reply(self.says.get(node, Verdict.CLEAR))
+        local_now = self.clock(now)
+        live = self.holder != "" and local_now < self.until
         if question.operation is Operation.LOOK:
-            return told(Verdict.HELD if live else Verdict.FREE)
-        is_shown = (self.holder, self.token) == (question.holder, question.token)
+            return reply(Verdict.HELD if live else Verdict.FREE)
+        matches_grant = (self.holder, self.token) == (question.holder, question.token)
         if question.operation is Operation.RELEASE:
-            if is_shown:
-                self.until = min(self.until, own)
-            return told(Verdict.HELD if live and not is_shown else Verdict.FREE)
+            if matches_grant:
+                self.until = min(self.until, local_now)
+            return reply(Verdict.HELD if live and not matches_grant else Verdict.FREE)
         if (question.lineage, question.epoch) < (self.lineage, self.epoch):
-            return told(Verdict.STALE)
-        if live and (self.holder != question.holder or (question.operation is Operation.RENEW and not is_shown)):
-            return told(Verdict.HELD)
+            return reply(Verdict.STALE)
+        if live and (self.holder != question.holder or (question.operation is Operation.RENEW and not matches_grant)):
+            return reply(Verdict.HELD)
         if question.operation is Operation.RENEW and not live:
-            return told(Verdict.FREE)
-        if not live and own < self.closed_until:
-            return told(Verdict.HELD)
+            return reply(Verdict.FREE)
+        if not live and local_now < self.closed_until:
+            return reply(Verdict.HELD)
         if question.operation is Operation.ACQUIRE:
             self.token = self.last_token = max(self.token, self.last_token) + 1
         self.holder, self.epoch, self.lineage = question.holder, question.epoch, question.lineage
-        self.until = max(self.until, own + question.lease_ms * MILLISECOND)
+        self.until = max(self.until, local_now + question.lease_ms * MILLISECOND)
         self.longest_ms = max(self.longest_ms, question.lease_ms)
-        return told(Verdict.GRANTED)
+        return reply(Verdict.GRANTED)
 
 
 class Arbiters:
     """The arbiters outside a cluster, and the simulated transport of requests and answers."""
 
-    def __init__(self, world: World, arbiters: tuple[Arbiter, ...], granted: Callable[[Arbiter, str], None]) -> None:
+    def __init__(self, world: World, arbiters: tuple[Arbiter, ...], on_granted: Callable[[Arbiter, str], None]) -> None:
         self._world = world
-        self._luck = world.stream("arbiters")
-        self._granted = granted
+        self._rng = world.stream("arbiters")
+        self._on_granted = on_granted
         # By name. A later location of an arbiter has a number appended to the name.
         self.models: dict[str, ArbiterModel] = {}
         self.shares_tokens = False  # Other clusters draw tokens from the same counter, so the tokens jump.
         self.grants = 0
-        self.words: set[str] = set()  # The nodes whose failover an operator has decided on. Never iterated.
+        self.operator_decisions: set[str] = (
+            set()
+        )  # The nodes whose failover an operator has decided on. Never iterated.
         self.build(arbiters)
 
     def build(self, arbiters: Iterable[Arbiter]) -> None:
@@ -125,7 +127,7 @@ class Arbiters:
     def add(self, arbiter: Arbiter) -> None:
         """Add the model of an arbiter. An arbiter that only delays a failover needs none."""
         if arbiter.nature is not Nature.POSTPONE:
-            self.models[arbiter.name] = ArbiterModel(arbiter=arbiter, rate=self._luck.choice((-10_000, 0, 10_000)))
+            self.models[arbiter.name] = ArbiterModel(arbiter=arbiter, rate=self._rng.choice((-10_000, 0, 10_000)))
 
     @property
     def voting(self) -> list[ArbiterModel]:
@@ -141,42 +143,42 @@ class Arbiters:
         """
         name = arbiter.name.removesuffix(COMING)
         for model in (self.models.get(name), *self.models.values()):
-            if model is not None and model.arbiter.is_one_with(arbiter):
+            if model is not None and model.arbiter.is_same_party(arbiter):
                 return model
         self.add(
             msgspec.structs.replace(arbiter, name=f"{name}-{len(self.models) + 1}" if name in self.models else name)
         )
         return self.model_of(arbiter)
 
-    def ask(self, node: str, question: Question, answered: Answered) -> None:
+    def ask(self, node: str, question: Question, on_answer: AnswerCallback) -> None:
         assert question.party is not None
         model = self.model_of(question.party)
         clock, timeout = self._world, model.arbiter.timeout_ms * MILLISECOND
         silent = ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail="no answer")
-        there = self._luck.randint(1, 20) * MILLISECOND + model.slow_ns // 2
-        back = self._luck.randint(1, 20) * MILLISECOND + model.slow_ns - model.slow_ns // 2
+        request_ns = self._rng.randint(1, 20) * MILLISECOND + model.slow_ns // 2
+        reply_ns = self._rng.randint(1, 20) * MILLISECOND + model.slow_ns - model.slow_ns // 2
         if model.is_down or node in model.cut:
-            clock.after(timeout, lambda: answered(silent))
+            clock.after(timeout, lambda: on_answer(silent))
             return
 
-        def arrives() -> None:
+        def on_arrival() -> None:
             if model.is_down or node in model.cut:
                 return
-            answer = self._carried_out(model, question, node)
-            if there + back < timeout:
-                clock.after(back, lambda: answered(answer if node not in model.cut else silent))
+            answer = self._execute(model, question, node)
+            if request_ns + reply_ns < timeout:
+                clock.after(reply_ns, lambda: on_answer(answer if node not in model.cut else silent))
 
-        clock.after(there, arrives)
-        if there + back >= timeout:
-            clock.after(timeout, lambda: answered(silent))
+        clock.after(request_ns, on_arrival)
+        if request_ns + reply_ns >= timeout:
+            clock.after(timeout, lambda: on_answer(silent))
 
-    def _carried_out(self, model: ArbiterModel, question: Question, node: str) -> ArbiterAnswer:
+    def _execute(self, model: ArbiterModel, question: Question, node: str) -> ArbiterAnswer:
         before = model.holder
         if self.shares_tokens and question.operation is Operation.ACQUIRE:
-            model.last_token += self._luck.choice((0, 0, 1, 5))
+            model.last_token += self._rng.choice((0, 0, 1, 5))
         answer = model.answer(question, node, self._world.now)
         if answer.verdict is Verdict.GRANTED and before != node:
             self.grants += 1
             self._world.note(model.arbiter.name, f"grants to {node} (token {model.token})")
-            self._granted(model.arbiter, node)
+            self._on_granted(model.arbiter, node)
         return answer

@@ -18,7 +18,7 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Question
 from quorate.model.entries import Position
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.model.messages import protocol
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.settings import Settings
 from quorate.model.state import optional_parts
 
@@ -54,7 +54,7 @@ class FenceDevice(msgspec.Struct):
 def settings_of_nodes(settings: Settings) -> list[ManagerConfiguration]:
     """Return the configuration of each node's manager, from one quorate.toml."""
     return [
-        ManagerConfiguration.of(msgspec.structs.replace(settings, node=node.name), "simulated")
+        ManagerConfiguration.from_settings(msgspec.structs.replace(settings, node=node.name), "simulated")
         for node in settings.nodes
     ]
 
@@ -74,10 +74,10 @@ class SimulatedCluster:
         engine: MakeEngine = ViewsEngines,
     ) -> None:
         self.world = world
-        self._luck = world.stream("agents")
+        self._rng = world.stream("agents")
         self.network = Network(world, links)
         self.engine = engine(world, self.network, settings[0])
-        self.arbiters = Arbiters(world, settings[0].arbiters, self._granted)
+        self.arbiters = Arbiters(world, settings[0].arbiters, self._on_granted)
         self.agents = SimulatedAgents(self.between)
         self.agent_faults = AgentFaults()
         self.devices: dict[str, FenceDevice] = {}
@@ -88,13 +88,13 @@ class SimulatedCluster:
         self.observers: list[Observer] = []
         self.broken_parts: set[str] = set()  # Optional parts into which a test has injected a fault.
         self._serial = 0
-        self._asked: dict[int, Callable[[protocol.Answer], None]] = {}
+        self._answer_callbacks: dict[int, Callable[[protocol.Answer], None]] = {}
         self._machines: dict[str, SimulatedMachine] = {}  # Includes those that were removed from `nodes`.
         self.nodes: dict[str, SimulatedNode] = {}
         self.remotes: dict[str, SimulatedRemote] = {}
         self.calls = RemoteCalls(self)
-        for each in settings:
-            disk = self.add(each).machine.disk
+        for node_settings in settings:
+            disk = self.add(node_settings).machine.disk
             if cib is not None:
                 disk.cib, disk.position = cib, Position(1, 0)
                 disk.promised = disk.lineage = 1
@@ -103,9 +103,9 @@ class SimulatedCluster:
         """Add a machine that is off and has an empty disk. Its boot ids differ from those of any earlier machine with
         this name.
         """
-        former = self._machines.get(settings.node)
+        previous = self._machines.get(settings.node)
         machine = SimulatedMachine(
-            name=settings.node, id=settings.node_id, boot=former.boot if former is not None else 0
+            name=settings.node, id=settings.node_id, boot=previous.boot if previous is not None else 0
         )
         self._machines[settings.node] = machine
         node = self.nodes[settings.node] = self.engine.node(machine, self, settings)
@@ -130,7 +130,7 @@ class SimulatedCluster:
         self.engine.wires_changed()
 
     @property
-    def places(self) -> dict[str, SimulatedNode]:
+    def all_nodes(self) -> dict[str, SimulatedNode]:
         """All nodes that can run a service: cluster members and remote nodes."""
         return {**self.nodes, **self.remotes}
 
@@ -144,76 +144,76 @@ class SimulatedCluster:
 
     def chance(self, probability: float) -> bool:
         """Return True with the given probability."""
-        return probability > 0 and self._luck.random() < probability
+        return probability > 0 and self._rng.random() < probability
 
     def between(self, low: int, high: int) -> int:
         """Return a random integer from `low` to `high`, inclusive."""
-        return low + int(self._luck.random() * (high - low + 1))
+        return low + int(self._rng.random() * (high - low + 1))
 
-    def ask_arbiter(self, node: str, question: Question, answered: Callable[[ArbiterAnswer], None]) -> None:
-        self.arbiters.ask(node, question, answered)
+    def ask_arbiter(self, node: str, question: Question, on_answer: Callable[[ArbiterAnswer], None]) -> None:
+        self.arbiters.ask(node, question, on_answer)
 
     def refuse(self, node: str) -> None:
         """Make the node's kernel refuse heartbeats, until a process listens for them again or the node loses power."""
         refusing, boot = self.nodes[node], self.nodes[node].machine.boot
 
-        def answer() -> None:
+        def send_refusals() -> None:
             if not refusing.machine.is_on or refusing.machine.boot != boot or refusing.takes_heartbeats:
                 return
             for other in self.nodes.values():
-                ways = ((refusing.id, other.id), (other.id, refusing.id))
+                directions = ((refusing.id, other.id), (other.id, refusing.id))
                 if (
                     other is not refusing
                     and other.machine.is_on
-                    and all(self.network.unreachable_since(*way) is None for way in ways)
+                    and all(self.network.unreachable_since(*direction) is None for direction in directions)
                 ):
-                    other.is_refused(NodeId(refusing.id))
-            self.world.after(REFUSAL_NS, answer)
+                    other.report_refused(NodeId(refusing.id))
+            self.world.after(REFUSAL_NS, send_refusals)
 
-        self.world.after(REFUSAL_NS, answer)
+        self.world.after(REFUSAL_NS, send_refusals)
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
         """Run a fence agent on the node `by`, and call `done` with its exit code."""
         device = self.devices.get(effect.device) or self.devices.setdefault(effect.device, FenceDevice())
         action = effect.action
-        given = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
-        target = self.outlets.get(given) or as_known(given, self.places)  # The device ignores case.
+        plug = effect.parameters.get("port") or effect.parameters.get("nodename") or ""
+        target = self.outlets.get(plug) or canonical_name(plug, self.all_nodes)  # The device ignores case.
         if action not in ("off", "reboot", "on"):
-            is_off = action == "status" and target in self.places and not self.places[target].machine.is_on
+            is_off = action == "status" and target in self.all_nodes and not self.all_nodes[target].machine.is_on
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
             return
-        self.notify(lambda observer: observer.fences(by, effect, target))
+        self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
         if self.chance(device.hang):
             self.world.after(effect.timeout_ms * MILLISECOND, lambda: done(124))
             return
-        fails, lies, ordered = self.chance(device.fail), self.chance(device.lie), self.world.now
+        fails, lies, requested_at = self.chance(device.fail), self.chance(device.lie), self.world.now
 
-        def act() -> None:
-            node = self.places.get(target)
+        def execute() -> None:
+            node = self.all_nodes.get(target)
             if node is None or fails:
                 done(1)
                 return
             self.world.note(
                 "device", f"{action} {target} for {by}{' (nothing happens)' if device.feigns or lies else ''}"
             )
-            self._switch(by, node, action, ordered, lies=device.feigns or lies)
+            self._switch(by, node, action, requested_at, lies=device.feigns or lies)
             done(0)
 
-        self.world.after(self.between(*device.ns), act)
+        self.world.after(self.between(*device.ns), execute)
 
-    def _switch(self, by: str, node: SimulatedNode, action: str, ordered: int, *, lies: bool) -> None:
+    def _switch(self, by: str, node: SimulatedNode, action: str, requested_at: int, *, lies: bool) -> None:
         """Execute the request of a fence agent: "off", "on" or "reboot"."""
-        self.notify(lambda observer: observer.switches(by, node.name))
+        self.notify(lambda observer: observer.on_fence_executed(by, node.name))
         if lies:
-            node.machine.lied_about = True
+            node.machine.is_falsely_fenced = True
             return
         if action != "on":
-            self.notify(lambda observer: observer.takes_power(by, node.name, ordered))
+            self.notify(lambda observer: observer.on_fence_power_off(by, node.name, requested_at))
             node.power_off()
         if action != "off":
             self.world.after(self.between(*BOOT_NS), node.boot)
 
-    def listed(self, device: str) -> str:
+    def list_output(self, device: str) -> str:
         """Return the nodes that a fence device knows, as its agent prints them."""
         return "\n".join(self.nodes)
 
@@ -223,9 +223,9 @@ class SimulatedCluster:
     def hang_up(self, node: SimulatedNode) -> None:
         """Close the connections from a manager that has exited to its remote nodes."""
         if node.machine.is_on:
-            self.calls.closed_by(node)
+            self.calls.on_process_died(node)
         else:
-            self.calls.fell_silent(node)
+            self.calls.on_unreachable(node)
 
     def notify(self, event: Callable[[Observer], None]) -> None:
         """Deliver an event to the trace, and then to each observer."""
@@ -240,40 +240,40 @@ class SimulatedCluster:
                 raise Violation(
                     "part-disabled", f"{node} has disabled its {effect.fields['part']}: {effect.fields['error']}"
                 )
-            self.notify(lambda observer: observer.reported(node, effect))
+            self.notify(lambda observer: observer.on_report(node, effect))
         elif isinstance(effect, (fx.RunAgent, fx.RunFenceAgent)):
-            self.notify(lambda observer: observer.orders(node, effect))
+            self.notify(lambda observer: observer.on_agent_requested(node, effect))
 
     def excuse(self, *nodes: str) -> None:
         """Notify the observers that these nodes have a fault for which they may be fenced. Without names, this applies
         to all nodes.
         """
-        self.notify(lambda observer: observer.troubled(nodes or tuple(self.nodes)))
+        self.notify(lambda observer: observer.on_fault(nodes or tuple(self.nodes)))
 
-    def _granted(self, arbiter: Arbiter, holder: str) -> None:
-        self.notify(lambda observer: observer.granted(arbiter, holder))
+    def _on_granted(self, arbiter: Arbiter, holder: str) -> None:
+        self.notify(lambda observer: observer.on_granted(arbiter, holder))
 
-    def moves(self, source: str, target: str, resource: str) -> None:
+    def migrate_service(self, source: str, target: str, resource: str) -> None:
         """Live-migrate a guest: it runs on the source and then on the target, never on both."""
-        node = self.places.get(target)
-        life = self.places[source].machine.services.pop(resource, None)
-        if life is None:
+        node = self.all_nodes.get(target)
+        service = self.all_nodes[source].machine.services.pop(resource, None)
+        if service is None:
             return
-        self.notify(lambda observer: observer.ended_life(source, resource))
+        self.notify(lambda observer: observer.on_service_stopped(source, resource))
         if node is not None and node.machine.is_on:
-            life.since = self.world.now
-            node.machine.services[resource] = life
-            self.notify(lambda observer: observer.came_to_life(target, resource))
+            service.since = self.world.now
+            node.machine.services[resource] = service
+            self.notify(lambda observer: observer.on_service_started(target, resource))
 
-    def dies(self, node: str, resource: str) -> None:
+    def crash_service(self, node: str, resource: str) -> None:
         """Make a service crash."""
-        if self.places[node].machine.services.pop(resource, None) is not None:
-            self.notify(lambda observer: observer.died(node, resource))
-            self.notify(lambda observer: observer.ended_life(node, resource))
+        if self.all_nodes[node].machine.services.pop(resource, None) is not None:
+            self.notify(lambda observer: observer.on_service_died(node, resource))
+            self.notify(lambda observer: observer.on_service_stopped(node, resource))
 
     def owners(self, resource: str) -> list[str]:
         """Return the nodes on which a resource instance is really running."""
-        return [name for name, node in self.places.items() if resource in node.machine.services]
+        return [name for name, node in self.all_nodes.items() if resource in node.machine.services]
 
     def new_request(self, purpose: str) -> tuple[int, str]:
         """Return a new serial number and id for a client request."""
@@ -281,13 +281,13 @@ class SimulatedCluster:
         return self._serial, f"{purpose}-{self._serial}"
 
     def ask(
-        self, node: str, request: protocol.Request, answered: Callable[[protocol.Answer], None] | None = None
+        self, node: str, request: protocol.Request, on_answer: Callable[[protocol.Answer], None] | None = None
     ) -> None:
-        if answered is not None:
-            self._asked[request.serial] = answered
+        if on_answer is not None:
+            self._answer_callbacks[request.serial] = on_answer
         self.nodes[node].ask(1, request)
 
-    def answered(self, answer: protocol.Answer) -> None:
-        heard = self._asked.pop(getattr(answer, "serial", 0), None)
-        if heard is not None:
-            heard(answer)
+    def on_answer(self, answer: protocol.Answer) -> None:
+        callback = self._answer_callbacks.pop(getattr(answer, "serial", 0), None)
+        if callback is not None:
+            callback(answer)

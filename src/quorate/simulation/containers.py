@@ -16,7 +16,7 @@ from quorate.model.cib.document import Element
 from .ground_truth import SimulatedMachine
 from .observers import Observer
 from .remotes import SimulatedRemote
-from .services import plain
+from .services import primitive_id
 from .world import Violation
 
 if TYPE_CHECKING:
@@ -41,25 +41,25 @@ class ContainerNode(SimulatedRemote, Observer):
 
     def kill_daemon(self) -> None:
         for host in self._cluster.owners(self.container):
-            self._cluster.dies(host, self.container)
+            self._cluster.crash_service(host, self.container)
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
-        if node == self.name and plain(effect.resource) != self._inside:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
+        if node == self.name and primitive_id(effect.resource) != self._inside:
             raise Violation(
                 "stray-in-container",
                 f"{effect.resource} {effect.operation} runs in {node}, which is for {self._inside}",
             )
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         if resource == self.container:
             self.boot()
 
-    def ended_life(self, node: str, resource: str) -> None:
+    def on_service_stopped(self, node: str, resource: str) -> None:
         if resource == self.container and not self._cluster.owners(self.container):
-            self._cluster.calls.closed_by(self)  # The host's kernel is alive, and closes the connection.
+            self._cluster.calls.on_process_died(self)  # The host's kernel is alive, and closes the connection.
             self._vanish()
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         if node != self.name and not self._cluster.owners(self.container):
             self._vanish()
 
@@ -70,18 +70,18 @@ class ContainerNode(SimulatedRemote, Observer):
 
 def add_containers(cluster: SimulatedCluster, configuration: Element) -> list[ContainerNode]:
     """Add a guest node for each container of the bundles that contain a primitive. None of them is running yet."""
-    found = [
+    guests = [
         ContainerNode(name, container, inside.get("id", ""), cluster)
-        for bundle in bundles.filled(configuration)
+        for bundle in bundles.with_primitive(configuration)
         for inside in bundle.iterchildren("primitive")
         for container, name in bundles.containers_of(bundle).items()
     ]
-    for each in found:
-        cluster.remotes[each.name] = each
-    cluster.observers += found
-    return found
+    for guest in guests:
+        cluster.remotes[guest.name] = guest
+    cluster.observers += guests
+    return guests
 
 
-def machines(cluster: SimulatedCluster) -> int:
+def machine_count(cluster: SimulatedCluster) -> int:
     """Return the number of nodes that can run a service outside a bundle."""
-    return sum(not isinstance(each, ContainerNode) for each in cluster.places.values())
+    return sum(not isinstance(node, ContainerNode) for node in cluster.all_nodes.values())

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from quorate.model.cib.bundles import nodes_of
-from quorate.simulation.services import kind_of, plain
+from quorate.simulation.services import kind_of, primitive_id
 
 SOON_MS = 10_000  # A start that takes longer counts as slow.
 TRUE = frozenset({"true", "on", "yes", "y", "1"})
@@ -32,13 +32,13 @@ class Expected(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def meta_of(element: Any) -> dict[str, str]:
-    found: dict[str, str] = {}
+    meta: dict[str, str] = {}
     for pair in element.iterfind("meta_attributes/nvpair"):
-        found.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return found
+        meta.setdefault(pair.get("name", ""), pair.get("value", ""))
+    return meta
 
 
-def is_hopeless(agent: str) -> bool:
+def always_fails(agent: str) -> bool:
     """Return whether an agent's service never runs for long, wherever it is started."""
     kind = kind_of(agent)
     return bool(kind.always_fails) or kind.is_flaky
@@ -50,49 +50,55 @@ def returns_soon(configuration: Any, resource: str) -> bool:
     It does not if its failures wait for an operator or its start is slow. This is read from the configuration, so it
     holds under any resource name.
     """
-    found = next(
-        (each for each in configuration.iterfind("resources//primitive") if each.get("id") == plain(resource)), None
+    primitive = next(
+        (
+            candidate
+            for candidate in configuration.iterfind("resources//primitive")
+            if candidate.get("id") == primitive_id(resource)
+        ),
+        None,
     )
-    if found is None or kind_of(found.get("type")).ms.get("start", 0) > SOON_MS:
+    if primitive is None or kind_of(primitive.get("type")).ms.get("start", 0) > SOON_MS:
         return False
-    return all(operation.get("on-fail") != "block" for operation in found.iterfind("operations/op"))
+    return all(operation.get("on-fail") != "block" for operation in primitive.iterfind("operations/op"))
 
 
-def left_alone(configuration: Any) -> bool:
+def has_unmanaged(configuration: Any) -> bool:
     """Return whether anything is in maintenance mode or unmanaged."""
     pairs = configuration.iter("nvpair")
-    asked = {(pair.get("name"), (pair.get("value") or "").lower() in TRUE) for pair in pairs}
-    return bool(asked & {("maintenance", True), ("maintenance-mode", True), ("is-managed", False)})
+    flags = {(pair.get("name"), (pair.get("value") or "").lower() in TRUE) for pair in pairs}
+    return bool(flags & {("maintenance", True), ("maintenance-mode", True), ("is-managed", False)})
 
 
 def is_in_standby(configuration: Any, node: str) -> bool:
     values = configuration.xpath(
         "nodes/node[@uname=$node]/instance_attributes/nvpair[@name='standby']/@value", node=node
     )
-    return any(each.lower() in TRUE for each in values)
+    return any(value.lower() in TRUE for value in values)
 
 
 def is_granted(configuration: Any, ticket: str) -> bool:
     """Return whether a ticket is granted, according to the status section of the same CIB."""
     states = configuration.getparent().iterfind("status/tickets/ticket_state")
     return any(
-        each.get("id") == ticket and each.get("granted") == "true" and each.get("standby") != "true" for each in states
+        state.get("id") == ticket and state.get("granted") == "true" and state.get("standby") != "true"
+        for state in states
     )
 
 
-def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
+def expected_resources(configuration: Any, nodes: int) -> dict[str, Expected]:
     """Return what is expected of each primitive, by id."""
-    bound_to = {rule.get("rsc"): rule.get("ticket") for rule in configuration.iterfind("constraints/rsc_ticket")}
+    tickets = {rule.get("rsc"): rule.get("ticket") for rule in configuration.iterfind("constraints/rsc_ticket")}
     bans: dict[str, set[str]] = {}
     for rule in configuration.iterfind("constraints/rsc_location"):
         if rule.get("score") == "-INFINITY" and rule.get("rsc") and rule.get("node"):
             bans.setdefault(rule.get("rsc"), set()).add(rule.get("node"))
-    bound = {rule.get("rsc") for rule in configuration.iterfind("constraints/rsc_colocation")}
-    found: dict[str, Expected] = {}
+    colocated = {rule.get("rsc") for rule in configuration.iterfind("constraints/rsc_colocation")}
+    by_id: dict[str, Expected] = {}
     for top in configuration.find("resources"):
         if not isinstance(top.tag, str) or top.tag not in ("primitive", "group", "clone", "master", "bundle"):
             continue
-        if top.get("id") in bound_to and not is_granted(configuration, bound_to[top.get("id")]):
+        if top.get("id") in tickets and not is_granted(configuration, tickets[top.get("id")]):
             continue
         meta = meta_of(top)
         members = [top] if top.tag == "primitive" else list(top.iter("primitive"))
@@ -100,34 +106,36 @@ def expected(configuration: Any, nodes: int) -> dict[str, Expected]:
         inner = meta_of(group) if group is not None else {}
         allowed = nodes - len(bans.get(top.get("id"), ()))
         if top.tag in ("clone", "master"):
-            most = meta.get("clone-max", "")
-            places = min(allowed, int(most)) if most.isdecimal() else allowed
+            clone_max = meta.get("clone-max", "")
+            instances = min(allowed, int(clone_max)) if clone_max.isdecimal() else allowed
         else:
-            places = min(len(nodes_of(top)) if top.tag == "bundle" else 1, allowed)
+            instances = min(len(nodes_of(top)) if top.tag == "bundle" else 1, allowed)
         promotable = (
             top.tag == "master"
             or meta.get("promotable", "").lower() in TRUE
             or top.find("*[@promoted-max]") is not None
         )
         for member in members:
-            own = meta_of(member)
+            member_meta = meta_of(member)
             if member.get("class") != "ocf" or member.get("provider") != "simulated":
                 continue
-            if is_hopeless(member.get("type")):
+            if always_fails(member.get("type")):
                 break  # Also skip the members after it in its group.
-            role = (own.get("target-role") or inner.get("target-role") or meta.get("target-role") or "started").lower()
+            role = (
+                member_meta.get("target-role") or inner.get("target-role") or meta.get("target-role") or "started"
+            ).lower()
             if role == STOPPED:
                 if group is not None:
                     break
                 continue
-            found[member.get("id")] = Expected(
-                active=places,
-                least=min(1, places) if bound & {top.get("id"), member.get("id")} else places,
-                promoted=min(1, places) if promotable and role not in UNPROMOTED else 0,
+            by_id[member.get("id")] = Expected(
+                active=instances,
+                least=min(1, instances) if colocated & {top.get("id"), member.get("id")} else instances,
+                promoted=min(1, instances) if promotable and role not in UNPROMOTED else 0,
                 parameters={
                     pair.get("name"): pair.get("value") for pair in member.iterfind("instance_attributes/nvpair")
                 },
                 is_unique=meta.get("globally-unique", "").lower() in TRUE,
                 is_notified=meta.get("notify", "").lower() in TRUE,
             )
-    return found
+    return by_id

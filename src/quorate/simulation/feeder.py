@@ -31,7 +31,7 @@ class FeederHost(Protocol):
     @property
     def now(self) -> int: ...
     def renewals(self) -> Renewals: ...
-    def learns(self, event: ev.Outer) -> None: ...
+    def deliver(self, event: ev.Outer) -> None: ...
     def self_fence(self, cause: str) -> None: ...
     def report_unarmed(self) -> None: ...
 
@@ -55,26 +55,26 @@ class SimulatedFeeder:
         self._turn = 0  # The number of the next loop iteration. Scheduled ones with other numbers are obsolete.
         self._stopped_until = 0
         self._unarmed_report_at = 0
-        self._strikes_at: int | None = None  # When the watchdog fires, or None if it is not armed.
+        self._expires_at: int | None = None  # When the watchdog fires, or None if it is not armed.
 
     @property
     def is_armed(self) -> bool:
-        return self._strikes_at is not None
+        return self._expires_at is not None
 
-    def tell(self, terms: FeederTerms) -> None:
+    def set_terms(self, terms: FeederTerms) -> None:
         """Give the feeder new terms from the manager, starting the feeder if it is not running."""
-        former, self.terms = self.terms, terms
+        previous, self.terms = self.terms, terms
         if not self._is_running:
             self._is_running, self._has_watchdog = True, self.watchdog_ms > 0 and not self.is_watchdog_missing
             self._unarmed_report_at = self._world.now + UNARMED_NS
-            self._plan_turn(NOTICE_NS)
-        elif former is not None and (former.requested, former.owed) != (terms.requested, terms.owed):
-            self._plan_turn(NOTICE_NS)
+            self._schedule_turn(NOTICE_NS)
+        elif previous is not None and (previous.requested, previous.owed) != (terms.requested, terms.owed):
+            self._schedule_turn(NOTICE_NS)
 
     def on_manager_started(self) -> None:
         self._reported = None
         if self._is_running:
-            self._plan_turn(NOTICE_NS)
+            self._schedule_turn(NOTICE_NS)
 
     def refusal(self, effect: fx.RunAgent) -> ev.AgentExited | None:
         """If an agent must not run, return the event that the manager gets instead of the agent's exit. Otherwise
@@ -88,11 +88,11 @@ class SimulatedFeeder:
         """Stop the feeder, because the cluster software stops or the power is cut. A watchdog that is not disarmed will
         fire.
         """
-        if disarms or self._strikes_at is not None:  # Without a watchdog, the feeder outlives its supervisor.
+        if disarms or self._expires_at is not None:  # Without a watchdog, the feeder outlives its supervisor.
             self._is_running, self._stopped_until = False, 0
             self._turn += 1
         if disarms:
-            self.terms = self.state = self._strikes_at = None
+            self.terms = self.state = self._expires_at = None
             self._enforcer = Enforcer()
 
     def stop(self, duration: int, *, with_watchdog: bool) -> None:
@@ -100,12 +100,12 @@ class SimulatedFeeder:
         machine.
         """
         self._stopped_until = max(self._stopped_until, self._world.now + duration)
-        if with_watchdog and self._strikes_at is not None:
-            self._strikes_at += duration
+        if with_watchdog and self._expires_at is not None:
+            self._expires_at += duration
         if self._is_running:
-            self._plan_turn(0)
+            self._schedule_turn(0)
 
-    def _plan_turn(self, delay: int) -> None:
+    def _schedule_turn(self, delay: int) -> None:
         self._turn = turn = self._turn + 1
         self._world.after(
             max(delay, self._stopped_until - self._world.now), lambda: self._take_turn() if self._turn == turn else None
@@ -116,7 +116,7 @@ class SimulatedFeeder:
         assert terms is not None
         promise = enforcer.choose(terms, self._host.renewals(), now)
         is_healthy = self.is_healthy()
-        is_armed = self._has_watchdog and (is_healthy or self._strikes_at is not None)
+        is_armed = self._has_watchdog and (is_healthy or self._expires_at is not None)
         timeout_ms = watchdog_timeout_ms(promise, terms.fresh_ms, self.watchdog_ms) if is_armed else 0
         problem = "no such device" if self.watchdog_ms and not self._has_watchdog else ""
         enforcer.enforce(promise, timeout_ms, problem, is_pending=self._has_watchdog and not is_armed)
@@ -124,27 +124,27 @@ class SimulatedFeeder:
         if verdict is Verdict.SELF_FENCE:
             self._host.self_fence("its promise has expired")
             return
-        if is_armed and (self._strikes_at is None or (verdict is Verdict.FEED and is_healthy)):
+        if is_armed and (self._expires_at is None or (verdict is Verdict.FEED and is_healthy)):
             self._feed(self._world.now + timeout_ms * MILLISECOND)
         self.state = enforcer.state(now)
-        self._plan_turn(enforcer.pause_ns(now))
+        self._schedule_turn(enforcer.pause_ns(now))
         if enforcer.report != self._reported:
             self._reported = enforcer.report
-            self._host.learns(ev.FeederReported(report=enforcer.report))
+            self._host.deliver(ev.FeederReported(report=enforcer.report))
         if problem and self._world.now >= self._unarmed_report_at:
             self._unarmed_report_at = self._world.now + UNARMED_NS
             self._host.report_unarmed()
 
-    def _feed(self, strikes_at: int) -> None:
-        is_sooner = self._strikes_at is None or strikes_at < self._strikes_at
-        self._strikes_at = strikes_at
+    def _feed(self, expires_at: int) -> None:
+        is_sooner = self._expires_at is None or expires_at < self._expires_at
+        self._expires_at = expires_at
         if is_sooner:
-            self._world.after(strikes_at - self._world.now, self._check_watchdog)
+            self._world.after(expires_at - self._world.now, self._check_watchdog)
 
     def _check_watchdog(self) -> None:
-        if self._strikes_at is None:
+        if self._expires_at is None:
             return
-        if self._world.now < self._strikes_at:
-            self._world.after(self._strikes_at - self._world.now, self._check_watchdog)
+        if self._world.now < self._expires_at:
+            self._world.after(self._expires_at - self._world.now, self._check_watchdog)
         else:
             self._host.self_fence("the watchdog strikes")

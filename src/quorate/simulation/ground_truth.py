@@ -63,7 +63,7 @@ class RunningService(msgspec.Struct):
     parameters: dict[str, str]
     is_promoted: bool = False
     follows: str = ""  # for a replica: the node that it was instructed to follow
-    is_whole: bool = True  # False while the service is starting or stopping
+    is_fully_started: bool = True  # False while the service is starting or stopping
 
 
 class SimulatedMachine(msgspec.Struct):
@@ -83,7 +83,7 @@ class SimulatedMachine(msgspec.Struct):
     knows_all: bool = (
         False  # since the start, it saw all nodes in a view, or an operator confirmed the missing ones off
     )
-    lied_about: bool = False  # a fence device falsely reported this boot as powered off
+    is_falsely_fenced: bool = False  # a fence device falsely reported this boot as powered off
     paused_until: int = 0
     clock_lag: int = 0  # how far BOOTTIME lags behind simulation time after the last pause
     clock_stopped_until: int = 0
@@ -108,11 +108,11 @@ class SimulatedMachine(msgspec.Struct):
         self.boot += 1
         self.is_on = True
         self.knows_all = False
-        self.lied_about = False
+        self.is_falsely_fenced = False
 
 
 # As in the real supervisor, a process that exits is restarted: at once the first time, then after growing delays.
-PAUSES_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
+RESTART_DELAYS_NS = tuple(ms * MILLISECOND for ms in (0, 100, 250, 500, 1000, 2000, 5000))
 STEADY_NS = 30 * SECOND
 MANAGER_FAILURES_MAX = 5
 MANAGER_FAILURES_NS = 60 * SECOND
@@ -131,7 +131,7 @@ class SimulatedProcess(msgspec.Struct):
     failures: int = 0
     failed_at: list[int] = msgspec.field(default_factory=list)
 
-    def end(self) -> None:
+    def terminate(self) -> None:
         """Terminate this run of the process, and drop its timers and its queued events."""
         self.alive = False
         self.run += 1
@@ -139,14 +139,14 @@ class SimulatedProcess(msgspec.Struct):
         self.timers.clear()
         self.stopped_until = 0
 
-    def failed(self, now: int) -> int:
+    def record_failure(self, now: int) -> int:
         """Record a crash or a kill of the process, and return the delay until it runs again."""
         if now - self.started_at > STEADY_NS:
             self.failures = 0
-        pause = PAUSES_NS[min(self.failures, len(PAUSES_NS) - 1)]
+        delay = RESTART_DELAYS_NS[min(self.failures, len(RESTART_DELAYS_NS) - 1)]
         self.failures += 1
         self.failed_at = [at for at in self.failed_at if now - at < MANAGER_FAILURES_NS] + [now]
-        return pause + START_NS
+        return delay + START_NS
 
     def forget_failures(self) -> None:
         self.failures = 0

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 from quorate.core.scheduler import unpack
 from quorate.model.cib.holdings import host_of
 from quorate.model.ids import SECOND
-from quorate.simulation.containers import machines
+from quorate.simulation.containers import machine_count
 from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.world import Violation
 
-from .expected import Expected, expected
+from .expected import Expected, expected_resources
 
 if TYPE_CHECKING:
     from quorate.core.manager import Manager
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from quorate.simulation.node import SimulatedNode
 
 
-def busy(cluster: SimulatedCluster) -> str:
+def busy_reason(cluster: SimulatedCluster) -> str:
     """Return what is still in progress among the nodes that have a manager, or "" if the cluster is idle."""
     dc: Manager | None = None
     indexes = set()
@@ -44,10 +44,10 @@ def busy(cluster: SimulatedCluster) -> str:
         for running in node.machine.agents.values():
             if running.operation != "monitor":
                 return f"{running.resource} {running.operation} runs on {name}"
-    for far in cluster.remotes.values():
-        for running in far.machine.agents.values():
+    for remote in cluster.remotes.values():
+        for running in remote.machine.agents.values():
             if running.operation != "monitor":
-                return f"{running.resource} {running.operation} runs on {far.name}"
+                return f"{running.resource} {running.operation} runs on {remote.name}"
     if dc is None:
         return "there is no DC"
     if len(indexes) > 1:
@@ -66,23 +66,23 @@ def dc_of(cluster: SimulatedCluster) -> Manager | None:
     return None
 
 
-def missing(cluster: SimulatedCluster) -> str:
+def missing_service(cluster: SimulatedCluster) -> str:
     """Describe a service that does not run as configured, or return "" if all do. This assumes that all nodes are up."""
     dc = dc_of(cluster)
     if dc is None:
         return "there is no DC"
-    for name, wanted in expected(dc.state.cib.configuration, machines(cluster)).items():
-        lives = [
-            (node.name, resource, life)
-            for node in cluster.places.values()
-            for resource, life in sorted(node.machine.services.items())
+    for name, expectation in expected_resources(dc.state.cib.configuration, machine_count(cluster)).items():
+        instances = [
+            (node.name, resource, service)
+            for node in cluster.all_nodes.values()
+            for resource, service in sorted(node.machine.services.items())
             if resource.partition(":")[0] == name
         ]
-        if not wanted.least <= len(lives) <= wanted.active:
-            return f"{name} is active on {' '.join(node for node, _, _ in lives) or 'no node'}, not on {wanted.active}"
-        promoted = [node for node, _, life in lives if life.is_promoted]
-        if len(promoted) != wanted.promoted:
-            return f"{name} is promoted on {' '.join(promoted) or 'no node'}, not on {wanted.promoted}"
+        if not expectation.least <= len(instances) <= expectation.active:
+            return f"{name} is active on {' '.join(node for node, _, _ in instances) or 'no node'}, not on {expectation.active}"
+        promoted = [node for node, _, service in instances if service.is_promoted]
+        if len(promoted) != expectation.promoted:
+            return f"{name} is promoted on {' '.join(promoted) or 'no node'}, not on {expectation.promoted}"
     return ""
 
 
@@ -95,21 +95,21 @@ def check(cluster: SimulatedCluster) -> None:
     digests = {node.manager.state.digest() for node in cluster.nodes.values() if node.manager is not None}
     if len(digests) > 1:
         raise Violation("replicas-differ", "at rest the replicas differ")
-    wanted = expected(dc.state.cib.configuration, machines(cluster))
+    expectations = expected_resources(dc.state.cib.configuration, machine_count(cluster))
     check_known(cluster)
-    for node in cluster.places.values():
-        for resource, life in sorted(node.machine.services.items()):
-            each = wanted.get(resource.partition(":")[0])
-            if each is None:
+    for node in cluster.all_nodes.values():
+        for resource, service in sorted(node.machine.services.items()):
+            expectation = expectations.get(resource.partition(":")[0])
+            if expectation is None:
                 continue
-            if dict(each.parameters) != {
-                name: value for name, value in life.parameters.items() if name in each.parameters
+            if dict(expectation.parameters) != {
+                name: value for name, value in service.parameters.items() if name in expectation.parameters
             }:
                 raise Violation(
                     "stale-parameters",
-                    f"{resource} runs on {node.name} with {life.parameters}, not {dict(each.parameters)}",
+                    f"{resource} runs on {node.name} with {service.parameters}, not {dict(expectation.parameters)}",
                 )
-            _check_following(cluster, node, resource, each)
+            _check_following(cluster, node, resource, expectation)
 
 
 def check_known(cluster: SimulatedCluster) -> None:
@@ -119,8 +119,8 @@ def check_known(cluster: SimulatedCluster) -> None:
     dc = dc_of(cluster)
     if dc is not None:
         _check_pending(cluster, dc)
-    known = _known_places(cluster, dc) if dc is not None else set()
-    for node in cluster.places.values():
+    known = _active_in_status(cluster, dc) if dc is not None else set()
+    for node in cluster.all_nodes.values():
         is_known = _is_connected(cluster, node) if isinstance(node, SimulatedRemote) else node.manager is not None
         for resource in sorted(node.machine.services) if is_known and dc is not None else ():
             if (node.name, resource) not in known:
@@ -129,41 +129,41 @@ def check_known(cluster: SimulatedCluster) -> None:
 
 def _check_pending(cluster: SimulatedCluster, dc: Manager) -> None:
     """Check that every operation that the status shows as pending is really in flight."""
-    under_way = {running.resource for node in cluster.places.values() for running in node.machine.agents.values()}
+    in_flight = {running.resource for node in cluster.all_nodes.values() for running in node.machine.agents.values()}
     for history in dc.state.cib.status.iterfind("node_state/lrm/lrm_resources/lrm_resource"):
         resource, record = history.get("id"), history.find("lrm_rsc_op[@op-status='-1']")
-        if record is not None and resource not in under_way:
+        if record is not None and resource not in in_flight:
             raise Violation(
                 "pending-for-ever", f"{resource} {record.get('operation')} is shown as under way, and nothing runs"
             )
 
 
-def _is_connected(cluster: SimulatedCluster, far: SimulatedRemote) -> bool:
+def _is_connected(cluster: SimulatedCluster, remote: SimulatedRemote) -> bool:
     """Return whether a remote node is really connected.
 
     A daemon whose host has died does not notice until another host connects, even if the old one is up again.
     """
-    host = cluster.nodes.get(far.daemon.host) if far.daemon is not None else None
-    return host is not None and host.manager is not None and host_of(host.manager.state.cib, far.name) == host.name
+    host = cluster.nodes.get(remote.daemon.host) if remote.daemon is not None else None
+    return host is not None and host.manager is not None and host_of(host.manager.state.cib, remote.name) == host.name
 
 
-def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: str, wanted: Expected) -> None:
-    life = node.machine.services[resource]
-    if not (wanted.promoted and wanted.is_notified) or life.is_promoted:
+def _check_following(cluster: SimulatedCluster, node: SimulatedNode, resource: str, expectation: Expected) -> None:
+    service = node.machine.services[resource]
+    if not (expectation.promoted and expectation.is_notified) or service.is_promoted:
         return
     promoted = [
         name
-        for name, other in cluster.places.items()
-        if (one := other.machine.services.get(resource)) and one.is_promoted
+        for name, other in cluster.all_nodes.items()
+        if (instance := other.machine.services.get(resource)) and instance.is_promoted
     ]
-    if promoted and life.follows not in promoted:
+    if promoted and service.follows not in promoted:
         raise Violation(
             "follows-nobody",
-            f"{resource} on {node.name} follows {life.follows or 'nobody'}, and {promoted[0]} is promoted",
+            f"{resource} on {node.name} follows {service.follows or 'nobody'}, and {promoted[0]} is promoted",
         )
 
 
-def _known_places(cluster: SimulatedCluster, dc: Manager) -> set[tuple[str, str]]:
+def _active_in_status(cluster: SimulatedCluster, dc: Manager) -> set[tuple[str, str]]:
     """Return (node, instance) for everything that the cluster considers active."""
     ws = unpack(dc.state.cib.root, WALL_EPOCH + cluster.world.now // SECOND)
-    return {(place.name, rsc.history_id or rsc.id) for rsc in ws.all_resources for place in rsc.running_on}
+    return {(node.name, rsc.history_id or rsc.id) for rsc in ws.all_resources for node in rsc.running_on}

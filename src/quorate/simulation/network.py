@@ -48,9 +48,9 @@ class Network:
         self._receivers: dict[int, Receiver] = {}
         self._cuts: dict[tuple[str, int, int], int] = {}  # (link, source, target) -> time of the cut
         # (link, source, target) -> largest size in bytes that passes
-        self._holes: dict[tuple[str, int, int], int] = {}
+        self._size_limits: dict[tuple[str, int, int], int] = {}
         # pairs of nodes whose settings or engines do not match -> since when
-        self._strangers: dict[tuple[int, int], int] = {}
+        self._mismatched_pairs: dict[tuple[int, int], int] = {}
         self._known: dict[int, frozenset[int]] = {}
         self._engines: dict[int, str] = {}
         self._busy_until: dict[tuple[str, int, int], int] = {}
@@ -62,19 +62,19 @@ class Network:
         self._receivers[node] = receiver
         self._recorded.setdefault(node, deque(maxlen=RECORDED_MAX))
 
-    def acquaint(self, node: int, known: Iterable[int], engine: str = "") -> None:
+    def set_known_peers(self, node: int, known: Iterable[int], engine: str = "") -> None:
         """Limit a node to the peers that are in its settings and run the same `engine` ("" keeps the node's engine).
 
         This is not a fault, and `heal` does not undo it.
         """
         self._engines[node] = engine or self._engines.get(node, "")
         self._known[node] = frozenset(known) | {node}
-        for other, theirs in self._known.items():
+        for other, other_known in self._known.items():
             for pair in ((node, other), (other, node)):
-                if other in self._known[node] and node in theirs and self._engines[node] == self._engines[other]:
-                    self._strangers.pop(pair, None)
+                if other in self._known[node] and node in other_known and self._engines[node] == self._engines[other]:
+                    self._mismatched_pairs.pop(pair, None)
                 else:
-                    self._strangers.setdefault(pair, self.world.now)
+                    self._mismatched_pairs.setdefault(pair, self.world.now)
 
     def cut(self, source: int, target: int, link: str | None = None) -> None:
         """Drop all datagrams from `source` to `target`. The other direction is not affected."""
@@ -82,7 +82,7 @@ class Network:
             self._cuts.setdefault((name, source, target), self.world.now)
         self.last_fault_at = self.world.now
 
-    def mend(self, source: int, target: int, link: str | None = None) -> None:
+    def restore(self, source: int, target: int, link: str | None = None) -> None:
         """Undo a `cut`."""
         for name in self.links if link is None else (link,):
             if self._cuts.pop((name, source, target), None) is not None:
@@ -91,31 +91,31 @@ class Network:
     def lose_large(self, source: int, target: int, bytes_max: int, link: str | None = None) -> None:
         """Silently drop large datagrams from `source` to `target`, as a path with a smaller MTU does."""
         for name in self.links if link is None else (link,):
-            self._holes[name, source, target] = bytes_max
+            self._size_limits[name, source, target] = bytes_max
         self.last_fault_at = self.world.now
 
-    def partition(self, *sides: Iterable[int]) -> None:
+    def partition(self, *partitions: Iterable[int]) -> None:
         """Split the network, so that only nodes of the same partition reach each other. A node in no partition is
         isolated.
         """
-        side_of = {node: index for index, side in enumerate(sides) for node in side}
+        partition_of = {node: index for index, nodes in enumerate(partitions) for node in nodes}
         for a in self._receivers:
             for b in self._receivers:
-                if a != b and (side_of.get(a, -a) != side_of.get(b, -b)):
+                if a != b and (partition_of.get(a, -a) != partition_of.get(b, -b)):
                     self.cut(a, b)
                 elif a != b:
-                    self.mend(a, b)
+                    self.restore(a, b)
 
     def heal(self) -> None:
         """Remove all cuts, size limits, loss, duplication, reordering and congestion."""
         self.last_fault_at = self.world.now
         self._cuts.clear()
-        self._holes.clear()
+        self._size_limits.clear()
         for conditions in self.conditions.values():
             conditions.loss = conditions.duplicate = conditions.reorder = 0.0
             conditions.delay_ns_max = DELAY_NS_MAX
 
-    def disturbed(self) -> None:
+    def record_fault(self) -> None:
         """Record that the caller changed `conditions` directly, so that checkers do not count the time as free of
         faults.
         """
@@ -123,8 +123,8 @@ class Network:
 
     def unreachable_since(self, source: int, target: int) -> int | None:
         """Return the time since which no link leads from `source` to `target`, or None if one does."""
-        if (source, target) in self._strangers:
-            return self._strangers[source, target]
+        if (source, target) in self._mismatched_pairs:
+            return self._mismatched_pairs[source, target]
         since = 0
         for link in self.links:
             at = self._cuts.get((link, source, target))
@@ -134,7 +134,7 @@ class Network:
         return since
 
     def has_cuts(self) -> bool:
-        return bool(self._cuts or self._strangers)
+        return bool(self._cuts or self._mismatched_pairs)
 
     def replay(self, source: int) -> None:
         """Send a recorded datagram to its original target again, as an attacker would."""
@@ -155,7 +155,7 @@ class Network:
         if (link, source, target) in self._cuts:
             counters["cut"] += 1
             return
-        if self._holes and (frame_bytes if frames > 1 else len(data)) > self._holes.get(
+        if self._size_limits and (frame_bytes if frames > 1 else len(data)) > self._size_limits.get(
             (link, source, target), len(data)
         ):
             counters["lost"] += 1
@@ -169,7 +169,7 @@ class Network:
         low = conditions.delay_ns_min
         delay = low + int(draw() * (conditions.delay_ns_max - low))
         if conditions.bytes_per_second:
-            delay += self._transmission(link, source, target, len(data))
+            delay += self._transmission_ns(link, source, target, len(data))
         if conditions.reorder and draw() < conditions.reorder:
             counters["reordered"] += 1
             delay += int(draw() * conditions.reorder_ns)
@@ -197,7 +197,7 @@ class Network:
         spread = conditions.delay_ns_max - conditions.delay_ns_min
         return conditions.delay_ns_min + int(self._draw() * spread)
 
-    def _transmission(self, link: str, source: int, target: int, size: int) -> int:
+    def _transmission_ns(self, link: str, source: int, target: int, size: int) -> int:
         """Return the time that a datagram needs on a slow line, including the wait for the datagrams before it."""
         rate = self.conditions[link].bytes_per_second
         if not rate:

@@ -51,10 +51,10 @@ class Surroundings(SupervisorSurroundings, Protocol):
     def runner_for(self, node: AgentNode) -> SimulatedRunner: ...
     def observe(self, node: str, effect: fx.Effect) -> None: ...
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None: ...
-    def listed(self, device: str) -> str: ...
-    def ask_arbiter(self, node: str, question: Question, answered: Callable[[ArbiterAnswer], None]) -> None: ...
+    def list_output(self, device: str) -> str: ...
+    def ask_arbiter(self, node: str, question: Question, on_answer: Callable[[ArbiterAnswer], None]) -> None: ...
     def new_request(self, purpose: str) -> tuple[int, str]: ...
-    def answered(self, answer: protocol.Answer) -> None: ...
+    def on_answer(self, answer: protocol.Answer) -> None: ...
     def reach(self, node: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None: ...
     def hang_up(self, node: SimulatedNode) -> None: ...
 
@@ -69,7 +69,7 @@ class SimulatedNode(SimulatedSupervisor):
     before_start: Callable[[], None] | None = (
         None  # called once, after the manager has decided on a start and before it acts
     )
-    _wall_told = 0
+    _wall_reported = 0
     _first_arbiters: tuple[Arbiter, ...] = ()  # the arbiters in the settings with which the manager started
 
     def __init__(self, machine: SimulatedMachine, around: Surroundings, manager: ManagerConfiguration) -> None:
@@ -86,9 +86,9 @@ class SimulatedNode(SimulatedSupervisor):
         """The node's wall clock time, in seconds since 1970."""
         return WALL_EPOCH + self.ahead_s + self.around.world.now // SECOND
 
-    def is_refused(self, peer: NodeId) -> None:
+    def report_refused(self, peer: NodeId) -> None:
         """Notify the manager that a peer's kernel refuses the heartbeats."""
-        self.learns(ev.FromEngine(event=group.Diagnosis(code="refused", peer=peer, link=None, fields={})))
+        self.deliver(ev.FromEngine(event=group.Diagnosis(code="refused", peer=peer, link=None, fields={})))
 
     def _hang_up(self) -> None:
         self.around.hang_up(self)
@@ -103,7 +103,7 @@ class SimulatedNode(SimulatedSupervisor):
     def self_fence(self, cause: str) -> None:
         """Reset the machine, as its feeder or its watchdog does."""
         self.around.world.note(self.name, f"is reset: {cause}")
-        self.around.notify(lambda observer: observer.self_fenced(self.name, cause))
+        self.around.notify(lambda observer: observer.on_self_fenced(self.name, cause))
         self.power_off()
         self.around.world.after(self.reset_ns, self.boot)
 
@@ -143,10 +143,10 @@ class SimulatedNode(SimulatedSupervisor):
         process.started_at = self.around.world.now
         self._manager_incarnation = machine.boot * 1000 + self._incarnations
         disk = machine.disk
-        self.manager = self.make_manager(self._at_start(disk))
+        self.manager = self.make_manager(self._startup_configuration(disk))
         self._first_arbiters = self.manager_configuration.arbiters
         self._meeting = Meeting()
-        self._wall_told = 0
+        self._wall_reported = 0
         stored = ev.StoredState(
             promised=disk.promised,
             position=max(disk.position, Position(disk.lineage, 0)),
@@ -158,7 +158,7 @@ class SimulatedNode(SimulatedSupervisor):
             promises=disk.promises,
         )
         self.feeder.on_manager_started()
-        self.learns(
+        self.deliver(
             ev.Started(
                 boot_id=machine.boot_id,
                 incarnation=self._manager_incarnation,
@@ -169,24 +169,24 @@ class SimulatedNode(SimulatedSupervisor):
             )
         )
 
-    def hears(self, event: group.EngineEvent) -> None:
+    def on_engine_event(self, event: group.EngineEvent) -> None:
         """Pass an event from the engine to the manager."""
-        for each in self._meeting.hear(event, self.around.world.now):
-            self.learns(ev.FromEngine(event=each))
+        for released in self._meeting.on_event(event, self.around.world.now):
+            self.deliver(ev.FromEngine(event=released))
 
-    def _meet(self, until: int) -> None:
+    def _begin_meeting(self, until: int) -> None:
         """Start waiting, at most until `until`, for all nodes to meet on the new engine after an engine switch."""
         meeting, clock = self._meeting, self.around.world
         meeting.begin([node for _, node, _ in self.manager_configuration.nodes], until)
 
-        def over() -> None:
+        def on_deadline() -> None:
             if meeting is self._meeting and meeting.until and clock.now >= meeting.until:
-                for event in meeting.over():
-                    self.learns(ev.FromEngine(event=event))
+                for event in meeting.finish():
+                    self.deliver(ev.FromEngine(event=event))
 
-        clock.after(max(0, until - clock.now), over)
+        clock.after(max(0, until - clock.now), on_deadline)
 
-    def learns(self, event: ev.Outer) -> None:
+    def deliver(self, event: ev.Outer) -> None:
         """Pass an event to the manager, and execute its effects."""
 
         def run() -> None:
@@ -195,50 +195,50 @@ class SimulatedNode(SimulatedSupervisor):
                 return
             now = self.now
             wall = self.wall
-            if wall != self._wall_told:
-                self._wall_told = wall
-                self._manager_effects(manager.handle(ev.WallClock(wall=wall), now))
+            if wall != self._wall_reported:
+                self._wall_reported = wall
+                self._execute_effects(manager.handle(ev.WallClock(wall=wall), now))
             effects = manager.handle(event, now)
             if self.before_start is not None and any(map(is_start, effects)):
                 before_start, self.before_start = self.before_start, None
                 before_start()
-                self._guarded(self.manager_process, lambda: self._manager_effects(effects))
+                self._run_in_process(self.manager_process, lambda: self._execute_effects(effects))
             elif effects:
-                self._manager_effects(effects)
+                self._execute_effects(effects)
 
-        self._guarded(self.manager_process, run)
+        self._run_in_process(self.manager_process, run)
 
     def ask(self, client: int, request: protocol.Request) -> None:
-        self.learns(ev.Asked(client=client, uid=0, user="root", request=request))
+        self.deliver(ev.Asked(client=client, uid=0, user="root", request=request))
 
     def ask_to_stop(self) -> None:
-        self.learns(ev.StopAsked())
+        self.deliver(ev.StopAsked())
 
-    def look_at_file(self) -> None:
+    def poll_settings_file(self) -> None:
         """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/following`)."""
         if self.manager_configuration.file is not None:
-            self.learns(ev.FileRead(file=self.manager_configuration.file))
+            self.deliver(ev.FileRead(file=self.manager_configuration.file))
 
-    def learns_later(self, delay: int, event: ev.Event) -> None:
+    def deliver_later(self, delay: int, event: ev.Event) -> None:
         """Pass an event to the manager after a delay, unless the manager has restarted by then."""
         run = self.manager_process.run
-        self.around.world.after(delay, lambda: self.learns(event) if self.manager_process.run == run else None)
+        self.around.world.after(delay, lambda: self.deliver(event) if self.manager_process.run == run else None)
 
-    def _manager_effects(self, effects: list[fx.Effect]) -> None:
+    def _execute_effects(self, effects: list[fx.Effect]) -> None:
         for effect in effects:
             self.around.observe(self.name, effect)
             if not self.manager_process.alive:
                 return
-            self._manager_effect(effect)
+            self._execute_effect(effect)
 
-    def _manager_effect(self, effect: fx.Effect) -> None:
+    def _execute_effect(self, effect: fx.Effect) -> None:
         clock = self.around.world
         process = self.manager_process
         match effect:
             case fx.SetTimer():
                 process.timers[effect.name] = effect.at
                 run = process.run
-                clock.after(max(0, effect.at - self.now), lambda: self._manager_timer(effect.name, effect.at, run))
+                clock.after(max(0, effect.at - self.now), lambda: self._on_manager_timer(effect.name, effect.at, run))
             case fx.CancelTimer():
                 process.timers.pop(effect.name, None)
             case fx.ToEngine():
@@ -257,19 +257,19 @@ class SimulatedNode(SimulatedSupervisor):
             case fx.SaveFork():
                 self.machine.disk.forks[effect.name] = effect.cib.serialize()
             case fx.SaveSettings():
-                self._keep_settings(effect.agreed)
+                self._store_settings(effect.agreed)
                 self.manager_configuration = msgspec.structs.replace(self.manager_configuration, passed=effect.passed)
             case fx.SwitchEngine():
-                run, self._wanted = process.run, effect
+                run, self._requested_switch = process.run, effect
                 self.machine.disk.between = effect.between
-                self._meet(effect.meet_by)
+                self._begin_meeting(effect.meet_by)
                 clock.after(max(0, effect.at - clock.now), lambda: self._switch_engine(effect, run))
             case fx.SaveFacts():
                 self.machine.facts = self.machine.facts if self.machine.is_run_full else effect.data
             case fx.TellFeeder():
-                self.feeder.tell(effect.terms)
+                self.feeder.set_terms(effect.terms)
             case fx.RunAgent() if (refusal := self.feeder.refusal(effect)) is not None:
-                self.learns_later(MILLISECOND, refusal)
+                self.deliver_later(MILLISECOND, refusal)
             case fx.RunAgent():
                 self.runner.run(effect)
             case fx.RunFenceAgent():
@@ -278,17 +278,17 @@ class SimulatedNode(SimulatedSupervisor):
                 self.runner.kill(effect.key)
             case fx.LoadMetadata():
                 xml = self.around.agents.metadata(effect.agent)
-                self.learns_later(5 * MILLISECOND, ev.MetadataLoaded(agent=effect.agent, xml=xml))
+                self.deliver_later(5 * MILLISECOND, ev.MetadataLoaded(agent=effect.agent, xml=xml))
             case fx.KeepAlert():
                 if effect.replaces:
                     self.machine.disk.alerts.clear()
                 self.machine.disk.alerts.append(effect.record)
             case fx.RunAlert():
-                self.learns_later(20 * MILLISECOND, ev.AlertExited(key=effect.key, rc=0))
+                self.deliver_later(20 * MILLISECOND, ev.AlertExited(key=effect.key, rc=0))
             case fx.RunScheduler():
                 self._schedule(effect)
             case fx.Answer():
-                self.around.answered(effect.answer)
+                self.around.on_answer(effect.answer)
             case fx.AskArbiter():
                 self._ask_arbiter(effect)
             case fx.StopNode():
@@ -298,42 +298,46 @@ class SimulatedNode(SimulatedSupervisor):
             case fx.Report() | fx.Log():
                 pass
 
-    def _at_start(self, disk: SimulatedDisk) -> ManagerConfiguration:
+    def _startup_configuration(self, disk: SimulatedDisk) -> ManagerConfiguration:
         """Return the manager's configuration, as the daemon reads it from the node's files at startup."""
-        known = self.manager_configuration
-        is_written = disk.settings is not None and known.file is not None and known.file.says_the_same(disk.settings)
-        return msgspec.structs.replace(known, is_file_written=is_written, between=disk.between)
+        configuration = self.manager_configuration
+        is_written = (
+            disk.settings is not None
+            and configuration.file is not None
+            and configuration.file.is_equivalent(disk.settings)
+        )
+        return msgspec.structs.replace(configuration, is_file_written=is_written, between=disk.between)
 
-    def _keep_settings(self, agreed: Agreed) -> None:
+    def _store_settings(self, agreed: Agreed) -> None:
         """Store the cluster-wide settings for the next start. Update the settings file too, unless it has been edited."""
         file, former = self.manager_configuration, self.machine.disk.settings
         self.machine.disk.settings = agreed
-        if file.file is not None and (former is None or file.file.says_the_same(former)):
-            self.manager_configuration = msgspec.structs.replace(file.under(agreed), file=agreed.bare)
+        if file.file is not None and (former is None or file.file.is_equivalent(former)):
+            self.manager_configuration = msgspec.structs.replace(file.with_agreed(agreed), file=agreed.bare)
 
-    def _manager_timer(self, name: str, at: int, run: int) -> None:
+    def _on_manager_timer(self, name: str, at: int, run: int) -> None:
         process = self.manager_process
         if process.run != run or process.timers.get(name) != at:
             return
         if process.stopped_until > self.around.world.now:
-            process.backlog.append(lambda: self._manager_timer(name, at, run))
+            process.backlog.append(lambda: self._on_manager_timer(name, at, run))
             return
         if self.machine.clock_lag and self.now < at:
-            self.around.world.after(at - self.now, lambda: self._manager_timer(name, at, run))
+            self.around.world.after(at - self.now, lambda: self._on_manager_timer(name, at, run))
             return
         del process.timers[name]
-        self.learns(ev.TimerFired(name=name))
+        self.deliver(ev.TimerFired(name=name))
 
     def _ask_arbiter(self, effect: fx.AskArbiter) -> None:
         run = self.manager_process.run
 
-        def answered(answer: ArbiterAnswer) -> None:
+        def on_answer(answer: ArbiterAnswer) -> None:
             if self.manager_process.run == run:
-                self.learns(ev.ArbiterAnswered(answer=answer))
+                self.deliver(ev.ArbiterAnswered(answer=answer))
 
         question = effect.question
         party = question.party or next(arbiter for arbiter in self._first_arbiters if arbiter.name == question.arbiter)
-        self.around.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), answered)
+        self.around.ask_arbiter(self.name, msgspec.structs.replace(question, party=party), on_answer)
 
     def _stop_node(self, effect: fx.StopNode) -> None:
         if effect.how == "exit":
@@ -347,7 +351,7 @@ class SimulatedNode(SimulatedSupervisor):
             self._to_engine(engine_ev.StopRequested(cause="left"))
             self._end(self.engine_process)
         else:
-            self.around.notify(lambda observer: observer.ended_itself(self.name, effect.cause))
+            self.around.notify(lambda observer: observer.on_self_shutdown(self.name, effect.cause))
             self.power_off()
             if effect.how == "reboot":
                 self.around.world.after(REBOOT_NS, self.boot)
@@ -361,18 +365,18 @@ class SimulatedNode(SimulatedSupervisor):
         run, boot = self.manager_process.run, self.machine.boot
         clock, disk = self.around.world, self.machine.disk
         disk.busy_until = max(disk.busy_until, clock.now + self.around.between(*disk.delay_ns))
-        clock.after(disk.busy_until - clock.now, lambda: self._saved(effect, data, run, boot))
+        clock.after(disk.busy_until - clock.now, lambda: self._complete_write(effect, data, run, boot))
 
-    def _saved(self, effect: DiskWrite, data: bytes, run: int, boot: int) -> None:
+    def _complete_write(self, effect: DiskWrite, data: bytes, run: int, boot: int) -> None:
         machine = self.machine
         if not machine.is_on or machine.boot != boot:
             return
-        is_over = self.manager_process.run != run or not self.manager_process.alive
-        if is_over and not self.departed:
+        has_exited = self.manager_process.run != run or not self.manager_process.alive
+        if has_exited and not self.departed:
             return  # only a manager that leaves cleanly completes its last writes
         disk = machine.disk
         if disk.is_full:
-            self.learns(ev.Saved(key=effect.key, error="no space left on device"))
+            self.deliver(ev.Saved(key=effect.key, error="no space left on device"))
             return
         match effect:
             case fx.SaveState():
@@ -384,15 +388,15 @@ class SimulatedNode(SimulatedSupervisor):
                 disk.dirty, disk.forked = effect.dirty, effect.forked
             case fx.SavePromiseTable():
                 disk.promises = effect.data
-                self.around.notify(lambda observer: observer.stored_promises(self.name))
+                self.around.notify(lambda observer: observer.on_promises_stored(self.name))
             case fx.AppendJournal():
                 disk.journal.extend(effect.records)
-        self.learns(ev.Saved(key=effect.key, shortage="no space left on device" if disk.needs_reserve else ""))
+        self.deliver(ev.Saved(key=effect.key, shortage="no space left on device" if disk.needs_reserve else ""))
 
     def _schedule(self, effect: fx.RunScheduler) -> None:
         self.plans += 1
         graph = scheduler.schedule(self._scheduler_input(effect), self.wall).graph
-        self.learns_later(
+        self.deliver_later(
             self.around.between(5 * MILLISECOND, 60 * MILLISECOND), ev.Scheduled(key=effect.key, graph=graph)
         )
 
@@ -403,18 +407,22 @@ class SimulatedNode(SimulatedSupervisor):
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
         run = self.manager_process.run
 
-        def done(rc: int) -> None:
+        def on_exit(rc: int) -> None:
             if self.manager_process.run == run:
-                late, output = rc == 124, self.around.listed(effect.device) if effect.action == "list" else ""
-                self.learns(
+                timed_out, output = rc == 124, self.around.list_output(effect.device) if effect.action == "list" else ""
+                self.deliver(
                     ev.AgentExited(
-                        key=effect.key, rc=1 if late else rc, timed_out=late, output=output, started_at=self.wall
+                        key=effect.key,
+                        rc=1 if timed_out else rc,
+                        timed_out=timed_out,
+                        output=output,
+                        started_at=self.wall,
                     )
                 )
 
-        self.around.fence(self.name, effect, done)
+        self.around.fence(self.name, effect, on_exit)
 
-    def give_score(self, effect: fx.RunAgent, score: str | None) -> None:
+    def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None:
         """Set the promotion score as `crm_master` does, if it has changed."""
         if self.manager is None:
             return
@@ -425,5 +433,5 @@ class SimulatedNode(SimulatedSupervisor):
     def set_attribute(self, purpose: str, name: str, value: str | None) -> None:
         """Set an attribute of this node on behalf of one of its agents."""
         serial, request = self.around.new_request(purpose)
-        asked = protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=self.name)
-        self.ask(AGENT_CLIENT, asked)
+        message = protocol.AttributeSet(serial=serial, request=request, name=name, value=value, node=self.name)
+        self.ask(AGENT_CLIENT, message)

@@ -17,60 +17,60 @@ from .world import World
 class Observer:
     """The events that can be observed. A subclass overrides those that it needs."""
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         """Called when a manager writes a report to its log."""
 
-    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+    def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         """Called when a manager requests an agent run."""
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         """Called when an agent action begins."""
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         """Called when an agent action has finished."""
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         """Called when a service has become active."""
 
-    def promoted(self, node: str, resource: str) -> None:
+    def on_promoted(self, node: str, resource: str) -> None:
         """Called when an instance has been promoted."""
 
-    def died(self, node: str, resource: str) -> None:
+    def on_service_died(self, node: str, resource: str) -> None:
         """Called when a service has died by itself. `on_service_stopped` follows."""
 
-    def ended_life(self, node: str, resource: str) -> None:
+    def on_service_stopped(self, node: str, resource: str) -> None:
         """Called when a service was stopped, has migrated away, or has died. A power loss is reported only by
         `on_power_lost`.
         """
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Called when a fence device receives a request for a node."""
 
-    def switches(self, by: str, target: str) -> None:
+    def on_fence_executed(self, by: str, target: str) -> None:
         """Called when a fence device executes its request, or pretends to."""
 
-    def takes_power(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
         """Called when a fence device really powers a node off. `ordered` is the time of the request."""
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         """Called when a running machine has lost power."""
 
-    def ended_itself(self, node: str, cause: str) -> None:
+    def on_self_shutdown(self, node: str, cause: str) -> None:
         """Called when a manager powers off or reboots its own node."""
 
-    def self_fenced(self, node: str, cause: str) -> None:
+    def on_self_fenced(self, node: str, cause: str) -> None:
         """Called when a node is reset by its watchdog or by the process that feeds it."""
 
-    def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+    def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
         """Called when a whole machine is paused, until its `paused_until`."""
 
-    def stored_promises(self, node: str) -> None:
+    def on_promises_stored(self, node: str) -> None:
         """Called when a node's table of self-fencing promises has reached its disk."""
 
-    def granted(self, arbiter: Arbiter, holder: str) -> None:
+    def on_granted(self, arbiter: Arbiter, holder: str) -> None:
         """Called when an arbiter has given its grant to another node."""
 
-    def troubled(self, nodes: Collection[str]) -> None:
+    def on_fault(self, nodes: Collection[str]) -> None:
         """Called at the start and the end of a fault for which these nodes may be fenced."""
 
 
@@ -80,33 +80,33 @@ class Trace(Observer):
     def __init__(self, world: World) -> None:
         self._note = world.note
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         if report.severity != "debug":
             fields = " ".join(f"{key}={value}" for key, value in report.fields.items() if value)
             self._note(node, f"{report.severity} {report.code} {fields}")
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation != "monitor":
-            self._note(node, f"begins {effect.resource} {_action(effect)}")
+            self._note(node, f"begins {effect.resource} {_format_action(effect)}")
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         if effect.operation != "monitor" or rc not in (0, 7, 8):
-            self._note(node, f"ended {effect.resource} {_action(effect)}: {rc}")
+            self._note(node, f"ended {effect.resource} {_format_action(effect)}: {rc}")
 
-    def died(self, node: str, resource: str) -> None:
+    def on_service_died(self, node: str, resource: str) -> None:
         self._note(node, f"{resource} dies")
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self._note(node, "has no power")
 
-    def ended_itself(self, node: str, cause: str) -> None:
+    def on_self_shutdown(self, node: str, cause: str) -> None:
         self._note(node, f"ends itself: {cause}")
 
 
-def _action(effect: fx.RunAgent) -> str:
+def _format_action(effect: fx.RunAgent) -> str:
     """Format an action for the trace. A notification includes its type, operation and nodes."""
     if effect.operation != "notify":
         return effect.operation
     meta = effect.meta
-    what = meta.get("notify_operation", "")
-    return f"notify {meta.get('notify_type')}-{what} [{meta.get(f'notify_{what}_uname', '').strip()}]"
+    operation = meta.get("notify_operation", "")
+    return f"notify {meta.get('notify_type')}-{operation} [{meta.get(f'notify_{operation}_uname', '').strip()}]"

@@ -15,7 +15,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.remotes import RemoteNode
-from quorate.core.remotes.node import LetRemoteStop, Out, Say
+from quorate.core.remotes.node import LetRemoteStop, Out, SendToHost
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol, remote
@@ -25,13 +25,13 @@ from .ground_truth import START_NS, SimulatedMachine, SimulatedProcess
 from .node import SimulatedNode, Surroundings
 
 DELAY_NS = 200_000
-AGAIN_NS = SECOND  # the time after which the kernel retries a connection attempt
+RETRY_NS = SECOND  # the time after which the kernel retries a connection attempt
 CONNECT_NS, SILENCE_NS = 2 * SECOND, 5 * SECOND  # as in `host/remote/link`
 RESTART_NS = SECOND  # the restart delay of systemd
-_NOTHING = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
+_EMPTY_STATE = ev.StoredState(promised=0, position=Position(0, 0), cib=None)
 
 
-class Company(Surroundings, Protocol):
+class RemoteSurroundings(Surroundings, Protocol):
     """The interface that remote nodes and their connections need from the simulated cluster."""
 
     @property
@@ -45,7 +45,7 @@ class Company(Surroundings, Protocol):
 class SimulatedRemote(SimulatedNode):
     """A remote node. It has no engine, and `daemon` takes the place of the manager."""
 
-    def __init__(self, machine: SimulatedMachine, cluster: Company) -> None:
+    def __init__(self, machine: SimulatedMachine, cluster: RemoteSurroundings) -> None:
         self.machine = machine
         self.around = self.cluster = cluster
         self.runner = cluster.runner_for(self)
@@ -61,7 +61,7 @@ class SimulatedRemote(SimulatedNode):
             0  # how long it stays off once the cluster has released it; None: only the daemon exits
         )
         self._runs = 0
-        self._wall_told = 0
+        self._wall_reported = 0
 
     def boot(self) -> None:
         if not self.machine.is_on and not self.unplugged:
@@ -75,22 +75,22 @@ class SimulatedRemote(SimulatedNode):
         self._end(self.manager_process)
         self.daemon = None
         if was_on:
-            self.cluster.calls.fell_silent(self)
-            self.around.notify(lambda observer: observer.lost_power(self.name))
+            self.cluster.calls.on_unreachable(self)
+            self.around.notify(lambda observer: observer.on_power_lost(self.name))
 
     def kill_daemon(self) -> None:
         """Kill the daemon (kill -9) and restart it. Services keep running, and agents become orphans."""
         if self.daemon is not None:
             self._end(self.manager_process)
             self.daemon = None
-            self.cluster.calls.closed_by(self)
+            self.cluster.calls.on_process_died(self)
             self._start_daemon_later(RESTART_NS)
 
     def reboot(self, off_ns: int) -> None:
         """Reboot the machine as its administrator does. The cluster moves the services away first."""
         if self.daemon is not None:
             self._off_ns = off_ns
-            self.carry_out(self.daemon.leave())
+            self.execute(self.daemon.leave())
 
     def stop_daemon(self) -> None:
         """Stop the daemon as `systemctl stop` does. The cluster moves the services away first, and the machine stays
@@ -98,7 +98,7 @@ class SimulatedRemote(SimulatedNode):
         """
         if self.daemon is not None and not self.daemon.is_leaving:
             self._off_ns = None
-            self.carry_out(self.daemon.leave())
+            self.execute(self.daemon.leave())
 
     @property
     def is_leaving(self) -> bool:
@@ -109,9 +109,9 @@ class SimulatedRemote(SimulatedNode):
             self.departed = False
             self._start_daemon_later(START_NS)
 
-    def _start_daemon_later(self, pause: int) -> None:
+    def _start_daemon_later(self, delay: int) -> None:
         boot = self.machine.boot
-        self.around.world.after(pause, lambda: self._start_daemon(boot))
+        self.around.world.after(delay, lambda: self._start_daemon(boot))
 
     def _start_daemon(self, boot: int) -> None:
         if not self.machine.is_on or self.machine.boot != boot or self.daemon is not None:
@@ -121,44 +121,44 @@ class SimulatedRemote(SimulatedNode):
         process = self.manager_process
         process.run, process.alive = process.run + 1, True
         self.daemon = RemoteNode(self.name, self.machine.boot_id, f"{self.name}-run{self._runs}")
-        started = ev.Started(boot_id="", incarnation=0, stored=_NOTHING, wall=self.wall, facts=self.machine.facts)
-        self.carry_out(self.daemon.handle(started, self.around.world.now))
+        started = ev.Started(boot_id="", incarnation=0, stored=_EMPTY_STATE, wall=self.wall, facts=self.machine.facts)
+        self.execute(self.daemon.handle(started, self.around.world.now))
 
     def _end(self, process: SimulatedProcess) -> None:
         process.alive = False
         process.run += 1
         process.timers.clear()
 
-    def learns(self, event: ev.Outer) -> None:
+    def deliver(self, event: ev.Outer) -> None:
         """Pass an event from an agent or a timer to the daemon, and execute its outputs."""
         if self.daemon is None or isinstance(event, ev.FeederReported | ev.FileRead | ev.RemoteHeard | ev.RemoteLost):
             return
         now, wall = self.around.world.now, self.wall
-        if wall != self._wall_told:
-            self._wall_told = wall
-            self.carry_out(self.daemon.handle(ev.WallClock(wall=wall), now))
-        self.carry_out(self.daemon.handle(event, now))
+        if wall != self._wall_reported:
+            self._wall_reported = wall
+            self.execute(self.daemon.handle(ev.WallClock(wall=wall), now))
+        self.execute(self.daemon.handle(event, now))
 
-    def carry_out(self, outs: Sequence[Out]) -> None:
-        for out in outs:
-            match out:
-                case Say(message=message):
-                    self.cluster.calls.says(self, message)
+    def execute(self, outputs: Sequence[Out]) -> None:
+        for output in outputs:
+            match output:
+                case SendToHost(message=message):
+                    self.cluster.calls.send_from_remote(self, message)
                 case LetRemoteStop() if self._off_ns is None:
                     self._end(self.manager_process)
                     self.daemon, self.departed = None, True
-                    self.cluster.calls.closed_by(self)
+                    self.cluster.calls.on_process_died(self)
                     return
                 case LetRemoteStop():
                     self.power_off()
                     self.around.world.after(self._off_ns or 0, self.boot)
                     return
                 case fx.Report():
-                    self.around.observe(self.name, out)
+                    self.around.observe(self.name, output)
                 case _:
-                    self._manager_effect(out)
+                    self._execute_effect(output)
 
-    def give_score(self, effect: fx.RunAgent, score: str | None) -> None:
+    def set_promotion_score(self, effect: fx.RunAgent, score: str | None) -> None:
         machine = (
             effect.meta.get("physical_host", "") if effect.meta.get("container_attribute_target") == "host" else ""
         )
@@ -193,114 +193,114 @@ class RemoteCall(msgspec.Struct, eq=False):
 class RemoteCalls:
     """All connections to remote nodes. `perform` executes the managers' effects on them."""
 
-    def __init__(self, cluster: Company) -> None:
+    def __init__(self, cluster: RemoteSurroundings) -> None:
         self._cluster = cluster
         self._calls: list[RemoteCall] = []
 
     def perform(self, caller: SimulatedNode, effect: fx.CallRemote | fx.ToRemote | fx.HangUp) -> None:
-        present = next((call for call in self._calls if call.caller is caller and call.far.name == effect.node), None)
+        existing = next((call for call in self._calls if call.caller is caller and call.far.name == effect.node), None)
         match effect:
             case fx.CallRemote():
-                if present is not None:
-                    self._end(present)
+                if existing is not None:
+                    self._close(existing)
                 self._dial(caller, effect)
-            case fx.ToRemote() if present is not None:
-                self._later(present, lambda: self._arrives(present, effect.message))
-            case fx.HangUp() if present is not None:  # after the messages in flight
-                self._later(present, lambda: self._end(present))
+            case fx.ToRemote() if existing is not None:
+                self._schedule(existing, lambda: self._deliver_to_remote(existing, effect.message))
+            case fx.HangUp() if existing is not None:  # after the messages in flight
+                self._schedule(existing, lambda: self._close(existing))
             case _:
                 pass
 
-    def _later(self, call: RemoteCall, action: object) -> None:
-        def act() -> None:
+    def _schedule(self, call: RemoteCall, action: object) -> None:
+        def run() -> None:
             if not call.is_over and call.far.is_plugged and callable(action):
                 action()
 
-        self._cluster.world.after(DELAY_NS, act)
+        self._cluster.world.after(DELAY_NS, run)
 
-    def _dial(self, caller: SimulatedNode, effect: fx.CallRemote, former: int | None = None) -> None:
+    def _dial(self, caller: SimulatedNode, effect: fx.CallRemote, retry_run: int | None = None) -> None:
         """Open a connection. `retry_run` is the run of the manager whose first attempt was lost, if this is a retry."""
         run = caller.manager_process.run
-        if former not in (None, run):
+        if retry_run not in (None, run):
             return
-        far = self._cluster.remotes.get(effect.node)
+        remote_node = self._cluster.remotes.get(effect.node)
 
-        def fails(cause: str) -> None:
+        def fail(cause: str) -> None:
             if caller.manager_process.run == run:
-                caller.learns(ev.RemoteLost(node=effect.node, call=effect.call, cause=cause))
+                caller.deliver(ev.RemoteLost(node=effect.node, call=effect.call, cause=cause))
 
-        if far is None or not far.is_plugged or not far.machine.is_on:
-            if former is not None:
-                self._cluster.world.after(CONNECT_NS - AGAIN_NS, lambda: fails("no answer"))
+        if remote_node is None or not remote_node.is_plugged or not remote_node.machine.is_on:
+            if retry_run is not None:
+                self._cluster.world.after(CONNECT_NS - RETRY_NS, lambda: fail("no answer"))
             else:
-                self._cluster.world.after(AGAIN_NS, lambda: self._dial(caller, effect, run))
-        elif far.daemon is None:
-            self._cluster.world.after(DELAY_NS, lambda: fails("Connection refused"))
+                self._cluster.world.after(RETRY_NS, lambda: self._dial(caller, effect, run))
+        elif remote_node.daemon is None:
+            self._cluster.world.after(DELAY_NS, lambda: fail("Connection refused"))
         else:
-            call = RemoteCall(caller, far, effect.call, run, far.manager_process.run)
+            call = RemoteCall(caller, remote_node, effect.call, run, remote_node.manager_process.run)
             self._calls.append(call)
-            greeting = far.daemon.greeting
-            self._later(call, lambda: self._hears(call, greeting))
+            greeting = remote_node.daemon.greeting
+            self._schedule(call, lambda: self._deliver_to_caller(call, greeting))
 
-    def _hears(self, call: RemoteCall, message: remote.FromRemote) -> None:
+    def _deliver_to_caller(self, call: RemoteCall, message: remote.FromRemote) -> None:
         if call.caller.manager_process.run == call.run:
-            call.caller.learns(ev.RemoteHeard(node=call.far.name, call=call.number, message=message))
+            call.caller.deliver(ev.RemoteHeard(node=call.far.name, call=call.number, message=message))
 
-    def _arrives(self, call: RemoteCall, message: remote.ToRemote) -> None:
-        far, now = call.far, self._cluster.world.now
-        if far.daemon is None or far.manager_process.run != call.daemon_run:
+    def _deliver_to_remote(self, call: RemoteCall, message: remote.ToRemote) -> None:
+        remote_node, now = call.far, self._cluster.world.now
+        if remote_node.daemon is None or remote_node.manager_process.run != call.daemon_run:
             return
         if not isinstance(message, remote.Begin):
             if call.is_session:
-                far.carry_out(far.daemon.hears(message, now))
+                remote_node.execute(remote_node.daemon.on_message(message, now))
             return
-        outs = far.daemon.begins(message, now)
-        first = outs[0]
-        if isinstance(first, Say) and isinstance(first.message, remote.CallerRefused):
+        outputs = remote_node.daemon.on_begin(message, now)
+        first = outputs[0]
+        if isinstance(first, SendToHost) and isinstance(first.message, remote.CallerRefused):
             refusal = first.message
-            self._later(call, lambda: self._hears(call, refusal))
+            self._schedule(call, lambda: self._deliver_to_caller(call, refusal))
             return
-        former = self._session_of(far)
+        former = self._session_of(remote_node)
         call.is_session = True
         if former is not None and former is not call:
             former.is_session = False
             refusal = remote.CallerRefused(why="another node serves it")
-            self._later(former, lambda: self._hears(former, refusal))
-        far.carry_out(outs)
+            self._schedule(former, lambda: self._deliver_to_caller(former, refusal))
+        remote_node.execute(outputs)
 
-    def _session_of(self, far: SimulatedRemote) -> RemoteCall | None:
-        return next((call for call in self._calls if call.far is far and call.is_session), None)
+    def _session_of(self, remote_node: SimulatedRemote) -> RemoteCall | None:
+        return next((call for call in self._calls if call.far is remote_node and call.is_session), None)
 
-    def says(self, far: SimulatedRemote, message: remote.FromRemote) -> None:
-        call = self._session_of(far)
+    def send_from_remote(self, remote_node: SimulatedRemote, message: remote.FromRemote) -> None:
+        call = self._session_of(remote_node)
         if call is not None:
-            self._later(call, lambda: self._hears(call, message))
+            self._schedule(call, lambda: self._deliver_to_caller(call, message))
 
-    def _end(self, call: RemoteCall, cause: str = "") -> None:
+    def _close(self, call: RemoteCall, cause: str = "") -> None:
         """Close a connection. `cause` says why the caller loses it, and is "" if the caller closed it."""
         if call.is_over:
             return
         call.is_over = True
         self._calls.remove(call)
-        far = call.far
-        if call.is_session and far.daemon is not None and far.manager_process.run == call.daemon_run:
-            far.carry_out(far.daemon.lost(self._cluster.world.now))
+        remote_node = call.far
+        if call.is_session and remote_node.daemon is not None and remote_node.manager_process.run == call.daemon_run:
+            remote_node.execute(remote_node.daemon.on_session_lost(self._cluster.world.now))
         if cause and call.caller.manager_process.run == call.run:
-            call.caller.learns(ev.RemoteLost(node=far.name, call=call.number, cause=cause))
+            call.caller.deliver(ev.RemoteLost(node=remote_node.name, call=call.number, cause=cause))
 
-    def closed_by(self, end: SimulatedNode) -> None:
+    def on_process_died(self, end: SimulatedNode) -> None:
         """Close the connections of a process that has died. Its kernel notifies the other end."""
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
-            self._end(call, "the connection was closed")
+            self._close(call, "the connection was closed")
 
-    def fell_silent(self, end: SimulatedNode) -> None:
+    def on_unreachable(self, end: SimulatedNode) -> None:
         """Time out the connections of a machine that has lost its power or its cable. The other end notices only the
         silence.
         """
         for call in [call for call in self._calls if end in (call.caller, call.far)]:
-            self._cluster.world.after(SILENCE_NS, lambda call=call: self._silent(call, end))  # type: ignore[misc]
+            self._cluster.world.after(SILENCE_NS, lambda call=call: self._on_silence_timeout(call, end))  # type: ignore[misc]
 
-    def _silent(self, call: RemoteCall, end: SimulatedNode) -> None:
+    def _on_silence_timeout(self, call: RemoteCall, end: SimulatedNode) -> None:
         is_back = isinstance(end, SimulatedRemote) and end.is_plugged and end.manager_process.run == call.daemon_run
         if not is_back:
-            self._end(call, "it is silent")
+            self._close(call, "it is silent")

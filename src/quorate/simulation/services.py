@@ -24,7 +24,7 @@ METADATA_FENCE = b"""<resource-agent name="fence_sim"><parameters><parameter nam
 <action name="list"/><action name="monitor"/><action name="metadata"/></actions></resource-agent>"""
 
 
-def plain(resource: str) -> str:
+def primitive_id(resource: str) -> str:
     """Return the id of an instance's primitive, without the clone suffix."""
     return resource.partition(":")[0]
 
@@ -51,7 +51,8 @@ class AgentKind(msgspec.Struct, frozen=True, kw_only=True):
         actions += [self.reload] if self.reload else []
         unique = ' reloadable="1" unique="0"' if self.reload == "reload-agent" else ' unique="0"'
         parameters = "".join(
-            f'<parameter name="{each}"{unique}><content type="string"/></parameter>' for each in ("ip", "setting")
+            f'<parameter name="{parameter}"{unique}><content type="string"/></parameter>'
+            for parameter in ("ip", "setting")
         )
         listed = "".join(f'<action name="{action}" timeout="20s"/>' for action in actions)
         version = "1.1" if self.reload == "reload-agent" else "1.0"
@@ -122,17 +123,17 @@ class SimulatedAgents:
         action = (node, effect.resource, effect.operation)
         return action in self.failing or action in self.hanging
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
+    def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
         """Return the exit code and the duration of an action. `service` is the running service, if there is one."""
         operation = effect.operation
         kind = self.kind(effect.resource, effect.agent)
         ns = self.times(node, effect)
         if ns is None:
-            most = kind.ms.get(operation, 0)
+            longest_ms = kind.ms.get(operation, 0)
             changes = operation not in ("monitor", "notify")
             ns = (
-                self._between(most // 2, most) * MILLISECOND
-                if most
+                self._between(longest_ms // 2, longest_ms) * MILLISECOND
+                if longest_ms
                 else self._between(5, 300 if changes else 60) * MILLISECOND
             )
         if kind.needs and not effect.parameters.get(kind.needs):
@@ -145,32 +146,32 @@ class SimulatedAgents:
             return SimulatedResult(OCF_ERROR, ns)
         match operation:
             case "start":
-                return SimulatedResult(OCF_OK, ns if life is None else 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK, ns if service is None else 20 * MILLISECOND)
             case "stop":
-                return SimulatedResult(OCF_OK, ns if life is not None else 20 * MILLISECOND)
+                return SimulatedResult(OCF_OK, ns if service is not None else 20 * MILLISECOND)
             case "monitor":
-                active = OCF_PROMOTED if life is not None and life.is_promoted else OCF_OK
-                return SimulatedResult(OCF_NOT_RUNNING if life is None else active, ns)
+                active = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK
+                return SimulatedResult(OCF_NOT_RUNNING if service is None else active, ns)
             case "promote" | "demote" if kind.is_promotable:
-                return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, ns)
             case "notify":
                 return SimulatedResult(OCF_OK, ns)
             case "reload" | "reload-agent" if kind.reload:  # the runner knows which of the two names the agent uses
-                return SimulatedResult(OCF_OK if life is not None else OCF_NOT_RUNNING, ns)
+                return SimulatedResult(OCF_OK if service is not None else OCF_NOT_RUNNING, ns)
             case "migrate_to" | "migrate_from" if kind.migrates:
-                return SimulatedResult(OCF_OK if life is not None else OCF_ERROR, ns)
+                return SimulatedResult(OCF_OK if service is not None else OCF_ERROR, ns)
         return SimulatedResult(OCF_UNSUPPORTED, 20 * MILLISECOND)
 
 
-def hear(life: RunningService, node: str, meta: dict[str, str]) -> None:
+def apply_notification(service: RunningService, node: str, meta: dict[str, str]) -> None:
     """Apply a notification to a service: after a promotion, a replica follows the promoted node."""
     if meta.get("notify_type") == "post" and meta.get("notify_operation") == "promote":
         promoted = (meta.get("notify_promote_uname") or "").split()
         if promoted and node not in promoted:
-            life.follows = promoted[0]
+            service.follows = promoted[0]
 
 
-def whom_to_follow(node: str, meta: dict[str, str]) -> str:
+def node_to_follow(node: str, meta: dict[str, str]) -> str:
     """Return the promoted node that a starting replica should follow, or "" if there is none."""
     promoted = (meta.get("notify_promoted_uname") or "").split()
     return promoted[0] if promoted and node not in promoted else ""

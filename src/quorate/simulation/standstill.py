@@ -14,12 +14,12 @@ from quorate.model.ids import MILLISECOND, SECOND
 from .cluster import SimulatedCluster
 from .world import Violation
 
-LOOK_NS = 500 * MILLISECOND
+POLL_NS = 500 * MILLISECOND
 TOKENS = 2
 SLACK_NS = SECOND  # time to agree on the next view and to write to the disks
 
 
-class _Place(msgspec.Struct):
+class _Progress(msgspec.Struct):
     """The state of a node when it last made progress."""
 
     at: tuple[object, ...]
@@ -31,31 +31,31 @@ class Standstill:
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._places: dict[str, _Place] = {}
+        self._progress: dict[str, _Progress] = {}
 
     def watch(self) -> None:
-        self._look()
-        self._cluster.world.after(LOOK_NS, self.watch)
+        self._check()
+        self._cluster.world.after(POLL_NS, self.watch)
 
-    def _look(self) -> None:
+    def _check(self) -> None:
         cluster, now = self._cluster, self._cluster.world.now
         views = cluster.views
         if _is_any_stopped(cluster, now) or views.is_crowded:
-            self._places.clear()
+            self._progress.clear()
             return
         limit = TOKENS * views.token_ns + SLACK_NS
         for name, node in cluster.nodes.items():
             replication = node.manager.replication if node.manager is not None else None
-            position, has_more = views.heard(node.machine.id)
+            position, has_more = views.progress(node.machine.id)
             if replication is None or replication.view is None or (replication.is_stable() and not has_more):
-                self._places.pop(name, None)
+                self._progress.pop(name, None)
                 continue
             at = (node.manager_process.run, replication.view.id, replication.phase, replication.committed, position)
-            place = self._places.get(name)
-            if place is None or place.at != at:
-                self._places[name] = _Place(at, now)
-            elif now - place.since > limit:
-                members, seconds = " ".join(map(str, replication.view.members)), (now - place.since) / SECOND
+            progress = self._progress.get(name)
+            if progress is None or progress.at != at:
+                self._progress[name] = _Progress(at, now)
+            elif now - progress.since > limit:
+                members, seconds = " ".join(map(str, replication.view.members)), (now - progress.since) / SECOND
                 raise Violation(
                     "stands-still", f"{name} is together with {members}, and for {seconds:.1f} s nothing gets through"
                 )

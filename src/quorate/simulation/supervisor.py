@@ -49,7 +49,7 @@ class SimulatedSupervisor:
         self.departed = False
         self.gave_up = False  # the supervisor has given up on a manager that keeps failing
         self.runs_engine = manager.engine
-        self._wanted: fx.SwitchEngine | None = None
+        self._requested_switch: fx.SwitchEngine | None = None
         self.lacks_engines: set[str] = set()  # engines that cannot start here
         self.slow_engines: dict[str, int] = {}  # engine -> its start delay in ns during an engine switch
         self._engine_ready_at = 0
@@ -118,14 +118,14 @@ class SimulatedSupervisor:
         was_on = self.machine.is_on
         self.machine.power_off(self.around.world.now)
         for process in self.processes.values():
-            process.end()
+            process.terminate()
             process.forget_failures()
         self.manager = None
         self._end_feeder(disarms=True)
         self._engine_loses_power()
         if was_on:
             self._hang_up()
-            self.around.notify(lambda observer: observer.lost_power(self.name))
+            self.around.notify(lambda observer: observer.on_power_lost(self.name))
 
     def kill_manager(self) -> None:
         """Kill the manager (kill -9). The supervisor restarts it.
@@ -137,12 +137,12 @@ class SimulatedSupervisor:
         self._end(self.manager_process)
         self.manager = None
         self._to_engine(engine_ev.ManagerGone(cause="socket closed"))
-        pause = self.manager_process.failed(self.around.world.now)
+        delay = self.manager_process.record_failure(self.around.world.now)
         if len(self.manager_process.failed_at) > MANAGER_FAILURES_MAX:
             self._give_up()
             return
         boot = self.machine.boot
-        self.around.world.after(pause, lambda: self._start_manager(boot))
+        self.around.world.after(delay, lambda: self._start_manager(boot))
         if self.runs_engine != self._agreed_engine:
             self._change_engine(self._agreed_engine)
 
@@ -165,10 +165,10 @@ class SimulatedSupervisor:
             return
         self._end(self.engine_process)
         self.around.refuse(self.name)
-        self.hears(group.EngineGone(cause="killed"))
+        self.on_engine_event(group.EngineGone(cause="killed"))
         boot = self.machine.boot
-        pause = self.engine_process.failed(self.around.world.now)
-        self.around.world.after(pause, lambda: self._restart_engine(boot))
+        delay = self.engine_process.record_failure(self.around.world.now)
+        self.around.world.after(delay, lambda: self._restart_engine(boot))
 
     def replace_engine(self) -> None:
         """Replace the engine as `quorate reload` does. The new engine is ready when the old one leaves."""
@@ -176,7 +176,7 @@ class SimulatedSupervisor:
             return
         self._to_engine(engine_ev.StopRequested(cause="replaced"))
         self._end(self.engine_process)
-        self.learns(ev.FromEngine(event=group.EngineGone(cause="replaced")))
+        self.deliver(ev.FromEngine(event=group.EngineGone(cause="replaced")))
         boot = self.machine.boot
         self.around.world.after(NEXT_ENGINE_NS, lambda: self._restart_engine(boot))
 
@@ -203,9 +203,9 @@ class SimulatedSupervisor:
                 run = process.run
                 self.around.world.after(duration, lambda p=process, r=run: self._wake(p, r))  # type: ignore[misc]
                 if name == "manager" and which == "manager" and duration > STALL_NS:
-                    self.around.world.after(STALL_NS, lambda r=run: self._guardian(r, is_killable))  # type: ignore[misc]
+                    self.around.world.after(STALL_NS, lambda r=run: self._on_manager_stalled(r, is_killable))  # type: ignore[misc]
 
-    def _guardian(self, run: int, is_killable: bool) -> None:
+    def _on_manager_stalled(self, run: int, is_killable: bool) -> None:
         if self.manager_process.run != run or self.manager_process.stopped_until <= self.around.world.now:
             return
         if is_killable:
@@ -216,7 +216,7 @@ class SimulatedSupervisor:
         self._to_engine(engine_ev.ManagerGone(cause="no sign of life"))
 
     def _end(self, process: SimulatedProcess) -> None:
-        process.end()
+        process.terminate()
         if process is self.manager_process:
             self._hang_up()
 
@@ -236,27 +236,27 @@ class SimulatedSupervisor:
             if process.run == run:
                 action()
 
-    def _switch_engine(self, wanted: fx.SwitchEngine, run: int) -> None:
+    def _switch_engine(self, request: fx.SwitchEngine, run: int) -> None:
         """Switch to the requested engine. In the simulation that is the same program under another name.
 
         Only the latest request counts, and a request is void once the manager that made it (`run`) has exited.
         """
         is_known = self.manager_process.run == run and self.manager_process.alive
-        if wanted is self._wanted and is_known and self.runs_engine != wanted.engine:
-            self._change_engine(wanted.engine)
+        if request is self._requested_switch and is_known and self.runs_engine != request.engine:
+            self._change_engine(request.engine)
 
     def _change_engine(self, engine: str) -> None:
         self.runs_engine = engine
-        boot, late = self.machine.boot, self.slow_engines.get(engine, 0)
-        self._engine_ready_at = self.around.world.now + late
+        boot, start_delay = self.machine.boot, self.slow_engines.get(engine, 0)
+        self._engine_ready_at = self.around.world.now + start_delay
         self.kill_engine()
-        self.around.world.after(late, lambda: self._restart_engine(boot))
+        self.around.world.after(start_delay, lambda: self._restart_engine(boot))
 
     def _restart_engine(self, boot: int) -> None:
-        is_here = self.machine.is_on and self.machine.boot == boot and not self.departed and not self.gave_up
+        is_up = self.machine.is_on and self.machine.boot == boot and not self.departed and not self.gave_up
         if self.around.world.now < self._engine_ready_at:
             return  # another call is scheduled for that time
-        if is_here and not self.engine_process.alive and self.runs_engine not in self.lacks_engines:
+        if is_up and not self.engine_process.alive and self.runs_engine not in self.lacks_engines:
             self._start_engine()
             if self.manager is not None:
                 self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))
@@ -270,10 +270,10 @@ class SimulatedSupervisor:
     def _end_feeder(self, *, disarms: bool) -> None:
         raise NotImplementedError
 
-    def hears(self, event: group.EngineEvent) -> None:
+    def on_engine_event(self, event: group.EngineEvent) -> None:
         raise NotImplementedError
 
-    def learns(self, event: ev.Outer) -> None:
+    def deliver(self, event: ev.Outer) -> None:
         raise NotImplementedError
 
     def _start_engine(self) -> None:
@@ -289,7 +289,7 @@ class SimulatedSupervisor:
     def _engine_loses_power(self) -> None:
         raise NotImplementedError
 
-    def _guarded(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
+    def _run_in_process(self, process: SimulatedProcess, action: Callable[[], None]) -> None:
         """Run `action` now, or when the process resumes, or never if the process is dead."""
         if not process.alive:
             return
@@ -298,15 +298,15 @@ class SimulatedSupervisor:
             return
         action()
 
-    def _engine_timer(self, name: str, at: int, run: int) -> None:
+    def _on_engine_timer(self, name: str, at: int, run: int) -> None:
         process = self.engine_process
         if process.run != run or process.timers.get(name) != at:
             return
         if process.stopped_until > self.around.world.now:
-            process.backlog.append(lambda: self._engine_timer(name, at, run))
+            process.backlog.append(lambda: self._on_engine_timer(name, at, run))
             return
         if self.machine.clock_lag and self.now < at:
-            self.around.world.after(at - self.now, lambda: self._engine_timer(name, at, run))
+            self.around.world.after(at - self.now, lambda: self._on_engine_timer(name, at, run))
             return
         del process.timers[name]
         self._to_engine(engine_ev.TimerFired(name=name))

@@ -26,19 +26,19 @@ class Violation(AssertionError):
     The checkers of the group layer pass one sentence instead of both.
     """
 
-    def __init__(self, code: str, seen: str = "") -> None:
-        super().__init__(f"{code}: {seen}" if seen else code)
+    def __init__(self, code: str, detail: str = "") -> None:
+        super().__init__(f"{code}: {detail}" if detail else code)
         self.code = code
 
 
-def violation_of(error: Exception) -> str:
+def format_violation(error: Exception) -> str:
     """Format the error that has ended a run. An error that is not a `Violation` is a bug, so its source location is
     included.
     """
     if isinstance(error, Violation):
         return str(error)
-    place = traceback.extract_tb(error.__traceback__)[-1]
-    return f"exception: {type(error).__name__}: {error} ({place.filename.rsplit('/', 1)[-1]}:{place.lineno})"
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    return f"exception: {type(error).__name__}: {error} ({frame.filename.rsplit('/', 1)[-1]}:{frame.lineno})"
 
 
 class World:
@@ -111,9 +111,9 @@ class World:
             action()
         self.now = max(self.now, when)
 
-    def note(self, who: object, what: str) -> None:
+    def note(self, source: object, text: str) -> None:
         """Append one line to the trace."""
-        line = f"{self.now / 1e6:10.3f} {who} {what}"
+        line = f"{self.now / 1e6:10.3f} {source} {text}"
         self.trace.append(line)
         self.digest = zlib.crc32(line.encode(), self.digest)
 

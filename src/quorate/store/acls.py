@@ -75,11 +75,11 @@ class AclState:
                 async with manager_client.answers_to(
                     self._manager, protocol.Subscribe(serial=1, user="", client="store")
                 ) as reader:
-                    known = None
+                    last_version = None
                     while True:
                         notice = await manager_client.next_answer(reader)
-                        if isinstance(notice, protocol.Changed) and notice.version[:2] != known:
-                            known = notice.version[:2]
+                        if isinstance(notice, protocol.Changed) and notice.version[:2] != last_version:
+                            last_version = notice.version[:2]
                             await self._refresh()
             await asyncio.sleep(RETRY_SECONDS)
 

@@ -37,27 +37,29 @@ class DisabledService(StoreService):
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self._log.reopen)
         self._write_mark(None)  # the other node may continue alone as soon as it hears from this one
         self._store = DisabledStore(self._node, self._other, clock.boot_id(), fault.disk, fault.crew, clock.now())
-        reporter = FaultReporter(self._where.manager_socket, self._node, self._other, fault.cause)
-        await asyncio.gather(*map(_retry, (self._serve_programs, self._take_part, self._pass_time, reporter.run)))
+        reporter = FaultReporter(self._paths.manager_socket, self._node, self._other, fault.cause)
+        await asyncio.gather(*map(_retry, (self._serve_programs, self._run_group, self._pass_time, reporter.run)))
 
     async def _serve_programs(self) -> None:
         acls = AclState(
-            self._where.manager_socket, self._where.run
+            self._paths.manager_socket, self._paths.run
         )  # it is queried for each request; there are no watches to close
-        self._programs = StorePrograms(self._store, self._other, self._happens, self._own, acls.role_of_member)
+        self._programs = StorePrograms(
+            self._store, self._other, self._dispatch, self._handle_locally, acls.role_of_member
+        )
         self._programs.because = say("store.disabled")
         async with self._listening():
             await asyncio.Event().wait()
 
     async def _pass_time(self) -> None:
         while True:
-            self._happens(ev.Tick())
+            self._dispatch(ev.Tick())
             await asyncio.sleep(TICK_NS / SECOND)
 
-    def _happens(self, event: ev.Event) -> None:
+    def _dispatch(self, event: ev.Event) -> None:
         for effect in self._store.handle(event, clock.now()):
             if isinstance(effect, fx.Send):
-                self._begin(effect.message)
+                self._start_send(effect.message)
             elif isinstance(effect, fx.Answer):
                 self._programs.answer(effect.number, effect.answer)
 

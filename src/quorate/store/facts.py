@@ -20,7 +20,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import frames
-from quorate.core.store.events import ManagerKnows, StoreLeaves
+from quorate.core.store.events import ManagerReport, StoreLeaves
 from quorate.core.store.machine import Store
 from quorate.host import clock
 from quorate.model.agents import AgentError
@@ -39,11 +39,11 @@ from quorate.model.words import in_words
 # meanwhile.
 
 
-KEPT = "#store-shown"
-SHOWN_MAX = 10
+INDEX_ATTRIBUTE = "#store-shown"
+PUBLISHED_MAX = 10
 VALUE = "1"
 # these prefixes have another meaning to the cluster
-_READ_BY_THE_CLUSTER = ("fail-count-", "last-failure-", "master-")
+_RESERVED_PREFIXES = ("fail-count-", "last-failure-", "master-")
 
 Get = Callable[[str], Awaitable[str]]
 Set = Callable[[str, str | None], Awaitable[bool]]  # returns whether it succeeded; None deletes the attribute
@@ -54,11 +54,15 @@ def won_here(store: Store) -> tuple[won.Won, list[bytes]] | None:
 
     Return None if that is not known yet. The last report to the managers then remains valid.
     """
-    why, table = store.why_not(), store.log.table
-    if not store.is_readable and not store.closed:
+    reason, table = store.write_refusal(), store.log.table
+    if not store.is_readable and not store.closed_reason:
         return None
-    found, keys = (table.won(store.node), table.won_by_programs(store.node)) if store.is_readable else (won.Won(), [])
-    return (msgspec.structs.replace(found, why=why, other=store.other) if why in won.LASTING else found), keys
+    holdings, keys = (
+        (table.won_counts(store.node), table.won_by_programs(store.node)) if store.is_readable else (won.Won(), [])
+    )
+    return (
+        msgspec.structs.replace(holdings, why=reason, other=store.other) if reason in won.LASTING else holdings
+    ), keys
 
 
 def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
@@ -71,39 +75,41 @@ def attribute_names(keys: Iterable[bytes]) -> frozenset[str]:
         [part for part in key.split(b"/") if part]
         for key in sorted(keys, key=lambda key: (not key.endswith(b"/leader"), key))
     )
-    texts = (b"/".join(each).decode(errors="replace") for each in parts if len(each) > 1)
-    found = (re.sub(r"[^A-Za-z0-9_.-]+", "-", text).strip("-.") for text in texts)
-    return frozenset([name for name in found if "-" in name and not name.startswith(_READ_BY_THE_CLUSTER)][:SHOWN_MAX])
+    texts = (b"/".join(segments).decode(errors="replace") for segments in parts if len(segments) > 1)
+    names = (re.sub(r"[^A-Za-z0-9_.-]+", "-", text).strip("-.") for text in texts)
+    return frozenset(
+        [name for name in names if "-" in name and not name.startswith(_RESERVED_PREFIXES)][:PUBLISHED_MAX]
+    )
 
 
-class ShownKeys:
+class PublishedKeys:
     """Publishes keys of the store as attributes of this node."""
 
     def __init__(self) -> None:
-        self.wanted: frozenset[str] | None = None  # the attributes that should exist; None: not known yet
-        self._there: frozenset[str] | None = None
+        self.desired: frozenset[str] | None = None  # the attributes that should exist; None: not known yet
+        self._published: frozenset[str] | None = None
 
     def forget(self) -> None:
         """Forget which attributes exist, because a new manager may know more or fewer of them."""
-        self._there = None
+        self._published = None
 
-    async def tell(self, get: Get, set_: Set) -> None:
+    async def publish(self, get: Get, set_: Set) -> None:
         """Set and delete attributes until they match `desired`."""
-        if self.wanted is None:
+        if self.desired is None:
             return
-        if self._there is None:
-            self._there = frozenset((await get(KEPT)).split())
-        there, wanted = self._there, self.wanted
-        if there == wanted:
+        if self._published is None:
+            self._published = frozenset((await get(INDEX_ATTRIBUTE)).split())
+        published, desired = self._published, self.desired
+        if published == desired:
             return
-        if not there >= wanted and not await set_(KEPT, " ".join(sorted(there | wanted))):
+        if not published >= desired and not await set_(INDEX_ATTRIBUTE, " ".join(sorted(published | desired))):
             return  # retried in the next call
-        done = [await set_(name, VALUE if name in wanted else None) for name in sorted(there ^ wanted)]
-        if all(done) and await set_(KEPT, " ".join(sorted(wanted)) or None):
-            self._there = wanted
+        results = [await set_(name, VALUE if name in desired else None) for name in sorted(published ^ desired)]
+        if all(results) and await set_(INDEX_ATTRIBUTE, " ".join(sorted(desired)) or None):
+            self._published = desired
 
 
-def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
+def wait_reason(status: protocol.StatusReply, other: str, *, is_off: bool, is_maintenance: bool) -> Sentence | None:
     """Return the manager's reason why the store must wait while the other node is offline, or None if it has none.
 
     Users see this reason with each refusal.
@@ -118,33 +124,33 @@ def holdup(status: protocol.StatusReply, other: str, *, is_off: bool, is_mainten
     if presence == "left":
         return say("store.left-silently", node=other)
     waiting = (
-        each
-        for each in status.waiting
-        if each.stops_all or (each.said is not None and each.said.fields.get("node") == other)
+        item
+        for item in status.waiting
+        if item.stops_all or (item.said is not None and item.said.fields.get("node") == other)
     )
-    return next((each.said for each in waiting), None)
+    return next((item.said for item in waiting), None)
 
 
 CLIENT = "store"
-LOOK_SECONDS = 5.0  # the longest interval; a change is notified at once
-SOON_SECONDS = 0.5  # the interval while a node is offline
+POLL_SECONDS = 5.0  # the longest interval; a change is notified at once
+FAST_POLL_SECONDS = 0.5  # the interval while a node is offline
 ANSWER_SECONDS = 10.0
 MAINTENANCE_NS = 3 * SECOND  # the interval between two reads of the configuration
 WON_DELAY_MS = 500  # what this node has won is written to the manager's log at most this often
 
 
-def known(
+def peer_state(
     status: protocol.StatusReply, other: str, *, is_power: Callable[[protocol.FenceRecord], bool]
-) -> ManagerKnows:
+) -> ManagerReport:
     """Return what the manager's status says about the other node.
 
     `is_power` returns whether a fencing has cut the power or reset the machine.
     """
     node = next((node for node in status.nodes if node.name == other), None)
     if node is None or not status.configuration_synced:
-        return ManagerKnows(boot=node.boot_id if node is not None else "")
+        return ManagerReport(boot=node.boot_id if node is not None else "")
     is_off = any(map(is_power, fencings(status, other)))
-    return ManagerKnows(
+    return ManagerReport(
         boot=node.boot_id, is_off=is_off, has_left=node.presence == "left", may_take_over="take-over" in status.rights
     )
 
@@ -152,10 +158,10 @@ def known(
 def fencings(status: protocol.StatusReply, other: str) -> list[protocol.FenceRecord]:
     """Return the successful fencing operations that may have ended the newest boot of the other node."""
     down = {node.boot_id for node in status.nodes if node.name == other and node.presence == "down"}
-    done = (
+    successful = (
         fence for fence in status.fences if fence.target == other and fence.boot_id in down and fence.state == "success"
     )
-    return [fence for fence in done if fence.action != "on" and fence.device]
+    return [fence for fence in successful if fence.action != "on" and fence.device]
 
 
 def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
@@ -174,33 +180,33 @@ def agents_of(cib: Cib, fence: protocol.FenceRecord) -> list[set[str]]:
 class Follower:
     """Follows the manager's status for the store, until cancelled.
 
-    `notify` receives each new `ManagerKnows`, and `StoreLeaves` once when this node leaves. While there is no manager,
+    `notify` receives each new `ManagerReport`, and `StoreLeaves` once when this node leaves. While there is no manager,
     the last known state remains.
     """
 
-    def __init__(self, socket: Path, other: str, tell: Callable[[ManagerKnows | StoreLeaves], None]) -> None:
-        self._socket, self._other, self._tell = socket, other, tell
+    def __init__(self, socket: Path, other: str, notify: Callable[[ManagerReport | StoreLeaves], None]) -> None:
+        self._socket, self._other, self._notify = socket, other, notify
         self._serial = 0
         self._power: dict[str, bool] = {}  # fencing id -> whether it has cut the power
         self._changed = asyncio.Event()
         self._answers: asyncio.Queue[protocol.Answer | None] = asyncio.Queue()
         self._is_leaving = False
         self._won: won.Won | None = None  # None: not known yet, so the managers' value remains valid
-        self._told_won = ""
-        self._shown = ShownKeys()
+        self._reported_won = ""
+        self._published_keys = PublishedKeys()
         self.because: Sentence | None = None  # the reason why the store waits, if it does
         self._maintenance: tuple[int, bool] | None = (
             None  # the time of the last query, and whether maintenance mode was on
         )
 
-    def set_won(self, found: won.Won, keys: Iterable[bytes] = ()) -> None:
+    def set_won(self, holdings: won.Won, keys: Iterable[bytes] = ()) -> None:
         """Set what this node has won in the store. The managers take it into account when both partitions may fence.
 
         `keys` are the keys that programs have won, which are published for rules.
         """
-        shown = attribute_names(keys)
-        if (found, shown) != (self._won, self._shown.wanted):
-            self._won, self._shown.wanted = found, shown
+        names = attribute_names(keys)
+        if (holdings, names) != (self._won, self._published_keys.desired):
+            self._won, self._published_keys.desired = holdings, names
             self._changed.set()
 
     async def run(self) -> None:
@@ -208,7 +214,7 @@ class Follower:
             try:
                 reader, writer = await asyncio.open_unix_connection(str(self._socket))
             except OSError:
-                await asyncio.sleep(SOON_SECONDS)
+                await asyncio.sleep(FAST_POLL_SECONDS)
                 continue
             reading = asyncio.create_task(self._read(reader))
             try:
@@ -219,7 +225,7 @@ class Follower:
                 reading.cancel()
                 writer.close()
                 await asyncio.gather(reading, return_exceptions=True)
-            await asyncio.sleep(SOON_SECONDS)
+            await asyncio.sleep(FAST_POLL_SECONDS)
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
         try:
@@ -235,31 +241,33 @@ class Follower:
 
     async def _follow(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
-        self._send(writer, protocol.Subscribe(serial=self._next(), user="", client=CLIENT))
-        told: ManagerKnows | None = None
-        self._told_won = await self._value(writer, won.ATTRIBUTE) or won.text_of(won.Won())
-        self._shown.forget()
+        self._send(writer, protocol.Subscribe(serial=self._next_serial(), user="", client=CLIENT))
+        reported: ManagerReport | None = None
+        self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE) or won.format_attribute(won.Won())
+        self._published_keys.forget()
         while not reading.done():
             self._changed.clear()
-            if not self._is_leaving and await self._leaves(writer):
+            if not self._is_leaving and await self._is_shutting_down(writer):
                 self._is_leaving = True
-                self._tell(StoreLeaves())
+                self._notify(StoreLeaves())
             status = await self._ask(
-                writer, protocol.StatusQuery(serial=self._next(), user="", client=CLIENT, cib=False)
+                writer, protocol.StatusQuery(serial=self._next_serial(), user="", client=CLIENT, cib=False)
             )
             if isinstance(status, protocol.StatusReply):
-                await self._learn(writer, status)
-                found = known(status, self._other, is_power=lambda fence: self._power.get(fence.id, False))
-                if found != told:
-                    told = found
-                    self._tell(found)
+                await self._classify_fencings(writer, status)
+                state = peer_state(status, self._other, is_power=lambda fence: self._power.get(fence.id, False))
+                if state != reported:
+                    reported = state
+                    self._notify(state)
                 is_maintenance = await self._is_maintenance(writer, status)
-                self.because = holdup(status, self._other, is_off=found.is_off, is_maintenance=is_maintenance)
-            await self._tell_won(writer)
-            await self._shown.tell(partial(self._value, writer), partial(self._set, writer))
-            is_calm = told is not None and told.may_take_over
+                self.because = wait_reason(status, self._other, is_off=state.is_off, is_maintenance=is_maintenance)
+            await self._report_won(writer)
+            await self._published_keys.publish(
+                partial(self._get_attribute, writer), partial(self._set_attribute, writer)
+            )
+            is_calm = reported is not None and reported.may_take_over
             try:
-                async with asyncio.timeout(LOOK_SECONDS if is_calm else SOON_SECONDS):
+                async with asyncio.timeout(POLL_SECONDS if is_calm else FAST_POLL_SECONDS):
                     await self._changed.wait()
             except TimeoutError:
                 pass
@@ -283,7 +291,7 @@ class Follower:
 
     async def _cib(self, writer: asyncio.StreamWriter) -> Cib | None:
         """Query the manager for the CIB. Return None if it cannot be read now."""
-        reply = await self._ask(writer, protocol.CibQuery(serial=self._next(), user="", client=CLIENT))
+        reply = await self._ask(writer, protocol.CibQuery(serial=self._next_serial(), user="", client=CLIENT))
         if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
         try:
@@ -291,30 +299,34 @@ class Follower:
         except CibError:
             return None
 
-    async def _leaves(self, writer: asyncio.StreamWriter) -> bool:
+    async def _is_shutting_down(self, writer: asyncio.StreamWriter) -> bool:
         """Return whether this node was asked to leave the cluster.
 
         It may still run services then. Its manager exits when they have stopped.
         """
-        return await self._value(writer, "shutdown") not in ("", "0")
+        return await self._get_attribute(writer, "shutdown") not in ("", "0")
 
-    async def _value(self, writer: asyncio.StreamWriter, name: str) -> str:
+    async def _get_attribute(self, writer: asyncio.StreamWriter, name: str) -> str:
         """Return the value of an attribute of this node, or "" if it is not set."""
-        reply = await self._ask(writer, protocol.AttributeQuery(serial=self._next(), user="", client=CLIENT, name=name))
+        reply = await self._ask(
+            writer, protocol.AttributeQuery(serial=self._next_serial(), user="", client=CLIENT, name=name)
+        )
         values = reply.values if isinstance(reply, protocol.AttributeReply) else ()
-        return next((each.value for each in values if each.value), "")
+        return next((entry.value for entry in values if entry.value), "")
 
-    async def _tell_won(self, writer: asyncio.StreamWriter) -> None:
-        text = self._told_won if self._won is None else won.text_of(self._won)
-        if text != self._told_won and await self._set(writer, won.ATTRIBUTE, text, delay_ms=WON_DELAY_MS):
-            self._told_won = text
+    async def _report_won(self, writer: asyncio.StreamWriter) -> None:
+        text = self._reported_won if self._won is None else won.format_attribute(self._won)
+        if text != self._reported_won and await self._set_attribute(writer, won.ATTRIBUTE, text, delay_ms=WON_DELAY_MS):
+            self._reported_won = text
 
-    async def _set(self, writer: asyncio.StreamWriter, name: str, value: str | None, *, delay_ms: int = 0) -> bool:
+    async def _set_attribute(
+        self, writer: asyncio.StreamWriter, name: str, value: str | None, *, delay_ms: int = 0
+    ) -> bool:
         """Set an attribute of this node, or delete it with None. Return whether that succeeded. Names that begin with #
         are private.
         """
         request = protocol.AttributeSet(
-            serial=self._next(),
+            serial=self._next_serial(),
             user="",
             client=CLIENT,
             request=secrets.token_hex(8),
@@ -327,48 +339,48 @@ class Follower:
         reply = await self._ask(writer, request)
         return isinstance(reply, protocol.Reply) and reply.rc == 0
 
-    async def _learn(self, writer: asyncio.StreamWriter, status: protocol.StatusReply) -> None:
+    async def _classify_fencings(self, writer: asyncio.StreamWriter, status: protocol.StatusReply) -> None:
         """Determine whether each new fencing of the other node has cut its power.
 
         The result is cached, because the device may be given another agent later.
         """
-        found = fencings(status, self._other)
-        known = {fence.id: self._power[fence.id] for fence in found if fence.id in self._power}
-        self._power = known | {fence.id: True for fence in found if fence.device == MANUAL}
-        unknown = [fence for fence in found if fence.id not in self._power]
+        records = fencings(status, self._other)
+        cached = {fence.id: self._power[fence.id] for fence in records if fence.id in self._power}
+        self._power = cached | {fence.id: True for fence in records if fence.device == MANUAL}
+        unknown = [fence for fence in records if fence.id not in self._power]
         if not unknown or (cib := await self._cib(writer)) is None:
             return
-        asked: dict[str, bool | None] = {}
+        by_agent: dict[str, bool | None] = {}
         for fence in unknown:
-            found_out = [await self._one_cuts_power(writer, level, asked) for level in agents_of(cib, fence)]
-            if False in found_out or None not in found_out:  # otherwise it is queried again later
-                self._power[fence.id] = all(found_out)
+            verdicts = [await self._any_cuts_power(writer, level, by_agent) for level in agents_of(cib, fence)]
+            if False in verdicts or None not in verdicts:  # otherwise it is queried again later
+                self._power[fence.id] = all(verdicts)
 
-    async def _one_cuts_power(
-        self, writer: asyncio.StreamWriter, agents: set[str], asked: dict[str, bool | None]
+    async def _any_cuts_power(
+        self, writer: asyncio.StreamWriter, agents: set[str], by_agent: dict[str, bool | None]
     ) -> bool | None:
         """Return whether any of these agents cuts the power, or None if that is not known now. `by_agent` caches the
         answers.
         """
         for agent in sorted(agents):
-            if agent not in asked:
-                asked[agent] = await self._cuts_power(writer, agent)
-            if asked[agent]:
+            if agent not in by_agent:
+                by_agent[agent] = await self._cuts_power(writer, agent)
+            if by_agent[agent]:
                 return True
-        return None if any(asked[agent] is None for agent in agents) else False
+        return None if any(by_agent[agent] is None for agent in agents) else False
 
     async def _cuts_power(self, writer: asyncio.StreamWriter, agent: str) -> bool | None:
         """Return whether a fence agent cuts the power, or None if its metadata cannot be read now."""
         try:
-            told = await self._ask(
-                writer, protocol.Metadata(serial=self._next(), user="", client=CLIENT, agent=f"stonith:{agent}")
+            reply = await self._ask(
+                writer, protocol.Metadata(serial=self._next_serial(), user="", client=CLIENT, agent=f"stonith:{agent}")
             )
         except TimeoutError:  # the agent hangs, not the manager
             return None
-        if not isinstance(told, protocol.Reply) or not isinstance(told.data, bytes):
+        if not isinstance(reply, protocol.Reply) or not isinstance(reply.data, bytes):
             return None
         try:
-            return not parse_agent(told.data, agent).automatic
+            return not parse_agent(reply.data, agent).automatic
         except AgentError:
             return None
 
@@ -385,7 +397,7 @@ class Follower:
     def _send(self, writer: asyncio.StreamWriter, request: protocol.Request) -> None:
         writer.write(frames.frame(protocol.encode(request)))
 
-    def _next(self) -> int:
+    def _next_serial(self) -> int:
         self._serial += 1
         return self._serial
 
@@ -402,19 +414,26 @@ class FaultReporter(Follower):
     async def _follow(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
         self._answers = asyncio.Queue()
         while not reading.done():
-            if await self._value(writer, won.CAUSE_ATTRIBUTE) != self._cause:
-                await self._set(writer, won.CAUSE_ATTRIBUTE, self._cause)
-            self._told_won = await self._value(writer, won.ATTRIBUTE)
-            await self._tell_won(writer)
-            self._shown.forget()
-            await self._shown.tell(partial(self._value, writer), partial(self._set, writer))
+            if await self._get_attribute(writer, won.CAUSE_ATTRIBUTE) != self._cause:
+                await self._set_attribute(writer, won.CAUSE_ATTRIBUTE, self._cause)
+            self._reported_won = await self._get_attribute(writer, won.ATTRIBUTE)
+            await self._report_won(writer)
+            self._published_keys.forget()
+            await self._published_keys.publish(
+                partial(self._get_attribute, writer), partial(self._set_attribute, writer)
+            )
             if self._alert and await self._raise_alert(writer):
                 self._alert = ""
-            await asyncio.wait([reading], timeout=LOOK_SECONDS)
+            await asyncio.wait([reading], timeout=POLL_SECONDS)
 
     async def _raise_alert(self, writer: asyncio.StreamWriter) -> bool:
         alert = protocol.AlertRaised(
-            serial=self._next(), user="", client=CLIENT, kind="configuration", task="part-disabled", text=self._alert
+            serial=self._next_serial(),
+            user="",
+            client=CLIENT,
+            kind="configuration",
+            task="part-disabled",
+            text=self._alert,
         )
         reply = await self._ask(writer, alert)
         return isinstance(reply, protocol.Reply) and reply.rc == 0

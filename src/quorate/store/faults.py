@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.host import run_reserve
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import Crew
+from quorate.model.store.entries import ReplicaSet
 from quorate.model.untrusted import decode_msgpack
 
 FAULT_FILE = "store.fault"
@@ -28,7 +28,7 @@ class StoreFault(msgspec.Struct, frozen=True):
 
     cause: str
     disk: str = ""
-    crew: Crew = Crew()
+    crew: ReplicaSet = ReplicaSet()
 
 
 def record_fault(run_dir: Path, fault: StoreFault) -> None:
@@ -50,7 +50,7 @@ def take_fault(run_dir: Path) -> StoreFault | None:
 def count_stall(run_dir: Path, now: int) -> int:
     """Record that this process has stalled, and return the number of stalls within `STALLS_NS`. Raises OSError."""
     path = run_dir / STALLS_FILE
-    words = path.read_bytes().split() if path.exists() else []
-    times = [*(int(word) for word in words if word.isdigit() and now - int(word) < STALLS_NS), now]
+    fields = path.read_bytes().split() if path.exists() else []
+    times = [*(int(field) for field in fields if field.isdigit() and now - int(field) < STALLS_NS), now]
     run_reserve.write(path, b" ".join(b"%d" % at for at in times), 0o600)
     return len(times)

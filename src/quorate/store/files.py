@@ -29,7 +29,15 @@ from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.host import clock
 from quorate.model.ids import SECOND
-from quorate.model.store.entries import REQUEST_BYTES_MAX, Image, Record, decode_image, decode_record, encode, replayed
+from quorate.model.store.entries import (
+    REQUEST_BYTES_MAX,
+    Image,
+    Record,
+    decode_image,
+    decode_record,
+    encode,
+    replay_journal,
+)
 
 _MAGIC = b"quorate store 1\n"
 _HEADER = struct.Struct(">II")  # length, checksum
@@ -48,18 +56,18 @@ class Files:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.kept = ""  # the directory to which damaged files were moved; "" if there were none
+        self.damaged_path = ""  # the directory to which damaged files were moved; "" if there were none
         self.number = 0
-        self.disk, self.image = self._begin()
+        self.disk, self.image = self._open()
 
-    def _begin(self) -> tuple[str, Image]:
+    def _open(self) -> tuple[str, Image]:
         directories.make(self.directory, 0o700)
         try:
             return self._load()
         except (Damaged, msgspec.MsgspecError, ValueError):
             aside = self.directory.with_name(f"{self.directory.name}.damaged-{int(time.time())}")
             self.directory.rename(aside)
-            self.kept = str(aside)
+            self.damaged_path = str(aside)
             directories.make(self.directory, 0o700)
             return self._load()
 
@@ -75,7 +83,7 @@ class Files:
             atomic_file.write(identity, disk.encode() + b"\n", 0o600)
         if not _IDENTITY.fullmatch(disk):
             raise Damaged("the identity makes no sense")
-        if any(int(match[1]) > max(numbers, default=0) for match in self._numbered()):
+        if any(int(match[1]) > max(numbers, default=0) for match in self._numbered_files()):
             raise Damaged("the image of a journal is missing")
         if not numbers:
             return disk, Image()
@@ -84,13 +92,13 @@ class Files:
         body = data[len(_MAGIC) + 4 :]
         if data[: len(_MAGIC)] != _MAGIC or zlib.crc32(body).to_bytes(4) != data[len(_MAGIC) : len(_MAGIC) + 4]:
             raise Damaged("the checksum of the image is wrong")
-        image = replayed(decode_image(body), self._records())
-        for match in self._numbered():
+        image = replay_journal(decode_image(body), self._records())
+        for match in self._numbered_files():
             if int(match[1]) < self.number:
                 (self.directory / match[0]).unlink()  # left over from a writer that hung
         return disk, image
 
-    def _numbered(self) -> list[re.Match[str]]:
+    def _numbered_files(self) -> list[re.Match[str]]:
         return [match for path in self.directory.iterdir() if (match := _NUMBERED.fullmatch(path.name))]
 
     def _records(self) -> list[Record]:
@@ -99,42 +107,42 @@ class Files:
             data = path.read_bytes()
         except FileNotFoundError:
             return []
-        records, at = [], 0
-        while body := _body(data, at):
+        records, offset = [], 0
+        while body := _body(data, offset):
             records.append(decode_record(body))
-            at += _HEADER.size + len(body)
-        if at < len(data):
-            if not _is_torn(data, at):
+            offset += _HEADER.size + len(body)
+        if offset < len(data):
+            if not _is_torn(data, offset):
                 raise Damaged("a record in the midst of the journal is damaged")
             with open(path, "r+b") as file:
-                file.truncate(at)
+                file.truncate(offset)
                 os.fsync(file.fileno())
         return records
 
 
-def _body(data: bytes, at: int) -> bytes:
+def _body(data: bytes, offset: int) -> bytes:
     """Return the body of the record at `offset`, or b"" if it is incomplete or corrupt."""
-    if at + _HEADER.size > len(data):
+    if offset + _HEADER.size > len(data):
         return b""
-    length, checksum = _HEADER.unpack_from(data, at)
+    length, checksum = _HEADER.unpack_from(data, offset)
     if length > _RECORD_BYTES_MAX:
         return b""
-    body = data[at + _HEADER.size : at + _HEADER.size + length]
+    body = data[offset + _HEADER.size : offset + _HEADER.size + length]
     return body if len(body) == length and zlib.crc32(body) == checksum else b""
 
 
-def _is_torn(data: bytes, at: int) -> bool:
+def _is_torn(data: bytes, offset: int) -> bool:
     """Return whether the data from `offset` is a last record that was never finished.
 
     After a power cut, some file systems have zeros in its place. Its length field may be the damaged part, so every
     later position is checked for a valid record.
     """
     end = len(data.rstrip(b"\0"))
-    if end - at <= _HEADER.size:
+    if end - offset <= _HEADER.size:
         return True
-    length, _ = _HEADER.unpack_from(data, at)
-    is_last = length <= _RECORD_BYTES_MAX and at + _HEADER.size + length >= end
-    return is_last and not any(_body(data, place) for place in range(at + 1, end))
+    length, _ = _HEADER.unpack_from(data, offset)
+    is_last = length <= _RECORD_BYTES_MAX and offset + _HEADER.size + length >= end
+    return is_last and not any(_body(data, position) for position in range(offset + 1, end))
 
 
 class Writer:
@@ -189,25 +197,25 @@ HANGS_NS = 4 * SECOND
 Post = Callable[[Saved | NotSaved], None]
 
 
-class Hand:
+class WriterThread:
     """One writer thread with its files and its queue of jobs."""
 
     def __init__(self, writer: Writer, post: Post) -> None:
         self._writer, self._post = writer, post
-        self.orders: queue.SimpleQueue[tuple[Save | Replace, int] | None] = queue.SimpleQueue()
+        self.jobs: queue.SimpleQueue[tuple[Save | Replace, int] | None] = queue.SimpleQueue()
         self.busy_since = 0
         self._is_torn = False
         self.thread = threading.Thread(target=self._run, name="store-disk", daemon=True)
         self.thread.start()
 
     def _run(self) -> None:
-        order = self.orders.get()
-        while order is not None:
+        job = self.jobs.get()
+        while job is not None:
             self.busy_since = clock.now()
-            effect, number = order
-            together, following = [effect], None
+            effect, number = job
+            batch, next_job = [effect], None
             if isinstance(effect, Save):
-                following, together = self._next(effect)
+                next_job, batch = self._collect_batch(effect)
             try:
                 if isinstance(effect, Replace):
                     self._writer.replace(effect.image, number)
@@ -216,37 +224,37 @@ class Hand:
                     raise OSError("an earlier record is missing")
                 else:
                     records: list[Record] = [
-                        record for save in together if isinstance(save, Save) for record in save.records
+                        record for save in batch if isinstance(save, Save) for record in save.records
                     ]
                     self._writer.append(records)
             except OSError as error:
                 self._is_torn = True
                 code = "disk-full" if error.errno in (errno.ENOSPC, errno.EDQUOT) else "disk"
-                for each in together:
-                    self._post(NotSaved(each.number, error.strerror or str(error), code))
+                for write in batch:
+                    self._post(NotSaved(write.number, error.strerror or str(error), code))
             else:
-                for each in together:
-                    self._post(Saved(each.number))
+                for write in batch:
+                    self._post(Saved(write.number))
             self.busy_since = 0
-            order = following or self.orders.get()
+            job = next_job or self.jobs.get()
 
-    def _next(self, first: Save) -> tuple[tuple[Save | Replace, int] | None, list[Save | Replace]]:
+    def _collect_batch(self, first: Save) -> tuple[tuple[Save | Replace, int] | None, list[Save | Replace]]:
         """Collect the queued appends that can share a sync with `first`.
 
         Return the job after them if it was already dequeued, and the batch.
         """
-        together: list[Save | Replace] = [first]
+        batch: list[Save | Replace] = [first]
         while True:
             try:
-                order = self.orders.get_nowait()
+                job = self.jobs.get_nowait()
             except queue.Empty:
-                return None, together
-            if order is None:
-                self.orders.put(None)  # stop after this batch
-                return None, together
-            if isinstance(order[0], Replace):
-                return order, together
-            together.append(order[0])
+                return None, batch
+            if job is None:
+                self.jobs.put(None)  # stop after this batch
+                return None, batch
+            if isinstance(job[0], Replace):
+                return job, batch
+            batch.append(job[0])
 
 
 class StoreWriter:
@@ -254,19 +262,19 @@ class StoreWriter:
 
     def __init__(self, directory: Path, number: int, post: Post) -> None:
         self._directory, self._post, self._number = directory, post, number
-        self._hand = Hand(Writer(directory, number), post)
-        self._left: list[Hand] = []
+        self._thread = WriterThread(Writer(directory, number), post)
+        self._abandoned: list[WriterThread] = []
 
     def write(self, effect: Save | Replace) -> None:
-        since = self._hand.busy_since
+        since = self._thread.busy_since
         if isinstance(effect, Replace):
             self._number += 1
             if since and clock.now() - since > HANGS_NS:
-                self._left = [hand for hand in self._left if hand.busy_since] + [self._hand]
-                if len(self._left) > HANGING_MAX:
-                    self._left.pop()
+                self._abandoned = [thread for thread in self._abandoned if thread.busy_since] + [self._thread]
+                if len(self._abandoned) > HANGING_MAX:
+                    self._abandoned.pop()
                     self._post(NotSaved(effect.number, "the disk hangs", "disk-slow"))
                     return
-                self._hand.orders.put(None)
-                self._hand = Hand(Writer(self._directory, 0), self._post)
-        self._hand.orders.put((effect, self._number))
+                self._thread.jobs.put(None)
+                self._thread = WriterThread(Writer(self._directory, 0), self._post)
+        self._thread.jobs.put((effect, self._number))

@@ -17,14 +17,14 @@ from .service import EXIT_DISABLED, StoreService
 RECURSION_LIMIT = 2000  # earlier releases logged transactions nested as deeply as Python's default of 1000 allowed
 
 
-def run(chosen: Settings, config: Path) -> int:
+def run(settings: Settings, config: Path) -> int:
     """Run as the supervisor's child until the process is killed."""
     sys.setrecursionlimit(max(RECURSION_LIMIT, sys.getrecursionlimit()))
-    where, log = places.places(chosen), Log(chosen.node, "store", chosen.log_file)
-    if (fault := take_fault(where.run)) is not None:
-        asyncio.run(DisabledService(chosen, config, where, log).stand_in(fault))
+    paths, log = places.places(settings), Log(settings.node, "store", settings.log_file)
+    if (fault := take_fault(paths.run)) is not None:
+        asyncio.run(DisabledService(settings, config, paths, log).stand_in(fault))
         return 0
-    service = StoreService(chosen, config, where, log)
+    service = StoreService(settings, config, paths, log)
     try:
         asyncio.run(service.run())
     except Exception as error:

@@ -30,15 +30,15 @@ from quorate.model.store.requests import Refused, is_under
 from .quotas import Quotas
 from .watches import Changes
 
-TURN_AWAY_SECONDS = 1.0  # how long to wait for the request of a connection that exceeds the limit
-TURNED_AWAY_MAX = 16  # connections per user that wait for their rejection; further ones are just closed
+REJECT_SECONDS = 1.0  # how long to wait for the request of a connection that exceeds the limit
+REJECTING_MAX = 16  # connections per user that wait for their rejection; further ones are just closed
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # a client with more unread replies is disconnected
 RETRY_SECONDS = 0.01  # the delay before watches with a full connection are retried
 _QUESTION_BYTES_MAX = 2 * REQUEST_BYTES_MAX
 Answer = requests.Reply | requests.StoreState | requests.Watching | requests.Seen | requests.WatchEnded
-Asked = requests.Request | requests.AskState | requests.Accept | requests.Part
+ClientRequest = requests.Request | requests.AskState | requests.Accept | requests.Part
 # None: the state machine replies
-Own = Callable[[Asked, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
+LocalHandler = Callable[[ClientRequest, asyncio.StreamWriter], requests.Reply | requests.StoreState | None]
 RoleOfMember = Callable[[int], Awaitable[Role | None]]
 
 
@@ -63,20 +63,20 @@ class StorePrograms:
         self,
         store: Store,
         other: str,
-        happens: Callable[[ev.Event], None],
-        own: Own,
+        dispatch: Callable[[ev.Event], None],
+        handle_locally: LocalHandler,
         role_of_member: RoleOfMember = _unknown_role,
         on_error: Callable[[Exception], None] = _raise,
     ) -> None:
-        self._store, self._other, self._happens, self._own = store, other, happens, own
+        self._store, self._other, self._dispatch, self._handle_locally = store, other, dispatch, handle_locally
         self._role_of_member, self._on_error = role_of_member, on_error
         self._group = credentials.group_id(credentials.GROUP)
         self._number = 0
-        self._asked: dict[int, tuple[asyncio.StreamWriter, int]] = {}
+        self._pending: dict[int, tuple[asyncio.StreamWriter, int]] = {}
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE.limits[CONNECTIONS])
         self._gateways: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(STORE_FOR_GATEWAY.limits[CONNECTIONS])
         self._members_watches: dict[tuple[asyncio.StreamWriter, int], int] = {}  # -> the uid of its user
-        self._turned_away: Counter[int] = Counter()
+        self._rejecting: Counter[int] = Counter()
         self._quotas = Quotas(store, clock.now())
         self.because: Sentence | None = None  # what the manager is waiting for
         self._changes = Changes(store.log.table)
@@ -94,7 +94,7 @@ class StorePrograms:
             role = role_of(connection, self._group)
             uid = 0 if role is Role.ROOT else credentials.peer_of(connection)[1]
             if (evicted := connections.add(writer, uid)) is writer:
-                await self._turn_away(reader, writer, uid)
+                await self._reject(reader, writer, uid)
                 return
             if evicted is not None:
                 evicted.transport.abort()
@@ -108,9 +108,9 @@ class StorePrograms:
                         and is_under(question.request, requests.PUBLIC)
                     ):
                         break
-                    self._ask(question, uid if question.uid is None else question.uid, writer, watches)
+                    self._handle_request(question, uid if question.uid is None else question.uid, writer, watches)
                 elif (denial := await self._denial(role, uid, question.request)) is None:
-                    self._ask(question, uid, writer, watches)
+                    self._handle_request(question, uid, writer, watches)
                     if uid and question.number in watches:
                         self._members_watches[writer, question.number] = uid
                 else:
@@ -123,24 +123,24 @@ class StorePrograms:
             pass  # the client has gone or has another version; it sees the connection close
         finally:
             connections.remove(writer)
-            self._asked = {number: asked for number, asked in self._asked.items() if asked[0] is not writer}
+            self._pending = {number: pending for number, pending in self._pending.items() if pending[0] is not writer}
             for number in watches:
                 self._end_watch(writer, number)
             self._bytes_after_events.pop(writer, None)
             writer.close()
 
-    async def _turn_away(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, uid: int) -> None:
+    async def _reject(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, uid: int) -> None:
         """Refuse a connection with a reason. If it were just closed, the client would conclude that no store runs here."""
-        if uid and self._turned_away[uid] >= TURNED_AWAY_MAX:
+        if uid and self._rejecting[uid] >= REJECTING_MAX:
             return
-        self._turned_away[uid] += 1
+        self._rejecting[uid] += 1
         try:
-            async with asyncio.timeout(TURN_AWAY_SECONDS):
+            async with asyncio.timeout(REJECT_SECONDS):
                 question = requests.decode_question(await frames.read(reader, _QUESTION_BYTES_MAX))
                 self._write(writer, question.number, requests.Unavailable("many-programs"))
                 await writer.drain()
         finally:
-            self._turned_away -= Counter([uid])
+            self._rejecting -= Counter([uid])
 
     async def _denial(self, peer_role: Role, uid: int, request: object) -> Refused | requests.Unavailable | None:
         """Return why the authorization table denies a request on `store.sock`, or None if it allows it."""
@@ -150,8 +150,8 @@ class StorePrograms:
             if share is Share.ALL or (share is Share.OWN and self._quotas.is_own_command(uid, request)):
                 return None
             # the guardian of a claimed job must learn that its node is leaving
-            if isinstance(request, requests.Claim) and self._store.closed:
-                return requests.Unavailable(self._store.closed)
+            if isinstance(request, requests.Claim) and self._store.closed_reason:
+                return requests.Unavailable(self._store.closed_reason)
             return requests.Unavailable("acls-unknown") if role is None else Refused(code="not-permitted")
         if STORE.allows(role, request):
             return None
@@ -204,48 +204,51 @@ class StorePrograms:
         except Exception as error:
             self._on_error(error)
 
-    def _ask(self, question: requests.StoreQuestion, uid: int, writer: asyncio.StreamWriter, watches: set[int]) -> None:
-        tell = partial(self._write, writer, question.number)
+    def _handle_request(
+        self, question: requests.StoreQuestion, uid: int, writer: asyncio.StreamWriter, watches: set[int]
+    ) -> None:
+        reply = partial(self._write, writer, question.number)
         match question.request:
-            case requests.Watch() if self._store.closed or not self._store.is_readable:
-                tell(requests.Unavailable(self._store.closed or "starting"))
+            case requests.Watch() if self._store.closed_reason or not self._store.is_readable:
+                reply(requests.Unavailable(self._store.closed_reason or "starting"))
             case requests.Watch():
                 self._begin_watch(writer, question.number, question.request, uid, watches)
             case requests.Unwatch():
                 watches.discard(question.request.number)
                 self._end_watch(writer, question.request.number)
             case requests.AskState() | requests.Accept() | requests.Part():
-                tell(self._own(question.request, writer) or requests.Unavailable("starting"))
-            case request if (answer := self._own(request, writer)) is not None:
-                tell(answer)
+                reply(self._handle_locally(question.request, writer) or requests.Unavailable("starting"))
+            case request if (answer := self._handle_locally(request, writer)) is not None:
+                reply(answer)
             case request if (
-                not self._store.closed and (refusal := self._quotas.refusal(uid, request, clock.now())) is not None
+                not self._store.closed_reason
+                and (refusal := self._quotas.refusal(uid, request, clock.now())) is not None
             ):
-                tell(refusal)
+                reply(refusal)
             case _:
                 self._number += 1
-                self._asked[self._number] = writer, question.number
+                self._pending[self._number] = writer, question.number
                 self._quotas.on_asked(self._number, uid, question.request, clock.now())
-                self._happens(ev.Asked(self._number, question.request))
+                self._dispatch(ev.ClientRequest(self._number, question.request))
 
     def answer(self, number: int, answer: requests.Reply) -> None:
         self._quotas.on_answered(number, answer)
-        writer, asked = self._asked.pop(number, (None, 0))
+        writer, client_number = self._pending.pop(number, (None, 0))
         if writer is not None:
-            self._write(writer, asked, answer)
+            self._write(writer, client_number, answer)
 
-    def changed(self, events: tuple[Event, ...]) -> None:
-        self._changes.happened(events)
+    def on_changed(self, events: tuple[Event, ...]) -> None:
+        self._changes.record(events)
         self._schedule_slice()
 
-    def break_off(self) -> None:
+    def reset_watches(self) -> None:
         """End all watches, because the values were replaced by those of the other node."""
-        self._changes.break_off(self._store.log.table)
+        self._changes.cancel_all(self._store.log.table)
 
     def end_watches(self) -> None:
         """End the watches, because this node may no longer serve its values."""
-        if self._changes.are_followed:
-            self.break_off()
+        if self._changes.has_watches:
+            self.reset_watches()
 
     def _write(self, writer: asyncio.StreamWriter, number: int, answer: Answer) -> None:
         if isinstance(answer, requests.Unavailable) or (isinstance(answer, requests.Refused) and not answer.about):
@@ -253,8 +256,8 @@ class StorePrograms:
         if isinstance(answer, requests.Unavailable | requests.StoreState):
             answer = msgspec.structs.replace(answer, because=self.because)
         log = self._store.log
-        answered = requests.Answered(number, answer, log.cluster, log.crew.generation, log.table.revision)
-        frame = frames.frame(requests.encode(answered))
+        envelope = requests.Answered(number, answer, log.cluster, log.crew.generation, log.table.revision)
+        frame = frames.frame(requests.encode(envelope))
         writer.write(frame)
         if isinstance(answer, requests.Seen):
             self._bytes_after_events[writer] = 0

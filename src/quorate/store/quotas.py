@@ -82,7 +82,7 @@ class Quotas:
         """Count a request that is passed to the store's state machine."""
         if not uid or not isinstance(request, _CHANGES | requests.Grant):
             return
-        if isinstance(request, _CHANGES) and not self._is_renewal(request) and not self._store.closed:
+        if isinstance(request, _CHANGES) and not self._is_renewal(request) and not self._store.closed_reason:
             self._budgets.setdefault(uid, _Budget(_LIMITS[access.CHANGES].each, now)).tokens -= 1
             self._shared_budget.tokens -= 1
         self._open[number] = uid, request, self._growth(request)
@@ -116,7 +116,7 @@ class Quotas:
         """Return the holder of a claim on this node, or None if this node does not have the claim."""
         table = self._store.log.table
         row = table.rows.get(claims.key(name))
-        return claims.holder_of(row).name if row is not None and row.lease in self._store.leases.counted else None
+        return claims.holder_of(row).name if row is not None and row.lease in self._store.leases.tracked else None
 
     def _is_renewal(self, request: requests.Request) -> bool:
         """Return whether a request only repeats an existing claim, which changes nothing.
@@ -130,10 +130,10 @@ class Quotas:
         )
         if request.name in open_names or self._holder_of(request.name) != request.holder:
             return False
-        return self._store.leases.counted[self._store.log.table.rows[claims.key(request.name)].lease].lease.ttl_ms == 0
+        return self._store.leases.tracked[self._store.log.table.rows[claims.key(request.name)].lease].lease.ttl_ms == 0
 
     def _has_room_for_lease(self, uid: int) -> bool:
-        counted = self._store.leases.counted
+        counted = self._store.leases.tracked
         self._lease_owners = {lease: user for lease, user in self._lease_owners.items() if lease in counted}
         own = sum(user == uid for user in self._lease_owners.values())
         return _LIMITS[access.LEASES].has_room(own, len(counted))
@@ -158,12 +158,12 @@ class Quotas:
 
     def _refusal_of_growth(self, uid: int, growth: _Growth) -> Refused | None:
         table = self._store.log.table
-        coming = [growth, *(other for _, _, other in self._open.values())]
-        if growth.keys and len(table.rows) + sum(other.keys for other in coming) > _LIMITS[access.KEYS].others:
+        pending = [growth, *(other for _, _, other in self._open.values())]
+        if growth.keys and len(table.rows) + sum(other.keys for other in pending) > _LIMITS[access.KEYS].others:
             return Refused(code="full")
-        if growth.bytes and table.size + sum(other.bytes for other in coming) > _LIMITS[access.BYTES].others:
+        if growth.bytes and table.size + sum(other.bytes for other in pending) > _LIMITS[access.BYTES].others:
             return Refused(code="full")
-        if growth.leases and len(table.leases) + sum(other.leases for other in coming) > _LIMITS[access.LEASES].others:
+        if growth.leases and len(table.leases) + sum(other.leases for other in pending) > _LIMITS[access.LEASES].others:
             return Refused(code="many-leases")
         if growth.claims:
             self._claim_owners = {
@@ -172,7 +172,7 @@ class Quotas:
             own = sum(user == uid for user, _ in self._claim_owners.values())
             own += sum(other.claims for user, _, other in self._open.values() if user == uid)
             if not _LIMITS[access.CLAIMS].has_room(
-                own, self._store.clients.claims + sum(other.claims for other in coming) - 1
+                own, self._store.clients.claim_count + sum(other.claims for other in pending) - 1
             ):
                 return Refused(code="many-claims")
         return None

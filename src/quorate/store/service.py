@@ -8,7 +8,7 @@ An exception in the state machine, an effect, a task or the disk thread disables
 fault and exits at once, because its memory may hold a half-applied entry. An exception in the handler of one connection
 only closes that connection.
 
-A claim is a named lock under which a command runs. `Crew` is the in-sync replica set. The `UnbrokenMark` in the run
+A claim is a named lock under which a command runs. `ReplicaSet` is the in-sync replica set. The `UnbrokenMark` in the run
 directory records that this node has missed no change in this boot.
 """
 
@@ -44,15 +44,15 @@ from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.state.optional_parts import format_error
 from quorate.model.store import backup, between, requests
-from quorate.model.store.backup import values_of
-from quorate.model.store.entries import Crew, Image, UnbrokenMark
+from quorate.model.store.backup import persistent_values
+from quorate.model.store.entries import Image, ReplicaSet, UnbrokenMark
 from quorate.model.untrusted import decode_msgpack
 
 from . import faults
 from .acls import AclState
 from .facts import Follower, won_here
 from .files import Files, StoreWriter
-from .programs import Asked, StorePrograms
+from .programs import ClientRequest, StorePrograms
 
 GROUP = "quorate.store"
 MARK = "store.mark"
@@ -63,8 +63,8 @@ HANGS_NS = 3 * SECOND
 WATCH_SECONDS = 0.5
 BUSY_SECONDS = 0.5  # CPU time during a stall; with less, the process was frozen or starved, not spinning
 EXIT_DISABLED = 70
-AGAIN_SECONDS = 15.0  # the interval between attempts to open files that could not be read
-KNOWN_NS = 3 * SECOND  # by then the commands under claims have repeated their claims to a new process
+REOPEN_SECONDS = 15.0  # the interval between attempts to open files that could not be read
+RECLAIM_NS = 3 * SECOND  # by then the commands under claims have repeated their claims to a new process
 
 
 def group_of(*nodes: str) -> str:
@@ -79,28 +79,28 @@ def group_of(*nodes: str) -> str:
 class StoreService:
     """Runs the store's state machine and executes its effects."""
 
-    def __init__(self, chosen: settings.Settings, config: Path, where: places.Places, log: Log) -> None:
-        self._config, self._where, self._log = config, where, log
-        self._node = chosen.node
-        self._other = next(name for name in chosen.store.nodes if name != chosen.node)
-        self._has_etcd = chosen.store.listen is not None
-        self._mark = where.run / MARK
+    def __init__(self, node_settings: settings.Settings, config: Path, paths: places.Places, log: Log) -> None:
+        self._config, self._paths, self._log = config, paths, log
+        self._node = node_settings.node
+        self._other = next(name for name in node_settings.store.nodes if name != node_settings.node)
+        self._has_etcd = node_settings.store.listen is not None
+        self._mark = paths.run / MARK
         self._group: group.Group | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._ticked_at = clock.now()
-        self._follower = Follower(where.manager_socket, self._other, self._happens)
+        self._follower = Follower(paths.manager_socket, self._other, self._dispatch)
         self._began_at = clock.now()
         # the connections of the commands that run under a claim
         self._holders: dict[str, asyncio.StreamWriter] = {}
-        self._last_known = "", Crew()  # the disk's identity and its replica set, for the fault record
-        self._told_at: tuple[object, ...] = ()  # the inputs of the last report of what this node has won
+        self._last_known = "", ReplicaSet()  # the disk's identity and its replica set, for the fault record
+        self._reported_inputs: tuple[object, ...] = ()  # the inputs of the last report of what this node has won
 
     async def run(self) -> None:
         """Run the store until cancelled."""
         loop = asyncio.get_running_loop()
         loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
         threading.excepthook = lambda raised: self.disable(raised.exc_value or raised.exc_type())
-        directory = self._where.state / "store"
+        directory = self._paths.state / "store"
         disk, image, number, broken = "", Image(), 0, ""
         try:
             files = Files(directory)
@@ -111,8 +111,10 @@ class StoreService:
             )
         else:
             disk, image, number = files.disk, files.image, files.number
-            if files.kept:
-                self._log.write("error", "store", {"what": say("store.damaged", kept=files.kept, node=self._other)})
+            if files.damaged_path:
+                self._log.write(
+                    "error", "store", {"what": say("store.damaged", kept=files.damaged_path, node=self._other)}
+                )
         self._last_known = disk, image.crew
         mark = None if broken else self._read_mark()
         if broken:
@@ -120,26 +122,26 @@ class StoreService:
         self._store = Store(
             self._node, self._other, clock.boot_id(), disk, image, mark, secrets.randbits(40), clock.now(), broken
         )
-        acls = AclState(self._where.manager_socket, self._where.run)
+        acls = AclState(self._paths.manager_socket, self._paths.run)
         self._programs = StorePrograms(
-            self._store, self._other, self._happens, self._own, acls.role_of_member, self.disable
+            self._store, self._other, self._dispatch, self._handle_locally, acls.role_of_member, self.disable
         )
-        self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._happens, answer))
+        self._disk = StoreWriter(directory, number, lambda answer: _post(loop, self._dispatch, answer))
         self._ticked_at = clock.now()  # loading the files may have taken a long time
-        threading.Thread(target=self._watch, name="store-watch", daemon=True).start()
+        threading.Thread(target=self._exit_on_stall, name="store-watch", daemon=True).start()
         async with self._listening(), asyncio.TaskGroup() as tasks:
             tasks.create_task(self._guard(self._tick()))
             tasks.create_task(self._guard(self._follower.run()))
-            tasks.create_task(self._guard(self._take_part()))
+            tasks.create_task(self._guard(self._run_group()))
             tasks.create_task(self._guard(acls.run(self._programs.end_forbidden_watches)))
             if broken:
-                tasks.create_task(self._guard(self._begin_anew(directory)))
+                tasks.create_task(self._guard(self._exit_when_files_usable(directory)))
 
     def disable(self, error: BaseException) -> None:
         """Record the fault for the next process, and exit."""
         try:
             cause = format_error(error)
-            faults.record_fault(self._where.run, faults.StoreFault(cause, *self._last_known))
+            faults.record_fault(self._paths.run, faults.StoreFault(cause, *self._last_known))
             self._log.write("error", "part-disabled", {"part": "store", "error": cause})
         except OSError:
             traceback.print_exc()  # the next process tries the store again
@@ -159,28 +161,28 @@ class StoreService:
         while True:
             self._ticked_at = clock.now()
             self._programs.because = self._follower.because
-            self._happens(ev.Tick())
+            self._dispatch(ev.Tick())
             self._tell_manager()
             await asyncio.sleep(TICK_NS / SECOND)
 
     def _tell_manager(self) -> None:
         """Report to the manager which keys this node has won, or why its store stays closed, if that may have changed."""
         store = self._store
-        decides = store.log.table.revision, store.why_not(), store.is_readable, store.closed
-        if decides != self._told_at:
-            self._told_at = decides
-            if (found := won_here(store)) is not None:
-                self._follower.set_won(*found)
+        inputs = store.log.table.revision, store.write_refusal(), store.is_readable, store.closed_reason
+        if inputs != self._reported_inputs:
+            self._reported_inputs = inputs
+            if (holdings := won_here(store)) is not None:
+                self._follower.set_won(*holdings)
 
-    async def _begin_anew(self, directory: Path) -> None:
+    async def _exit_when_files_usable(self, directory: Path) -> None:
         """Exit as soon as the files are usable, so that the next process starts with them."""
         while True:
-            await asyncio.sleep(AGAIN_SECONDS)
+            await asyncio.sleep(REOPEN_SECONDS)
             with contextlib.suppress(OSError):
                 await asyncio.to_thread(Files, directory)
                 os._exit(75)
 
-    def _watch(self) -> None:
+    def _exit_on_stall(self) -> None:
         """Exit if the process stalls, because it would block the other node.
 
         Applying entries is not a stall, however long the journal is: the next process would only start from the first
@@ -201,29 +203,29 @@ class StoreService:
                 )
         if time.process_time() - cpu_seconds >= BUSY_SECONDS:
             with contextlib.suppress(OSError):  # without the record, the next process tries again
-                if faults.count_stall(self._where.run, clock.now()) >= faults.STALLS_MAX:
+                if faults.count_stall(self._paths.run, clock.now()) >= faults.STALLS_MAX:
                     self.disable(TimeoutError("the store's process stalls again and again"))
         os._exit(75)
 
-    async def _take_part(self) -> None:
+    async def _run_group(self) -> None:
         while True:
             with contextlib.suppress(group.Ended):  # the manager or the engine is restarting
                 async with await group.join(group_of(self._node, self._other), config=self._config) as self._group:
                     async for event in self._group:
-                        self._heard(event)
+                        self._on_group_event(event)
             self._group = None
-            self._happens(ev.Viewed())
+            self._dispatch(ev.ViewStarted())
             await asyncio.sleep(REJOIN_SECONDS)
 
-    def _heard(self, event: group.Event) -> None:
+    def _on_group_event(self, event: group.Event) -> None:
         if isinstance(event, group.View):
-            self._happens(ev.Viewed(event.id, self._other in event.members))
+            self._dispatch(ev.ViewStarted(event.id, self._other in event.members))
             return
         try:
             message = between.decode(event.payload)
         except msgspec.MsgspecError:
             return  # it is from another release; the two stores do not open
-        self._happens(ev.MessageHeard(message, event.is_own))
+        self._dispatch(ev.MessageDelivered(message, event.is_own))
 
     async def _send(self, message: between.Message) -> None:
         members = self._group
@@ -233,11 +235,11 @@ class StoreService:
             await members.send(between.encode(message))
         except group.GroupError:
             if isinstance(message, between.Proposed):
-                self._happens(ev.NotSent(message.number))
+                self._dispatch(ev.NotSent(message.number))
             elif members is not None:
-                await self._meet_anew(members, message.view)
+                await self._resync_after_loss(members, message.view)
 
-    async def _meet_anew(self, members: group.Group, view: between.View) -> None:
+    async def _resync_after_loss(self, members: group.Group, view: between.View) -> None:
         """Leave the group after a lost message, so that the two nodes synchronise again.
 
         The other node is waiting for that message. Usually a view change has caused the loss, and the nodes synchronise
@@ -247,7 +249,7 @@ class StoreService:
         if self._group is members and members.view.id == view:
             await members.leave()
 
-    def _happens(self, event: ev.Event) -> None:
+    def _dispatch(self, event: ev.Event) -> None:
         try:
             self._step(event)
         except Exception as error:
@@ -257,7 +259,7 @@ class StoreService:
         for effect in self._store.handle(event, clock.now()):
             match effect:
                 case fx.Send():
-                    self._begin(effect.message)
+                    self._start_send(effect.message)
                 case fx.Save() | fx.Replace():
                     self._disk.write(effect)
                 case fx.SetMark():
@@ -265,35 +267,37 @@ class StoreService:
                 case fx.Answer():
                     self._programs.answer(effect.number, effect.answer)
                 case fx.Changed():
-                    self._programs.changed(effect.events)
-                case fx.StartedAnew():
-                    self._programs.break_off()
+                    self._programs.on_changed(effect.events)
+                case fx.StateReplaced():
+                    self._programs.reset_watches()
                 case fx.Rejoin():
                     if self._group is not None:
-                        self._keep(self._group.leave())
+                        self._spawn(self._group.leave())
                 case fx.KeepValues():
-                    self._keep_values(effect.image)
+                    self._save_discarded_values(effect.image)
                 case fx.Note():
-                    self._note(effect)
+                    self._log_note(effect)
         self._last_known = self._store.disk, self._store.log.crew
-        if self._store.closed:
+        if self._store.closed_reason:
             self._programs.end_watches()
 
-    def _note(self, note: fx.Note) -> None:
+    def _log_note(self, note: fx.Note) -> None:
         fields: dict[str, Said] = {"node": self._other, **note.fields}
         if note.code in ("closed", "aside"):
             fields["why"] = say(f"store.{note.fields['cause']}", node=self._other)
         self._log.write(note.severity, "store", {"what": say(f"store.{note.code}", **fields)})
 
-    def _keep_values(self, image: Image) -> None:
+    def _save_discarded_values(self, image: Image) -> None:
         """Save the values of a discarded image to a file for the operator. `quorate store status` lists the file until
         it is removed.
         """
-        values, taken = values_of(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        values, timestamp = persistent_values(image.rows), time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         # the name stays the same if the nodes meet again before this one has joined
-        path = self._where.state / f"{FORK}{image.revision}.json"
+        path = self._paths.state / f"{FORK}{image.revision}.json"
         try:
-            atomic_file.write(path, backup.encode(values, node=self._node, taken=taken, revision=image.revision), 0o600)
+            atomic_file.write(
+                path, backup.encode(values, node=self._node, taken=timestamp, revision=image.revision), 0o600
+            )
         except OSError as error:
             self._log.write(
                 "error", "store", {"what": say("store.fork-lost", path=str(path), cause=error.strerror or str(error))}
@@ -301,10 +305,10 @@ class StoreService:
             return
         self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._other)})
 
-    def _begin(self, message: between.Message) -> None:
-        self._keep(self._send(message))  # tasks start in the order of their creation
+    def _start_send(self, message: between.Message) -> None:
+        self._spawn(self._send(message))  # tasks start in the order of their creation
 
-    def _keep(self, work: Awaitable[None]) -> None:
+    def _spawn(self, work: Awaitable[None]) -> None:
         task = asyncio.get_running_loop().create_task(self._guard(work))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -323,35 +327,39 @@ class StoreService:
 
     @contextlib.asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
-        for_all = listen_for_group(self._where.run / requests.SOCKET_NAME, backlog=64)
+        for_all = listen_for_group(self._paths.run / requests.SOCKET_NAME, backlog=64)
         async with await asyncio.start_unix_server(self._programs.serve, sock=for_all):
             if not self._has_etcd:
                 yield
                 return
-            path = self._where.run / requests.ETCD_SOCKET_NAME
+            path = self._paths.run / requests.ETCD_SOCKET_NAME
             for_etcd = listen(path, 0o600, backlog=4)
             if os.geteuid() == 0:
                 os.chown(path, unprivileged.account(requests.ETCD_USER)[0], -1)
             async with await asyncio.start_unix_server(partial(self._programs.serve, is_etcd=True), sock=for_etcd):
                 yield
 
-    def _own(self, request: Asked, writer: asyncio.StreamWriter) -> requests.Reply | requests.StoreState | None:
+    def _handle_locally(
+        self, request: ClientRequest, writer: asyncio.StreamWriter
+    ) -> requests.Reply | requests.StoreState | None:
         """Return the reply to a request that the process handles itself, or None if the state machine must handle it."""
         match request:
             case requests.AskState():
-                return self._looks()
+                return self._current_state()
             case requests.Accept():
-                return self._accept(request)
+                return self._accept_loss(request)
             case requests.Part():
-                return self._part()
+                return self._leave_store()
             case requests.Release(holder=None):
-                return self._is_held_by_command(request.name)
+                return self._release_refusal(request.name)
             case requests.Claim() if request.holder:
-                self._holders = {holder: each for holder, each in self._holders.items() if not each.is_closing()}
+                self._holders = {
+                    holder: connection for holder, connection in self._holders.items() if not connection.is_closing()
+                }
                 self._holders[request.holder] = writer
         return None
 
-    def _is_held_by_command(self, name: str) -> requests.Refused | requests.Unavailable | None:
+    def _release_refusal(self, name: str) -> requests.Refused | requests.Unavailable | None:
         """Refuse to release a claim under which a command still runs, because it would soon have two holders. Otherwise
         return None.
         """
@@ -361,9 +369,9 @@ class StoreService:
             return None
         if holder.name in self._holders and not self._holders[holder.name].is_closing():
             return requests.Refused(code="held-by-command", about=name)
-        return requests.Unavailable("starting") if clock.now() - self._began_at < KNOWN_NS else None
+        return requests.Unavailable("starting") if clock.now() - self._began_at < RECLAIM_NS else None
 
-    def _part(self) -> requests.Refused | requests.Unavailable | requests.StoreState:
+    def _leave_store(self) -> requests.Refused | requests.Unavailable | requests.StoreState:
         """Make this node leave the store, if that is allowed."""
         store = self._store
         if store.is_aside and store.reason != "left-store":
@@ -371,46 +379,46 @@ class StoreService:
         if not store.is_aside:
             if not store.is_both:
                 return requests.Refused(code="other-away", about=self._other)
-            if key := store.log.table.in_use(self._node):
+            if key := store.log.table.leased_key_of(self._node):
                 return requests.Refused(code="in-use", about=key.removeprefix(claims.PREFIX.decode()))
-            if any(store.clients.open()):
+            if any(store.clients.pending_changes()):
                 return requests.Refused(code="too-many")
-            self._happens(ev.StoreLeaves(is_store=True))
-        return self._looks()
+            self._dispatch(ev.StoreLeaves(is_store=True))
+        return self._current_state()
 
-    def _looks(self) -> requests.StoreState:
+    def _current_state(self) -> requests.StoreState:
         store = self._store
         table = store.log.table
         return requests.StoreState(
             node=self._node,
             other=self._other,
             mode=store.mode.value,
-            why=store.why_not(),
+            why=store.write_refusal(),
             generation=store.log.crew.generation,
             revision=table.revision,
             keys=len(table.rows),
             leases=len(table.leases),
-            claims=store.clients.claims,
+            claims=store.clients.claim_count,
             bytes=table.size,
             is_released=store.is_released,
-            kept=self._kept(),
+            kept=self._discarded_files(),
         )
 
-    def _kept(self) -> tuple[str, ...]:
+    def _discarded_files(self) -> tuple[str, ...]:
         """Return the files with discarded values, which an operator may still need."""
-        state = self._where.state
+        state = self._paths.state
         return tuple(str(path) for path in sorted((*state.glob(f"{FORK}*.json"), *state.glob("store.damaged-*"))))
 
-    def _accept(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
+    def _accept_loss(self, request: requests.Accept) -> requests.Reply | requests.StoreState:
         if request.node != self._other:
             return requests.Refused(code="other-name")
-        if why := self._store.why_no_loss():
-            return requests.Refused(code=why) if why == "is-open" else requests.Unavailable(why)
-        self._happens(ev.AcceptLoss(at_ms=time.time_ns() // 1_000_000))
-        return self._looks()
+        if reason := self._store.accept_loss_refusal():
+            return requests.Refused(code=reason) if reason == "is-open" else requests.Unavailable(reason)
+        self._dispatch(ev.AcceptLoss(at_ms=time.time_ns() // 1_000_000))
+        return self._current_state()
 
 
-def _post(loop: asyncio.AbstractEventLoop, happens: object, answer: ev.Saved | ev.NotSaved) -> None:
-    assert callable(happens)
+def _post(loop: asyncio.AbstractEventLoop, dispatch: object, answer: ev.Saved | ev.NotSaved) -> None:
+    assert callable(dispatch)
     with contextlib.suppress(RuntimeError):  # the loop is closed
-        loop.call_soon_threadsafe(happens, answer)
+        loop.call_soon_threadsafe(dispatch, answer)

@@ -48,11 +48,11 @@ class _Revision:
             for event in self.events
         )
 
-    def concerns(self, request: Watch) -> bool:
+    def matches(self, request: Watch) -> bool:
         """Return whether any of the events matches a watch, without visiting them all."""
         keys = self._sorted_keys
-        place = bisect_left(keys, request.key)
-        return self.number >= request.since and place < len(keys) and is_within(keys[place], request.key, request.end)
+        index = bisect_left(keys, request.key)
+        return self.number >= request.since and index < len(keys) and is_within(keys[index], request.key, request.end)
 
 
 @dataclass(slots=True)
@@ -70,9 +70,9 @@ class Changes:
     def __init__(self, table: KeyTable) -> None:
         # ordered by how long they have waited for their turn, longest first
         self._watchers: dict[Hashable, _Watcher] = {}
-        self._begin(table)
+        self._reset(table)
 
-    def _begin(self, table: KeyTable) -> None:
+    def _reset(self, table: KeyTable) -> None:
         self._history: dict[int, _Revision] = {}  # by position, from `_first` up to but excluding `_end`
         self._first = self._end = self._events = self._bytes = 0
         self._oldest = self._known = (
@@ -110,7 +110,7 @@ class Changes:
         self._watchers.pop(name, None)
 
     @property
-    def are_followed(self) -> bool:
+    def has_watches(self) -> bool:
         return bool(self._watchers)
 
     @property
@@ -118,7 +118,7 @@ class Changes:
         """Whether a watch is behind the history."""
         return any(watcher.position < self._end for watcher in self._watchers.values())
 
-    def happened(self, events: Iterable[Event]) -> None:
+    def record(self, events: Iterable[Event]) -> None:
         """Append the events of one or more whole revisions, and cancel the watches that are now too far behind."""
         for number, group in groupby(events, key=lambda event: event.revision):
             if number > self._known:
@@ -145,9 +145,9 @@ class Changes:
                     break
         return work > 0
 
-    def break_off(self, table: KeyTable) -> None:
+    def cancel_all(self, table: KeyTable) -> None:
         """Cancel all watches, because the next changes do not continue those that were delivered."""
-        self._begin(table)
+        self._reset(table)
         self._cancel(list(self._watchers))
 
     def _advance(self, watcher: _Watcher) -> int:
@@ -156,7 +156,7 @@ class Changes:
         while watcher.position < self._end and work < TURN_BYTES:
             revision = self._history[watcher.position]
             watcher.position += 1
-            if revision.concerns(request):
+            if revision.matches(request):
                 events += [event for event in revision.events if is_within(event.key, request.key, request.end)]
                 work += revision.size
             else:

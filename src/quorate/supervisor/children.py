@@ -35,7 +35,7 @@ from .notify import Notifier
 
 _LOADING_NICE = 10
 # Unprivileged children are handed the open log.
-WITHOUT_RIGHTS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}
+UNPRIVILEGED_LOGS = {"answers": LogForOthers(), "console": LogForOthers(), "etcd": LogForOthers()}
 
 
 class Child(msgspec.Struct):
@@ -69,40 +69,47 @@ class Child(msgspec.Struct):
     held: object = None  # The settings that it depends on. It must be restarted when they change.
 
 
-def send(process: int, number: signal.Signals) -> None:
+def send(pid: int, number: signal.Signals) -> None:
     """Send a signal to a child. Do nothing if `pid` is 0."""
-    if process:
+    if pid:
         try:
-            os.kill(process, number)
+            os.kill(pid, number)
         except ProcessLookupError:
             pass  # It has just exited, and will be reaped next.
 
 
-def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
+def children_of(node_settings: settings.Settings, config: Path) -> list[Child]:
     """Return the children that these settings call for.
 
     The engine, Corosync (if quorate runs it), the disk processes and the watchdog feeder are separate programs. The
     others are forks.
     """
-    disks = [arbiter.name for arbiter in chosen.arbiters if arbiter.kind == "disk"]
-    to_come = [
-        each
-        for each in coming.noted(places.places(chosen).run)
-        if not any(each.is_as(other) for other in chosen.arbiters)
+    disks = [arbiter.name for arbiter in node_settings.arbiters if arbiter.kind == "disk"]
+    upcoming_disks = [
+        arbiter
+        for arbiter in coming.noted(places.places(node_settings).run)
+        if not any(arbiter.is_equivalent(other) for other in node_settings.arbiters)
     ]
-    all_of_it = msgspec.structs.replace(chosen, source="")
-    without_console = msgspec.structs.replace(all_of_it, console=ConsoleTable())
-    late = preloading.CONSOLE if chosen.console.is_on else ()
-    table = chosen.store
-    kept, has_store = (table.nodes, table.listen is not None, chosen.node), chosen.node in table.nodes
-    etcd = {ETCD: table.listen} if has_store and table.listen else {}
-    shown = {
-        name: at for name, at in ((PAGES, chosen.console.listen), (METRICS, chosen.console.metrics)) if at is not None
+    all_settings = msgspec.structs.replace(node_settings, source="")
+    without_console = msgspec.structs.replace(all_settings, console=ConsoleTable())
+    console_modules = preloading.CONSOLE if node_settings.console.is_enabled else ()
+    store_table = node_settings.store
+    store_settings, has_store = (
+        (store_table.nodes, store_table.listen is not None, node_settings.node),
+        node_settings.node in store_table.nodes,
+    )
+    etcd = {ETCD: store_table.listen} if has_store and store_table.listen else {}
+    console_addresses = {
+        name: address
+        for name, address in ((PAGES, node_settings.console.listen), (METRICS, node_settings.console.metrics))
+        if address is not None
     }
-    answered = {ANSWERS: chosen.alerts.listen} if chosen.alerts.listen else {}
-    self_fences = has_feeder(chosen.watchdog.timeout_ms if chosen.watchdog.device else 0, chosen.arbiters)
+    answer_addresses = {ANSWERS: node_settings.alerts.listen} if node_settings.alerts.listen else {}
+    self_fences = has_feeder(
+        node_settings.watchdog.timeout_ms if node_settings.watchdog.device else 0, node_settings.arbiters
+    )
     return [
-        *(Child(name, program) for name, program in engine_switch.programs(chosen.engine, config)),
+        *(Child(name, program) for name, program in engine_switch.programs(node_settings.engine, config)),
         *(
             Child(
                 f"disk-{name}", _program("quorate.host.disk.service", config, "--arbiter", name), held=without_console
@@ -110,22 +117,34 @@ def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
             for name in disks
         ),
         *(
-            Child(f"disk-{each.name}", _program("quorate.host.disk.service", config, "--arbiter", each.name), held=each)
-            for each in to_come
+            Child(
+                f"disk-{arbiter.name}",
+                _program("quorate.host.disk.service", config, "--arbiter", arbiter.name),
+                held=arbiter,
+            )
+            for arbiter in upcoming_disks
         ),
         *([Child("watchdog", _program("quorate.host.watchdog.feeder", config))] if self_fences else []),
-        Child("scheduler", lambda: _call("quorate.host.scheduler.worker", chosen)),
-        Child("manager", lambda: _call("quorate.host.manager.daemon", chosen), node=chosen.node),
+        Child("scheduler", lambda: _run_module("quorate.host.scheduler.worker", node_settings)),
+        Child("manager", lambda: _run_module("quorate.host.manager.daemon", node_settings), node=node_settings.node),
         Child("tools", lambda: _serve_tools(config)),
-        *([Child("answers", lambda sockets: _take_answers(chosen, sockets), listens=answered)] if answered else []),
-        Child("courier", lambda: _carry(chosen, config), held=all_of_it, modules=late),
-        *([Child("store", lambda: _store(chosen, config), held=kept, modules=preloading.STORE)] if has_store else []),
+        *(
+            [Child("answers", lambda sockets: _run_alert_receiver(node_settings, sockets), listens=answer_addresses)]
+            if answer_addresses
+            else []
+        ),
+        Child("courier", lambda: _run_peer_service(node_settings, config), held=all_settings, modules=console_modules),
+        *(
+            [Child("store", lambda: _run_store(node_settings, config), held=store_settings, modules=preloading.STORE)]
+            if has_store
+            else []
+        ),
         *(
             [
                 Child(
                     "etcd",
-                    partial(_speak_etcd, chosen),
-                    held=(table, chosen.node),
+                    partial(_run_etcd_api, node_settings),
+                    held=(store_table, node_settings.node),
                     modules=preloading.ETCD,
                     listens=etcd,
                 )
@@ -137,24 +156,24 @@ def children_of(chosen: settings.Settings, config: Path) -> list[Child]:
             [
                 Child(
                     "console",
-                    lambda sockets: _show(chosen, config, sockets),
-                    held=all_of_it,
-                    modules=late,
-                    listens=shown,
+                    lambda sockets: _run_console(node_settings, config, sockets),
+                    held=all_settings,
+                    modules=console_modules,
+                    listens=console_addresses,
                 )
             ]
-            if shown
+            if console_addresses
             else []
         ),
     ]
 
 
-def holds_settings(name: str) -> bool:
+def restarts_on_settings_change(name: str) -> bool:
     """Return whether this child is restarted when its settings change. Nothing depends on it during the restart."""
     return name in ("courier", "console", "store", "etcd") or name.startswith("disk-")
 
 
-class Renewal:
+class SettingsWatcher:
     """Polls for changes that affect the list of children.
 
     It detects newly agreed cluster settings, an edit of [console] or [store], and a quorum disk that is being added.
@@ -162,39 +181,44 @@ class Renewal:
     """
 
     def __init__(
-        self, chosen: settings.Settings, config: Path, log: Log, switch: engine_switch.EngineSwitch, notifier: Notifier
+        self,
+        node_settings: settings.Settings,
+        config: Path,
+        log: Log,
+        switch: engine_switch.EngineSwitch,
+        notifier: Notifier,
     ) -> None:
         self._switch, self._notifier = switch, notifier
-        self._chosen, self._config, self._log = chosen, config, log
-        self._path = places.places(chosen).state / kept_settings.NAME
-        self._run_dir = places.places(chosen).run
+        self._settings, self._config, self._log = node_settings, config, log
+        self._path = places.places(node_settings).state / kept_settings.NAME
+        self._run_dir = places.places(node_settings).run
         self._seen, self._file_seen = change_mark(self._path), change_mark(config)
-        self._coming_seen = change_mark(coming.place_of(self._run_dir))
+        self._coming_seen = change_mark(coming.list_path(self._run_dir))
 
     def __call__(self) -> list[Child] | None:
         """Return the new list of children if something has changed, otherwise None."""
         if (mark := change_mark(self._path)) != self._seen:
             self._seen = mark
-            coming.forget(self._run_dir)
-            return self._agreed()
-        if (mark := change_mark(coming.place_of(self._run_dir))) != self._coming_seen:
+            coming.clear_pending(self._run_dir)
+            return self._reload_agreed_settings()
+        if (mark := change_mark(coming.list_path(self._run_dir))) != self._coming_seen:
             self._coming_seen = mark
-            return children_of(self._chosen, self._config)
+            return children_of(self._settings, self._config)
         if (mark := change_mark(self._config)) != self._file_seen:
             self._file_seen = mark
-            return self._own()
+            return self._reload_local_tables()
         return None
 
-    def heartbeats(self) -> Collection[tuple[str, int]]:
+    def heartbeat_addresses(self) -> Collection[tuple[str, int]]:
         """Return the addresses and ports on which this node's engine receives heartbeats."""
-        links = [link for link in self._chosen.my_links if not isinstance(link, settings.SerialLink)]
+        links = [link for link in self._settings.my_links if not isinstance(link, settings.SerialLink)]
         return (
-            {(link.addresses[self._chosen.node], link.port) for link in links}
+            {(link.addresses[self._settings.node], link.port) for link in links}
             if self._switch.engine == "heartbeat"
             else ()
         )
 
-    def _own(self) -> list[Child] | None:
+    def _reload_local_tables(self) -> list[Child] | None:
         """Return the children after an edit of the `console` or `store` table in quorate.toml, which takes effect at
         once.
 
@@ -205,36 +229,38 @@ class Renewal:
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("warning", "settings", {"advice": str(error)})
             return None
-        if (file.console, file.store) == (self._chosen.console, self._chosen.store):
+        if (file.console, file.store) == (self._settings.console, self._settings.store):
             return None
-        self._chosen = msgspec.structs.replace(self._chosen, console=file.console, store=file.store)
-        return children_of(self._chosen, self._config)
+        self._settings = msgspec.structs.replace(self._settings, console=file.console, store=file.store)
+        return children_of(self._settings, self._config)
 
-    def _agreed(self) -> list[Child] | None:
+    def _reload_agreed_settings(self) -> list[Child] | None:
         try:
-            chosen = kept_settings.node_settings(self._config)
+            node_settings = kept_settings.node_settings(self._config)
         except (places.PlaceError, settings.SettingsError) as error:
             self._log.write("warning", "settings", {"advice": str(error)})
             return None
-        if chosen.engine != self._switch.engine:
+        if node_settings.engine != self._switch.engine:
             return None
-        former, self._chosen = self._chosen, chosen
-        self._notifier.nodes = names(chosen)
-        if msgspec.structs.replace(former, source="") == msgspec.structs.replace(chosen, source=""):
+        previous, self._settings = self._settings, node_settings
+        self._notifier.nodes = node_names(node_settings)
+        if msgspec.structs.replace(previous, source="") == msgspec.structs.replace(node_settings, source=""):
             return None
-        return children_of(chosen, self._config)
+        return children_of(node_settings, self._config)
 
 
-def names(chosen: settings.Settings) -> list[str]:
-    return [node.name for node in chosen.nodes]
+def node_names(node_settings: settings.Settings) -> list[str]:
+    return [node.name for node in node_settings.nodes]
 
 
-def _call(module: str, chosen: settings.Settings, *more: LogForOthers | Mapping[str, socket.socket]) -> int:
-    return int(importlib.import_module(module).run(chosen, *more))
+def _run_module(
+    module: str, node_settings: settings.Settings, *args: LogForOthers | Mapping[str, socket.socket]
+) -> int:
+    return int(importlib.import_module(module).run(node_settings, *args))
 
 
-def _take_answers(chosen: settings.Settings, sockets: Mapping[str, socket.socket]) -> int:
-    return _call("quorate.host.alerts.receiver", chosen, WITHOUT_RIGHTS["answers"], sockets)
+def _run_alert_receiver(node_settings: settings.Settings, sockets: Mapping[str, socket.socket]) -> int:
+    return _run_module("quorate.host.alerts.receiver", node_settings, UNPRIVILEGED_LOGS["answers"], sockets)
 
 
 def _serve_tools(config: Path) -> int:
@@ -242,20 +268,20 @@ def _serve_tools(config: Path) -> int:
     return int(importlib.import_module("quorate.tools.server").run(os.environ, has_forked=memory.keep_small))
 
 
-def _carry(chosen: settings.Settings, config: Path) -> int:
+def _run_peer_service(node_settings: settings.Settings, config: Path) -> int:
     os.environ["QUORATE_CONFIG"] = str(config)
-    return int(importlib.import_module("quorate.peer_requests.service").run(chosen, config))
+    return int(importlib.import_module("quorate.peer_requests.service").run(node_settings, config))
 
 
-def _store(chosen: settings.Settings, config: Path) -> int:
-    return int(importlib.import_module("quorate.store.process").run(chosen, config))
+def _run_store(node_settings: settings.Settings, config: Path) -> int:
+    return int(importlib.import_module("quorate.store.process").run(node_settings, config))
 
 
-def _speak_etcd(chosen: settings.Settings, sockets: Mapping[str, socket.socket]) -> int:
-    return _call("quorate.store.etcd.process", chosen, WITHOUT_RIGHTS["etcd"], sockets)
+def _run_etcd_api(node_settings: settings.Settings, sockets: Mapping[str, socket.socket]) -> int:
+    return _run_module("quorate.store.etcd.process", node_settings, UNPRIVILEGED_LOGS["etcd"], sockets)
 
 
-def _show(chosen: settings.Settings, config: Path, sockets: Mapping[str, socket.socket]) -> int:
+def _run_console(node_settings: settings.Settings, config: Path, sockets: Mapping[str, socket.socket]) -> int:
     """Run the web console.
 
     Its startup is expensive and coincides with the manager's first decisions, so it loads at a lower priority.
@@ -269,4 +295,4 @@ def _show(chosen: settings.Settings, config: Path, sockets: Mapping[str, socket.
         os.setpriority(os.PRIO_PROCESS, 0, priority)
     except PermissionError:
         pass  # Only root may raise the priority again.
-    return _call("quorate.console.process", chosen, WITHOUT_RIGHTS["console"], sockets)
+    return _run_module("quorate.console.process", node_settings, UNPRIVILEGED_LOGS["console"], sockets)

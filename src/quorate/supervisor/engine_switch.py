@@ -15,14 +15,14 @@ import msgspec
 from quorate.host import kept_settings, places
 from quorate.host.engine import corosync_process
 from quorate.host.log import Log
-from quorate.host.wanted_engine import NAME, Wanted, want
+from quorate.host.wanted_engine import NAME, EngineRequest, request_engine
 from quorate.model import python, settings
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_json
 
 UNAGREED_NS = 60 * SECOND
-_LOOK_NS = 100 * MILLISECOND  # The poll interval while a switch is in progress.
-_FILES_NS = SECOND
+_POLL_NS = 100 * MILLISECOND  # The poll interval while a switch is in progress.
+_SETTINGS_POLL_NS = SECOND
 Programs = list[tuple[str, list[str]]]
 
 
@@ -38,8 +38,8 @@ def engine_program(engine: str, config: Path) -> list[str]:
     return program("quorate.host.engine.heartbeat" if engine == "heartbeat" else "quorate.host.engine.corosync", config)
 
 
-def program(module: str, config: Path, *more: str) -> list[str]:
-    return python.module(module, "--config", str(config), *more)
+def program(module: str, config: Path, *args: str) -> list[str]:
+    return python.module(module, "--config", str(config), *args)
 
 
 class EngineSwitch:
@@ -48,30 +48,30 @@ class EngineSwitch:
     Poll `is_due`. When it returns True, stop the old engine processes and then call `programs`.
     """
 
-    def __init__(self, chosen: settings.Settings, config: Path, log: Log) -> None:
-        self.engine = chosen.engine
+    def __init__(self, node_settings: settings.Settings, config: Path, log: Log) -> None:
+        self.engine = node_settings.engine
         self.next_engine = ""  # The engine that may have to be started shortly; "" if none.
-        self._agreed = chosen.engine  # The engine in the agreed settings at the last check.
-        self._files_at = 0
+        self._agreed = node_settings.engine  # The engine in the agreed settings at the last check.
+        self._next_settings_check = 0
         self._config, self._log = config, log
-        self._path = places.places(chosen).run / NAME
+        self._path = places.places(node_settings).run / NAME
         self._path.unlink(missing_ok=True)
-        self._wanted: Wanted | None = None
+        self._request: EngineRequest | None = None
         self._began = 0
 
     def is_due(self, now: int) -> bool:
-        self._read()
-        wanted = self._wanted
-        if wanted is None:
+        self._read_request()
+        request = self._request
+        if request is None:
             return False
-        if self.engine != wanted.engine:
-            self.next_engine = wanted.engine
+        if self.engine != request.engine:
+            self.next_engine = request.engine
             self._began = now
-            return now >= wanted.at
-        if self.engine != self._agreed and now >= self._files_at:
-            self._files_at, self._agreed = now + _FILES_NS, self._of_files()
+            return now >= request.at
+        if self.engine != self._agreed and now >= self._next_settings_check:
+            self._next_settings_check, self._agreed = now + _SETTINGS_POLL_NS, self._configured_engine()
         self.next_engine = "" if self.engine == self._agreed else self._agreed
-        if not self.next_engine or now - max(self._began, wanted.at) < UNAGREED_NS:
+        if not self.next_engine or now - max(self._began, request.at) < UNAGREED_NS:
             return False
         self._log.write(
             "error",
@@ -79,40 +79,40 @@ class EngineSwitch:
             {"advice": f"the cluster has not agreed on {self.engine}; {self._agreed} is started again"},
         )
         self._began = now  # If the file cannot be written, try again after another timeout.
-        return self._take_back(self._agreed, now) and self.is_due(now)
+        return self._revert(self._agreed, now) and self.is_due(now)
 
-    def manager_ended(self, now: int) -> None:
+    def on_manager_exited(self, now: int) -> None:
         """Revert a switch that is not agreed yet, because the next manager will know nothing of it. The other nodes
         then see this one as missing.
         """
-        if self._wanted is not None and self._wanted.engine != (agreed := self._of_files()):
-            self._take_back(agreed, now)
+        if self._request is not None and self._request.engine != (agreed := self._configured_engine()):
+            self._revert(agreed, now)
 
-    def _take_back(self, agreed: str, now: int) -> bool:
+    def _revert(self, agreed: str, now: int) -> bool:
         try:
-            want(self._path.parent, Wanted(agreed, now))
+            request_engine(self._path.parent, EngineRequest(agreed, now))
         except OSError as error:
             self._log.write("error", "settings", {"advice": f"{self._path} cannot be written: {error}"})
             return False
         return True
 
-    def spare(self) -> list[str]:
+    def standby_program(self) -> list[str]:
         """Return the command line of `next_engine`."""
         return engine_program(self.next_engine, self._config)
 
     def next_at(self, now: int) -> int | None:
         """Return when to poll again while a switch is scheduled or in progress, otherwise None."""
-        wanted = self._wanted
-        if wanted is None or now > wanted.at + UNAGREED_NS:
+        request = self._request
+        if request is None or now > request.at + UNAGREED_NS:
             return None
-        return wanted.at if now < wanted.at else now + _LOOK_NS
+        return request.at if now < request.at else now + _POLL_NS
 
     def programs(self) -> Programs:
         """Switch to the requested engine, and return its programs. If it cannot be started, return none; the manager
         then reverts its request.
         """
-        assert self._wanted is not None
-        self.engine = self._wanted.engine
+        assert self._request is not None
+        self.engine = self._request.engine
         try:
             if self.engine == "corosync":
                 corosync_process.check(
@@ -123,16 +123,16 @@ class EngineSwitch:
             self._log.write("error", "settings", {"advice": f"{self.engine} cannot be started: {error}"})
             return []
 
-    def _read(self) -> None:
+    def _read_request(self) -> None:
         try:
-            self._wanted = decode_json(self._path.read_bytes(), Wanted)
+            self._request = decode_json(self._path.read_bytes(), EngineRequest)
         except FileNotFoundError:
-            self._wanted = None
+            self._request = None
         except (OSError, msgspec.MsgspecError) as error:
             self._log.write("error", "settings", {"advice": f"{self._path} cannot be read: {error}"})
-            self._wanted = None
+            self._request = None
 
-    def _of_files(self) -> str:
+    def _configured_engine(self) -> str:
         try:
             return kept_settings.node_settings(self._config).engine
         except (places.PlaceError, settings.SettingsError):

@@ -28,7 +28,7 @@ _SIGNALS = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGHUP})
 
 
 def wait_for_first_link(
-    chosen: settings.Settings, config: Path, log: Log, notifier: Notifier
+    node_settings: settings.Settings, config: Path, log: Log, notifier: Notifier
 ) -> settings.Settings | None:
     """Return the settings to start with as soon as a link can be opened, or None if a stop signal arrives first.
 
@@ -36,40 +36,44 @@ def wait_for_first_link(
     LinkError if the addresses stay missing and the cluster has never used them, and whatever
     `kept_settings.node_settings` raises.
     """
-    where, began, mark, logged = places.places(chosen), clock.now(), places.change_mark(config), ""
+    paths, began, mark, logged = places.places(node_settings), clock.now(), places.change_mark(config), ""
     former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
-        while problem := missing_links(chosen):
+        while problem := missing_links(node_settings):
             if problem != logged:
                 logged = problem
                 log.write("error", "no-link-yet", {"cause": problem})
-                last_exit.record_wait(where.run, problem)
+                last_exit.record_wait(paths.run, problem)
             is_overdue = clock.now() - began >= GRACE_NS
-            if is_overdue and not _has_agreed_link(chosen, where.state):
+            if is_overdue and not _has_agreed_link(node_settings, paths.state):
                 raise LinkError(problem)
             # systemd holds up the boot until the unit is ready, and a later unit may bring the address.
-            notifier.waits(f"Waits for a heartbeat link: {problem}", is_ready=is_overdue)
+            notifier.report_waiting(f"Waits for a heartbeat link: {problem}", is_ready=is_overdue)
             received = signal.sigtimedwait(_SIGNALS, _RETRY_SECONDS)
             if received is not None and received.si_signo != signal.SIGHUP:
                 return None
             if received is not None:
                 log.reopen()
             if mark != (mark := places.change_mark(config)):
-                chosen = kept_settings.node_settings(config)
+                node_settings = kept_settings.node_settings(config)
     finally:
         signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
         if logged:
-            last_exit.clear(where.run)
-    return chosen
+            last_exit.clear(paths.run)
+    return node_settings
 
 
-def missing_links(chosen: settings.Settings) -> str:
+def missing_links(node_settings: settings.Settings) -> str:
     """Return why no link can be opened yet.
 
     Return "" if one can, and also if waiting would not help; the engine then reports the error.
     """
     errors = []
-    for link in make_links(Agreed.of(chosen), chosen.node_id) if chosen.engine == "heartbeat" else ():
+    for link in (
+        make_links(Agreed.from_settings(node_settings), node_settings.node_id)
+        if node_settings.engine == "heartbeat"
+        else ()
+    ):
         try:
             link.open()
         except LinkError as error:
@@ -80,16 +84,16 @@ def missing_links(chosen: settings.Settings) -> str:
     return "; ".join(map(str, errors)) if any(error.is_missing for error in errors) else ""
 
 
-def _has_agreed_link(chosen: settings.Settings, state: Path) -> bool:
+def _has_agreed_link(node_settings: settings.Settings, state: Path) -> bool:
     """Return whether the settings that the cluster has agreed on contain one of this node's addresses or devices."""
-    agreed = kept_settings.kept(state)
-    name = None if agreed is None else agreed.name_of(chosen.node_id)
+    agreed = kept_settings.load_agreed(state)
+    name = None if agreed is None else agreed.name_of(node_settings.node_id)
     if agreed is None or name is None:
         return False
-    return not {_end_of(link, name) for link in agreed.links}.isdisjoint(
-        _end_of(link, chosen.node) for link in chosen.my_links
+    return not {_endpoint(link, name) for link in agreed.links}.isdisjoint(
+        _endpoint(link, node_settings.node) for link in node_settings.my_links
     )
 
 
-def _end_of(link: settings.Link, node: str) -> str | None:
+def _endpoint(link: settings.Link, node: str) -> str | None:
     return (link.devices if isinstance(link, settings.SerialLink) else link.addresses).get(node)

@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.host.stop_signals import STOPS
-from quorate.model.python import options
+from quorate.model.python import interpreter_options
 from quorate.model.untrusted import decode_json
 
 from .children import Child
@@ -25,9 +25,9 @@ from .listeners import Handed
 
 NAME = "handover"
 # These stay pending until the new supervisor handles them.
-HELD = frozenset({*STOPS, signal.SIGHUP, signal.SIGCHLD})
+BLOCKED_SIGNALS = frozenset({*STOPS, signal.SIGHUP, signal.SIGCHLD})
 # The installed version may be an earlier release, so this imports the module by the name that all releases have.
-_SELF = """\
+_BOOTSTRAP_SCRIPT = """\
 import os, sys, time
 try:
     from quorate.host.supervisor.resumed import main
@@ -42,7 +42,7 @@ sys.exit(supervisor())
 """
 
 
-class Kept(msgspec.Struct, frozen=True, kw_only=True):
+class ChildRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a child process that is handed over."""
 
     name: str
@@ -61,13 +61,13 @@ class Handover(msgspec.Struct, frozen=True, kw_only=True):
     lock: int  # The file descriptor that holds the lock on the run directory.
     notify: str  # The address of systemd's notification socket.
     request: str  # The id of the reload request.
-    children: tuple[Kept, ...]
+    children: tuple[ChildRecord, ...]
     # Empty for a release that cannot inherit sockets; its processes bind their own.
     listeners: tuple[Handed, ...] = ()
 
 
-def kept(child: Child) -> Kept:
-    return Kept(
+def child_record(child: Child) -> ChildRecord:
+    return ChildRecord(
         name=child.name,
         program=child.program if isinstance(child.program, list) else [],
         process=child.process,
@@ -78,23 +78,23 @@ def kept(child: Child) -> Kept:
     )
 
 
-def hand_over(run: Path, python: str, handover: Handover) -> None:
+def hand_over(run_dir: Path, python: str, handover: Handover) -> None:
     """Exec the next supervisor in place of this one. This ends only by raising OSError, in which case nothing has
     changed.
     """
-    path = run / NAME
+    path = run_dir / NAME
     path.unlink(missing_ok=True)
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     with open(descriptor, "wb") as file:
         file.write(msgspec.json.encode(handover))
-    handed = (handover.lock, *(each.number for each in handover.listeners))
-    for each in handed:
-        os.set_inheritable(each, True)
+    descriptors = (handover.lock, *(listener.number for listener in handover.listeners))
+    for inherited_fd in descriptors:
+        os.set_inheritable(inherited_fd, True)
     try:
-        os.execv(python, [python, options(), "-c", _SELF, str(path)])
+        os.execv(python, [python, interpreter_options(), "-c", _BOOTSTRAP_SCRIPT, str(path)])
     finally:
-        for each in handed:
-            os.set_inheritable(each, False)
+        for inherited_fd in descriptors:
+            os.set_inheritable(inherited_fd, False)
         path.unlink(missing_ok=True)
 
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.listening import PAGES, bound, forget_place, guard, name_place
+from quorate.host.listening import PAGES, bound, guard, remove_socket_id, write_socket_id
 from quorate.host.log import Log
 
 Address = tuple[str, int]
@@ -36,36 +36,36 @@ class Listeners:
     supervisor.
     """
 
-    def __init__(self, run: Path, log: Log, former: Iterable[Handed] = ()) -> None:
-        self._run, self._log = run, log
+    def __init__(self, run_dir: Path, log: Log, inherited: Iterable[Handed] = ()) -> None:
+        self._run_dir, self._log = run_dir, log
         self._bound: dict[str, tuple[Address, socket.socket]] = {}
-        self._told: dict[str, str] = {}
+        self._logged_errors: dict[str, str] = {}
         self._guards: dict[Address, socket.socket] = {}
-        for each in former:
-            os.set_inheritable(each.number, False)
-            self._bound[each.name] = (each.address, socket.socket(fileno=each.number))
+        for record in inherited:
+            os.set_inheritable(record.number, False)
+            self._bound[record.name] = (record.address, socket.socket(fileno=record.number))
         if PAGES not in self._bound:
-            forget_place(run)
+            remove_socket_id(run_dir)
 
-    def keep(self, wanted: Mapping[str, Address]) -> frozenset[str]:
+    def keep(self, addresses: Mapping[str, Address]) -> frozenset[str]:
         """Bind the addresses that are not bound yet, and return the names of the new sockets."""
         new = set()
-        for name, address in wanted.items():
+        for name, address in addresses.items():
             if name in self._bound and self._bound[name][0] != address:
                 self._close(name)
             if name not in self._bound and self._bind(name, address):
                 new.add(name)
         return frozenset(new)
 
-    def guard(self, wanted: Collection[Address]) -> None:
+    def reserve_heartbeat_ports(self, addresses: Collection[Address]) -> None:
         """Reserve the ports on which the engine receives heartbeats, also while no engine runs.
 
         A port cannot be reserved while its address is missing or an engine of an older release has it. It is tried
         again at the next call.
         """
-        for address in self._guards.keys() - set(wanted):
+        for address in self._guards.keys() - set(addresses):
             self._guards.pop(address).close()
-        for address in set(wanted) - self._guards.keys():
+        for address in set(addresses) - self._guards.keys():
             with contextlib.suppress(OSError):
                 self._guards[address] = guard(*address)
 
@@ -74,46 +74,47 @@ class Listeners:
         for name in self._bound.keys() - set(names):
             self._close(name)
 
-    def of(self, wanted: Mapping[str, Address]) -> dict[str, socket.socket]:
+    def of(self, addresses: Mapping[str, Address]) -> dict[str, socket.socket]:
         """Return the bound sockets for these addresses, by name."""
-        return {name: self._bound[name][1] for name in wanted if name in self._bound}
+        return {name: self._bound[name][1] for name in addresses if name in self._bound}
 
-    def close_others(self, wanted: Mapping[str, Address]) -> None:
+    def close_others(self, addresses: Mapping[str, Address]) -> None:
         """In a forked child, close the sockets that it does not use. It would otherwise keep their ports bound."""
-        for name, (_, each) in self._bound.items():
-            if name not in wanted:
-                each.close()
-        self.guard(())
+        for name, (_, listener) in self._bound.items():
+            if name not in addresses:
+                listener.close()
+        self.reserve_heartbeat_ports(())
 
     def handed(self) -> tuple[Handed, ...]:
         """Return the bound sockets in the form in which they are passed to the next supervisor."""
         return tuple(
-            Handed(name=name, address=address, number=each.fileno()) for name, (address, each) in self._bound.items()
+            Handed(name=name, address=address, number=listener.fileno())
+            for name, (address, listener) in self._bound.items()
         )
 
     def _bind(self, name: str, address: Address) -> bool:
-        listening = None
+        listener = None
         try:
-            listening = bound(*address)
+            listener = bound(*address)
             if name == PAGES:
-                name_place(self._run)
+                write_socket_id(self._run_dir)
         except OSError as error:
-            if listening is not None:
-                listening.close()
-            self._tell(name, f"{address[0]} port {address[1]}: {error.strerror}")
+            if listener is not None:
+                listener.close()
+            self._log_bind_error(name, f"{address[0]} port {address[1]}: {error.strerror}")
             return False
-        self._bound[name] = (address, listening)
-        self._told.pop(name, None)
+        self._bound[name] = (address, listener)
+        self._logged_errors.pop(name, None)
         return True
 
     def _close(self, name: str) -> None:
-        _, listening = self._bound.pop(name)
-        listening.close()
+        _, listener = self._bound.pop(name)
+        listener.close()
         if name == PAGES:
-            forget_place(self._run)
+            remove_socket_id(self._run_dir)
 
-    def _tell(self, name: str, text: str) -> None:
+    def _log_bind_error(self, name: str, text: str) -> None:
         """Log why a socket cannot be bound, once."""
-        if self._told.get(name) != text:
-            self._told[name] = text
+        if self._logged_errors.get(name) != text:
+            self._logged_errors[name] = text
             self._log.write("error", "cannot-start", {"error": f"what serves {name}: {text}"})

@@ -16,7 +16,7 @@ class Notifier:
 
     def __init__(self, address: str | None, nodes: Sequence[str] = ()) -> None:
         self.nodes = nodes
-        self.given = address or ""
+        self.socket_address = address or ""
         self._address = None if not address else "\0" + address[1:] if address.startswith("@") else address
         self._is_ready = False
         self._status = ""
@@ -28,27 +28,27 @@ class Notifier:
         """
         return cls(os.environ.pop("NOTIFY_SOCKET", None), nodes)
 
-    def sees(self, view: int) -> None:
+    def report_members(self, view: int) -> None:
         """Report the members of the manager's view (membership), given as one bit per node. The node is ready once it
         has a view.
         """
-        members = [name for place, name in enumerate(self.nodes) if view >> place & 1]
+        members = [name for index, name in enumerate(self.nodes) if view >> index & 1]
         if not members:
-            return self.waits("Looks for the other nodes")
+            return self.report_waiting("Looks for the other nodes")
         ready = [] if self._is_ready else ["READY=1"]
         self._is_ready = True
-        self._say(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *ready)
+        self._send(f"In the cluster: {' '.join(members)} ({len(members)} of {len(self.nodes)} nodes)", *ready)
 
-    def waits(self, what: str, *, is_ready: bool = False) -> None:
+    def report_waiting(self, status: str, *, is_ready: bool = False) -> None:
         """Report what the node is waiting for. With `is_ready`, systemd stops waiting for the unit to start."""
         ready = ["READY=1"] if is_ready and not self._is_ready else []
         self._is_ready = self._is_ready or is_ready
-        self._say(what, *ready)
+        self._send(status, *ready)
 
-    def stops(self, what: str) -> None:
-        self._say(what, "STOPPING=1")
+    def report_stopping(self, status: str) -> None:
+        self._send(status, "STOPPING=1")
 
-    def _say(self, status: str, *variables: str) -> None:
+    def _send(self, status: str, *variables: str) -> None:
         if self._address is None or (status == self._status and not variables):
             return
         self._status = status

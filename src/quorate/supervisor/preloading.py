@@ -73,10 +73,10 @@ STORE = ("quorate.store.process",)
 ETCD = ("quorate.store.etcd.process", "quorate.model.words.english.store")
 
 
-def shared_by(chosen: settings.Settings) -> tuple[str, ...]:
+def shared_by(node_settings: settings.Settings) -> tuple[str, ...]:
     """Return the modules to import before forking."""
-    kinds = {arbiter.kind for arbiter in chosen.arbiters if arbiter.nature is not Nature.POSTPONE}
-    remotes = ("quorate.host.remote.calls",) if _may_have_remotes(places.places(chosen).state / "cib") else ()
+    kinds = {arbiter.kind for arbiter in node_settings.arbiters if arbiter.nature is not Nature.POSTPONE}
+    remotes = ("quorate.host.remote.calls",) if _may_have_remotes(places.places(node_settings).state / "cib") else ()
     return (*_SHARED, *(f"quorate.host.arbiters.{kind}" for kind in sorted(kinds)), *remotes)
 
 
@@ -90,12 +90,12 @@ def load(modules: Iterable[str]) -> None:
         for module in modules:
             importlib.import_module(module)
     finally:
-        _forget_lookups()
+        _clear_type_cache()
         gc.freeze()
         gc.enable()
 
 
-def _forget_lookups() -> None:
+def _clear_type_cache() -> None:
     """Clear Python's cache of attribute lookups.
 
     The cache holds references to the most recently used attribute names. A fork that looks up other names would release
@@ -114,9 +114,9 @@ def load_late(modules: tuple[str, ...]) -> None:
             load(modules)
 
 
-def _may_have_remotes(stored: Path) -> bool:
+def _may_have_remotes(cib_dir: Path) -> bool:
     """Return whether the stored configuration or its journal mentions remote nodes."""
-    for path in stored.glob("*"):
+    for path in cib_dir.glob("*"):
         try:
             if b"remote" in path.read_bytes():
                 return True

@@ -20,7 +20,7 @@ from quorate.host.places import change_mark
 from quorate.model.untrusted import decode_json
 
 FORMAT = 1  # The version of the `handover` format. A release that does not know it cannot take over.
-_ASKED, _TOLD = "reload", "supervisor"
+_REQUEST_FILE, _STATUS_FILE = "reload", "supervisor"
 _T = TypeVar("_T")
 
 
@@ -49,41 +49,41 @@ class SupervisorStatus(msgspec.Struct, frozen=True):
 class Reloads:
     """The supervisor's end of the protocol."""
 
-    def __init__(self, run: Path) -> None:
-        self._run = run
-        self._mark = change_mark(run / _ASKED)  # Ignore a request that was meant for a previous run.
-        self.told = SupervisorStatus(os.getpid())
+    def __init__(self, run_dir: Path) -> None:
+        self._run_dir = run_dir
+        self._mark = change_mark(run_dir / _REQUEST_FILE)  # Ignore a request that was meant for a previous run.
+        self.status = SupervisorStatus(os.getpid())
 
-    def begin(self) -> None:
+    def write_initial_status(self) -> None:
         """Write the supervisor's first status. Raises OSError."""
-        run_reserve.write(self._run / _TOLD, msgspec.json.encode(self.told), 0o600)
+        run_reserve.write(self._run_dir / _STATUS_FILE, msgspec.json.encode(self.status), 0o600)
 
-    def asked(self) -> ReloadRequest | None:
+    def poll_request(self) -> ReloadRequest | None:
         """Return the reload request if there is a new one, otherwise None."""
-        mark = change_mark(self._run / _ASKED)
+        mark = change_mark(self._run_dir / _REQUEST_FILE)
         if mark == self._mark:
             return None
         self._mark = mark
-        return _read(self._run / _ASKED, ReloadRequest)
+        return _read(self._run_dir / _REQUEST_FILE, ReloadRequest)
 
-    def tell(self, told: SupervisorStatus) -> None:
-        if told == self.told:
+    def update_status(self, status: SupervisorStatus) -> None:
+        if status == self.status:
             return
-        self.told = told
+        self.status = status
         try:
-            run_reserve.write(self._run / _TOLD, msgspec.json.encode(told), 0o600)
+            run_reserve.write(self._run_dir / _STATUS_FILE, msgspec.json.encode(status), 0o600)
         except OSError:
             return  # The command will time out, and the log has the same information.
 
 
-def ask(run: Path, asked: ReloadRequest) -> None:
+def request_reload(run_dir: Path, request: ReloadRequest) -> None:
     """Ask the supervisor for a reload. Raises OSError."""
-    atomic_file.write(run / _ASKED, msgspec.json.encode(asked), 0o600, durable=False)
+    atomic_file.write(run_dir / _REQUEST_FILE, msgspec.json.encode(request), 0o600, durable=False)
 
 
-def told(run: Path) -> SupervisorStatus | None:
+def read_status(run_dir: Path) -> SupervisorStatus | None:
     """Read the supervisor's status. Return None if no supervisor is running, or if it does not support reloading."""
-    return _read(run / _TOLD, SupervisorStatus)
+    return _read(run_dir / _STATUS_FILE, SupervisorStatus)
 
 
 def _read(path: Path, kind: type[_T]) -> _T | None:

@@ -20,19 +20,19 @@ def main(path: str) -> Callable[[], int]:
     safely be retried.
     """
     warning = builds.pin()
-    former = handover.read(Path(path))
-    config = Path(former.config)
-    chosen = kept_settings.node_settings(config)
-    state_format.mark(places.places(chosen).state)
-    preloading.load(preloading.shared_by(chosen))
-    os.set_inheritable(former.lock, False)
-    if former.notify:
-        os.environ["NOTIFY_SOCKET"] = former.notify
-    sys.argv = ["quorate", "run", "--config", former.config]
+    inherited = handover.read(Path(path))
+    config = Path(inherited.config)
+    node_settings = kept_settings.node_settings(config)
+    state_format.mark(places.places(node_settings).state)
+    preloading.load(preloading.shared_by(node_settings))
+    os.set_inheritable(inherited.lock, False)
+    if inherited.notify:
+        os.environ["NOTIFY_SOCKET"] = inherited.notify
+    sys.argv = ["quorate", "run", "--config", inherited.config]
     realtime.name_process(*sys.argv)
-    log = Log(chosen.node, "supervisor", chosen.log_file)
+    log = Log(node_settings.node, "supervisor", node_settings.log_file)
     if warning:
         log.write("warning", "settings", {"advice": warning})
-    supervisor = run.supervisor_of(chosen, config, former.lock, log, former)
+    supervisor = run.build_supervisor(node_settings, config, inherited.lock, log, inherited)
     Path(path).unlink()
     return supervisor.run

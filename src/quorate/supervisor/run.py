@@ -24,7 +24,7 @@ from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 
 from . import engine_switch, preloading
-from .children import Renewal, children_of, names
+from .children import SettingsWatcher, children_of, node_names
 from .first_link import wait_for_first_link
 from .handover import Handover
 from .listeners import Listeners
@@ -32,25 +32,25 @@ from .notify import Notifier
 from .succession import Succession
 from .supervisor import EXIT_CONFIGURATION, EXIT_LEFT, Supervisor
 
-_ENDING_NS = 3 * SECOND  # How long to wait for a previous supervisor to exit.
+_LOCK_WAIT_NS = 3 * SECOND  # How long to wait for a previous supervisor to exit.
 
 
-class _RunsAlready(places.PlaceError):
+class _AlreadyRunningError(places.PlaceError):
     """Another supervisor holds the run directory."""
 
 
-def _warn_newcomer(chosen: settings.Settings, log: Log) -> None:
+def _warn_on_first_start(node_settings: settings.Settings, log: Log) -> None:
     """Log the unsafe settings at a node's first start. Later, `quorate doctor` and the banners in the status report
     them.
     """
     # This imports much of the core, and is needed only at the first start.
     doctor = importlib.import_module("quorate.core.doctor")
-    for finding in doctor.examine(doctor.Facts(settings=chosen)).findings:
+    for finding in doctor.examine(doctor.Facts(settings=node_settings)).findings:
         if finding.severity >= doctor.Severity.UNSAFE:
             log.write("warning", "not-safe-yet", {"what": finding.what, "remedy": finding.remedy})
 
 
-def _lock(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -58,22 +58,22 @@ def _lock(descriptor: int) -> bool:
     return True
 
 
-def _hold(where: places.Places) -> int:
+def _lock_run_dir(paths: places.Places) -> int:
     """Take the lock that allows one supervisor per run directory, and return its file descriptor. Wait briefly for a
     supervisor that is exiting.
     """
-    descriptor = os.open(where.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-    until = clock.now() + _ENDING_NS
-    while not (is_held := _lock(descriptor)) and clock.now() < until:
+    descriptor = os.open(paths.run / "supervisor.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
+    until = clock.now() + _LOCK_WAIT_NS
+    while not (is_held := _try_lock(descriptor)) and clock.now() < until:
         time.sleep(0.02)
     if not is_held:
         holder = os.pread(descriptor, 32, 0).decode(errors="replace").strip() or "unknown"
         os.close(descriptor)
-        raise _RunsAlready(
-            f"{where.run}: quorate runs here already (process {holder}); stop it first, or choose another run_dir"
+        raise _AlreadyRunningError(
+            f"{paths.run}: quorate runs here already (process {holder}); stop it first, or choose another run_dir"
         ) from None
     os.ftruncate(descriptor, 0)
-    run_reserve.with_room(where.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
+    run_reserve.with_room(paths.run / "supervisor.lock", lambda: os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0))
     return descriptor
 
 
@@ -83,8 +83,8 @@ def _check_keys(path: Path) -> None:
     No key may enter this process's memory, because its forks, including the unprivileged console, would inherit it.
     """
     reader, writer = os.pipe()
-    process = os.fork()
-    if process == 0:
+    pid = os.fork()
+    if pid == 0:
         problem = "the key file could not be read"
         try:
             keys.load_keys(path)
@@ -95,9 +95,9 @@ def _check_keys(path: Path) -> None:
             os.write(writer, problem.encode())
             os._exit(0)
     os.close(writer)
-    with os.fdopen(reader, "rb") as answer:
-        problem = answer.read().decode(errors="replace")
-    os.waitpid(process, 0)
+    with os.fdopen(reader, "rb") as pipe:
+        problem = pipe.read().decode(errors="replace")
+    os.waitpid(pid, 0)
     if problem:
         raise authkey.AuthKeyError("", problem)
 
@@ -116,11 +116,11 @@ def run_node(config: str | None) -> int:
             _check_keys(Path(chosen.key_file))
         else:
             corosync_process.check(chosen)
-        lock = _hold(where)
+        lock = _lock_run_dir(where)
         state_format.mark(where.state)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
         click.echo(str(error), err=True)
-        if where is not None and not isinstance(error, _RunsAlready):
+        if where is not None and not isinstance(error, _AlreadyRunningError):
             last_exit.record(where.run, str(error))
         return EXIT_CONFIGURATION
     last_exit.clear(where.run)
@@ -131,7 +131,7 @@ def run_node(config: str | None) -> int:
     for warning in chosen.warnings():
         log.write("warning", "settings", {"advice": warning})
     if not (where.state / "cib").exists():
-        _warn_newcomer(chosen, log)
+        _warn_on_first_start(chosen, log)
     os.chdir("/")
     try:
         return _supervise(chosen, path, lock, log)
@@ -139,39 +139,39 @@ def run_node(config: str | None) -> int:
         os.close(lock)
 
 
-def _supervise(chosen: settings.Settings, config: Path, lock: int, log: Log) -> int:
+def _supervise(node_settings: settings.Settings, config: Path, lock: int, log: Log) -> int:
     """Wait for a heartbeat link if there is none, and run the node. Return the exit code."""
     try:
-        started_with = wait_for_first_link(chosen, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
+        started_with = wait_for_first_link(node_settings, config, log, Notifier(os.environ.get("NOTIFY_SOCKET")))
     except (LinkError, places.PlaceError, settings.SettingsError) as error:
-        return cannot_start(error, log, chosen)
-    return EXIT_LEFT if started_with is None else supervisor_of(started_with, config, lock, log).run()
+        return cannot_start(error, log, node_settings)
+    return EXIT_LEFT if started_with is None else build_supervisor(started_with, config, lock, log).run()
 
 
-def supervisor_of(
-    chosen: settings.Settings, config: Path, lock: int, log: Log, former: Handover | None = None
+def build_supervisor(
+    node_settings: settings.Settings, config: Path, lock: int, log: Log, inherited: Handover | None = None
 ) -> Supervisor:
     """Build the supervisor of a node.
 
     `lock` is the file descriptor that holds the lock on the run directory. `inherited` is the state from the previous
     supervisor after a reload.
     """
-    switch = engine_switch.EngineSwitch(chosen, config, log)
-    notifier = Notifier.from_environment(names(chosen))
-    renewal = Renewal(chosen, config, log, switch, notifier)
-    run = places.places(chosen).run
-    listeners = Listeners(run, log, former.listeners if former is not None else ())
-    succession = Succession(run, config, lock, notifier.given, log, listeners, former)
-    children = children_of(chosen, config)
+    switch = engine_switch.EngineSwitch(node_settings, config, log)
+    notifier = Notifier.from_environment(node_names(node_settings))
+    watcher = SettingsWatcher(node_settings, config, log, switch, notifier)
+    run_dir = places.places(node_settings).run
+    listeners = Listeners(run_dir, log, inherited.listeners if inherited is not None else ())
+    succession = Succession(run_dir, config, lock, notifier.socket_address, log, listeners, inherited)
+    children = children_of(node_settings, config)
     return Supervisor(
-        chosen,
+        node_settings,
         log,
         children,
-        preloading.shared_by(chosen),
-        renewed=renewal,
+        preloading.shared_by(node_settings),
+        poll_children=watcher,
         switch=switch,
         notifier=notifier,
         succession=succession,
         listeners=listeners,
-        heartbeats=renewal.heartbeats,
+        heartbeats=watcher.heartbeat_addresses,
     )

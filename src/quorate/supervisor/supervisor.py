@@ -39,15 +39,15 @@ from quorate.host import clock, last_exit, memory, places, realtime
 from quorate.host.log import STANDARD_ERROR, Log
 from quorate.host.spare import GO, WAIT
 from quorate.host.stamp import StampReader
-from quorate.host.stop_signals import STOPS, StopSignals, pass_on
+from quorate.host.stop_signals import STOPS, StopSignals, forward_to_manager
 from quorate.host.watchdog.device import ORPHANED
 from quorate.model import settings
 from quorate.model.entries import StopSignal
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import engine_switch, preloading
-from .children import WITHOUT_RIGHTS, Child, holds_settings, send
-from .handover import HELD
+from .children import UNPRIVILEGED_LOGS, Child, restarts_on_settings_change, send
+from .handover import BLOCKED_SIGNALS
 from .listeners import Listeners
 from .notify import Notifier
 from .succession import Succession
@@ -65,10 +65,10 @@ _STEADY_NS = 30 * SECOND  # The restart delay is reset for a child that has run 
 _CHECK_NS = 500 * MILLISECOND
 _STARTING_NS = 30 * SECOND  # The time limit for a manager that has not written a liveness timestamp yet.
 _OOM_SCORE = -900  # For the supervisor and the engine, so that the OOM killer picks other processes first.
-_LAST_MOMENT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
+_SHUTDOWN_WAIT_NS = 2 * SECOND  # The time that the engine gets to announce that it is leaving.
 _SPARE = "spare engine"
 # The time that an engine gets to announce that it is leaving when another engine replaces it.
-_ENGINES_NS = 800 * MILLISECOND
+_ENGINE_EXIT_NS = 800 * MILLISECOND
 _FORKS_THAT_OPEN_THE_LOG = ("scheduler", "courier", "store")
 # These reopen the log on SIGHUP.
 _OPENING_THE_LOG = ("engine", "manager", "watchdog", *_FORKS_THAT_OPEN_THE_LOG)
@@ -87,11 +87,11 @@ class Supervisor:
 
     def __init__(
         self,
-        chosen: settings.Settings,
+        node_settings: settings.Settings,
         log: Log,
         children: list[Child],
         shared: tuple[str, ...],
-        renewed: Callable[[], list[Child] | None] = lambda: None,
+        poll_children: Callable[[], list[Child] | None] = lambda: None,
         switch: engine_switch.EngineSwitch | None = None,
         notifier: Notifier | None = None,
         succession: Succession | None = None,
@@ -101,22 +101,22 @@ class Supervisor:
         self._notifier = notifier or Notifier(None)
         self._succession = succession
         self._heartbeats = heartbeats
-        self._listeners = listeners or Listeners(places.places(chosen).run, log)
+        self._listeners = listeners or Listeners(places.places(node_settings).run, log)
         self._switch = switch
         # Set during a switch: the old engine must exit before the new one starts.
-        self._engines_until: int | None = None
-        self._renewed = renewed
+        self._engine_exit_deadline: int | None = None
+        self._poll_children = poll_children
         self._log = log
-        self._shared = shared
-        self._run_dir = places.places(chosen).run
-        self._stamp = StampReader(places.places(chosen).stamp)
-        self._stall_ns = chosen.manager_stall_ms * MILLISECOND
+        self._shared_modules = shared
+        self._run_dir = places.places(node_settings).run
+        self._liveness = StampReader(places.places(node_settings).stamp)
+        self._stall_ns = node_settings.manager_stall_ms * MILLISECOND
         self._awake_since = clock.now()
         self._checked_at = clock.now()
         self._signals: list[int] = []
         self._stop_signals = StopSignals()
         self._stop_signal: StopSignal | None = None  # The last one received.
-        self._stops = 0
+        self._stop_count = 0
         self._exit: int | None = None  # The supervisor's exit code, once it has decided to exit.
         self._is_emptied = False  # The manager's last exit code said that no service runs here.
         self._wakeups, self._waker = socket.socketpair()
@@ -124,12 +124,12 @@ class Supervisor:
 
     def run(self) -> int:
         """Supervise until the node has left the cluster or cannot continue. Return the exit code."""
-        self._take_signals()
+        self._install_signal_handlers()
         realtime.set_oom_score(_OOM_SCORE)
         self._log.write("notice", "started", {"process": "The node", "version": __version__})
         # After a reload, the previous supervisor's children are already running.
         if self._succession is not None:
-            self._succession.begin(self._children, self._start, self._stamp)
+            self._succession.begin(self._children, self._start, self._liveness)
         programs = [child.name for child in self._children.values() if isinstance(child.program, list)]
         early = [
             self._children[name] for name in dict.fromkeys(("corosync", "engine", *programs)) if name in self._children
@@ -138,14 +138,16 @@ class Supervisor:
             if not child.process:
                 self._start(child)
         memory.keep_no_large_blocks()
-        preloading.load(self._shared)
+        preloading.load(self._shared_modules)
         for child in self._children.values():
             if child not in early and not child.process:
                 self._start(child)
         while self._exit is None:
-            self._turn()
-        self._notifier.stops("Ends" if self._exit == EXIT_LEFT else f"Ends with exit code {self._exit}: see the log")
-        self._end_all()
+            self._run_once()
+        self._notifier.report_stopping(
+            "Ends" if self._exit == EXIT_LEFT else f"Ends with exit code {self._exit}: see the log"
+        )
+        self._stop_children()
         self._record_exit(self._exit)
         return self._exit
 
@@ -158,7 +160,7 @@ class Supervisor:
                 self._run_dir, f"{_EXIT_REASONS.get(code, 'a process could not start')} (exit code {code})"
             )
 
-    def _turn(self) -> None:
+    def _run_once(self) -> None:
         select.select([self._wakeups.fileno(), self._stop_signals.fileno()], [], [], self._timeout())
         try:
             self._wakeups.recv(4096)
@@ -168,40 +170,44 @@ class Supervisor:
         if now - self._checked_at > 2 * SECOND:
             self._awake_since = now
         while self._signals:
-            self._signalled(self._signals.pop(0))
+            self._on_signal(self._signals.pop(0))
         for received in self._stop_signals.read():
             self._on_stop_signal(received)
         self._reap(now)
         for child in self._children.values():
             if child.start_at is not None and now >= child.start_at:
                 self._start(child)
-        is_reloaded = self._succession is not None and self._succession.holds_engine
-        if self._succession is not None and self._exit is None and (not self._stops or self._succession.is_between):
-            self._succession.turn(now, self._objection(), lambda: {*self._signals} <= {signal.SIGCHLD})
+        is_replacing_engine = self._succession is not None and self._succession.is_replacing_engine
+        if (
+            self._succession is not None
+            and self._exit is None
+            and (not self._stop_count or self._succession.is_between_engines)
+        ):
+            self._succession.advance(now, self._reload_blocker(), lambda: {*self._signals} <= {signal.SIGCHLD})
         if (
             self._switch is not None
             and self._exit is None
-            and not is_reloaded
-            and (not self._stops or self._engines_until is not None)
+            and not is_replacing_engine
+            and (not self._stop_count or self._engine_exit_deadline is not None)
         ):
             self._change_engine(self._switch, now)
         if now - self._checked_at >= _CHECK_NS:
             self._checked_at = now
-            self._check_stamp(now)
+            self._check_manager_liveness(now)
             self._check_sockets()
-            if (children := self._renewed()) is not None and self._exit is None and not self._stops:
-                self._renew(children)
+            if (children := self._poll_children()) is not None and self._exit is None and not self._stop_count:
+                self._update_children(children)
 
     def _timeout(self) -> float:
         now = clock.now()
         due = [child.start_at for child in self._children.values() if child.start_at is not None]
-        if self._switch is not None and (look_at := self._switch.next_at(now)) is not None:
-            due.append(look_at)
-        if self._succession is not None and (look_at := self._succession.next_at(now)) is not None:
-            due.append(look_at)
+        if self._switch is not None and (poll_at := self._switch.next_at(now)) is not None:
+            due.append(poll_at)
+        if self._succession is not None and (poll_at := self._succession.next_at(now)) is not None:
+            due.append(poll_at)
         return max(0, min([self._checked_at + _CHECK_NS, *due]) - now) / SECOND
 
-    def _take_signals(self) -> None:
+    def _install_signal_handlers(self) -> None:
         for end in (self._wakeups, self._waker):
             end.setblocking(False)
         signal.set_wakeup_fd(self._waker.fileno(), warn_on_full_buffer=False)
@@ -210,80 +216,80 @@ class Supervisor:
         # Stop signals are read together with their sender. The handler is only for those that arrived earlier.
         signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)
         # Signals that arrived during a handover from the previous supervisor are delivered now.
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD - STOPS)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, BLOCKED_SIGNALS - STOPS)
 
-    def _objection(self) -> str:
+    def _reload_blocker(self) -> str:
         """Return why this supervisor cannot hand over to the next one now, or "" if it can."""
-        if self._stops:
+        if self._stop_count:
             return "this node is leaving the cluster"
-        if self._engines_until is not None or (self._switch is not None and self._switch.next_engine):
+        if self._engine_exit_deadline is not None or (self._switch is not None and self._switch.next_engine):
             return "the engine is being changed; try again when that is over"
         if not self._children["manager"].process:
             return "the manager has ended and is started again; try again in a moment, and see the log"
         return ""
 
-    def _signalled(self, number: int) -> None:
+    def _on_signal(self, number: int) -> None:
         if number == signal.SIGHUP:
             self._log.reopen()
             for child in self._children.values():
-                if child.name in WITHOUT_RIGHTS:
-                    WITHOUT_RIGHTS[child.name].give(self._log)
+                if child.name in UNPRIVILEGED_LOGS:
+                    UNPRIVILEGED_LOGS[child.name].send_log(self._log)
                 elif (child.name in _OPENING_THE_LOG or child.name.startswith("disk-")) and not child.waits_for:
                     send(child.process, signal.SIGHUP)
         elif number in STOPS:
             self._on_stop_signal(StopSignal(name=signal.Signals(number).name))
 
     def _on_stop_signal(self, received: StopSignal) -> None:
-        self._stops += 1
+        self._stop_count += 1
         self._stop_signal = received
         manager = self._children["manager"]
-        if self._stops < 3 and manager.process:
-            pass_on(received, manager.process)
-        elif self._stops == 1 and manager.start_at is not None:
+        if self._stop_count < 3 and manager.process:
+            forward_to_manager(received, manager.process)
+        elif self._stop_count == 1 and manager.start_at is not None:
             # No manager is running: start the next one now, so that it moves the services away.
             manager.start_at = clock.now()
         else:
             self._exit = EXIT_LEFT
         self._log.write("notice", "stopping", {"process": "The node", "cause": received.format()})
-        self._notifier.stops("Leaves the cluster: its services go to other nodes")
+        self._notifier.report_stopping("Leaves the cluster: its services go to other nodes")
 
     def _reap(self, now: int) -> None:
         while True:
             try:
-                process, status = os.waitpid(-1, os.WNOHANG)
+                pid, status = os.waitpid(-1, os.WNOHANG)
             except ChildProcessError:
                 return
-            if not process:
+            if not pid:
                 return
-            child = next((child for child in self._children.values() if child.process == process), None)
+            child = next((child for child in self._children.values() if child.process == pid), None)
             if child is not None:
                 child.process = 0
-                self._ended(child, status, now)
+                self._on_child_exited(child, status, now)
 
-    def _ended(self, child: Child, status: int, now: int) -> None:
+    def _on_child_exited(self, child: Child, status: int, now: int) -> None:
         child.code = code = os.waitstatus_to_exitcode(status)
         if child.is_over:
             return
         if child.is_renewed:
             child.is_renewed, child.start_at = False, now
             return
-        if child.name == "manager" and self._manager_is_done(code):
+        if child.name == "manager" and self._exit_with_manager(code):
             return
         if child.name == "manager" and self._switch is not None:
-            self._switch.manager_ended(now)
-        first = not child.failed_at and now - child.started_at < _STEADY_NS
-        if child.name == "engine" and code == EXIT_CONFIGURATION and first:
+            self._switch.on_manager_exited(now)
+        is_first_start = not child.failed_at and now - child.started_at < _STEADY_NS
+        if child.name == "engine" and code == EXIT_CONFIGURATION and is_first_start:
             self._exit = EXIT_CONFIGURATION  # The engine has logged the reason.
             return
         if now - child.started_at > _STEADY_NS:
             child.failures = 0
-        pause = _PAUSES_NS[min(child.failures, len(_PAUSES_NS) - 1)]
+        delay_ns = _PAUSES_NS[min(child.failures, len(_PAUSES_NS) - 1)]
         child.failures += 1
         child.failed_at = [at for at in child.failed_at if now - at < _MANAGER_FAILURES_NS] + [now]
-        child.start_at = now + pause
+        child.start_at = now + delay_ns
         how = f"exit code {code}" if code >= 0 else f"signal {signal.Signals(-code).name}"
         self._log.write(
-            "error", "child-ended", {"child": f"The {child.name}", "how": how, "delay_ms": str(pause // MILLISECOND)}
+            "error", "child-ended", {"child": f"The {child.name}", "how": how, "delay_ms": str(delay_ns // MILLISECOND)}
         )
         if child.name == "engine" and isinstance(child.program, list) and "--tolerant" not in child.program:
             child.program.append("--tolerant")
@@ -294,12 +300,12 @@ class Supervisor:
                 self._log.write("critical", "manager-fails", {"times": str(len(child.failed_at))})
                 self._exit = EXIT_INTERNAL
 
-    def _manager_is_done(self, code: int) -> bool:
+    def _exit_with_manager(self, code: int) -> bool:
         """Set the supervisor's exit code if the manager's exit code means that the node stops. Return whether the
         supervisor exits.
         """
         self._is_emptied = code == EXIT_LEFT
-        if code in (EXIT_LEFT, EXIT_NOT_EMPTIED) or self._stops > 1:
+        if code in (EXIT_LEFT, EXIT_NOT_EMPTIED) or self._stop_count > 1:
             self._exit = EXIT_LEFT
         elif code == EXIT_NODE:
             self._exit = EXIT_NODE
@@ -307,28 +313,28 @@ class Supervisor:
             self._exit = EXIT_CONFIGURATION
         return self._exit is not None
 
-    def _check_stamp(self, now: int) -> None:
+    def _check_manager_liveness(self, now: int) -> None:
         """Kill the manager if its liveness timestamp is too old, and report its membership to systemd."""
         manager = self._children["manager"]
         if not manager.process:
-            if not self._stops:
-                self._notifier.waits("The manager is started again; services run on")
+            if not self._stop_count:
+                self._notifier.report_waiting("The manager is started again; services run on")
             return
-        read = self._stamp.read_all()
-        if read is not None and read[0] == manager.process:
-            if not self._stops:
-                self._notifier.sees(read[2])
-            silent = now - max(read[1], self._awake_since)
+        record = self._liveness.read_all()
+        if record is not None and record[0] == manager.process:
+            if not self._stop_count:
+                self._notifier.report_members(record[2])
+            age_ns = now - max(record[1], self._awake_since)
             limit = self._stall_ns
         else:
-            silent, limit = now - max(manager.started_at, self._awake_since), max(_STARTING_NS, self._stall_ns)
-        if silent > limit:
-            self._log.write("critical", "manager-killed", {"age_ms": str(silent // MILLISECOND)})
+            age_ns, limit = now - max(manager.started_at, self._awake_since), max(_STARTING_NS, self._stall_ns)
+        if age_ns > limit:
+            self._log.write("critical", "manager-killed", {"age_ms": str(age_ns // MILLISECOND)})
             send(manager.process, signal.SIGKILL)
 
     def _check_sockets(self) -> None:
         """Bind the missing ports. A child whose port was in use by another program is restarted once the port is free."""
-        self._listeners.guard(self._heartbeats())
+        self._listeners.reserve_heartbeat_ports(self._heartbeats())
         if self._succession is not None and self._succession.is_replacing:
             return  # A process of an older release may have bound the port itself.
         for child in self._children.values():
@@ -336,49 +342,53 @@ class Supervisor:
                 child.is_renewed = True
                 send(child.process, signal.SIGTERM)
 
-    def _renew(self, children: list[Child]) -> None:
+    def _update_children(self, children: list[Child]) -> None:
         """Start, restart or stop children so that they match the list for new settings."""
-        wanted = {child.name: child for child in children}
+        new_children = {child.name: child for child in children}
         for name, child in list(self._children.items()):
-            is_same = name in wanted and child.held == wanted[name].held
-            if name in wanted:
-                is_renamed = child.node != wanted[name].node
-                child.program, child.node, child.held = wanted[name].program, wanted[name].node, wanted[name].held
-                child.modules, child.listens = wanted[name].modules, wanted[name].listens
+            is_same = name in new_children and child.held == new_children[name].held
+            if name in new_children:
+                is_renamed = child.node != new_children[name].node
+                child.program, child.node, child.held = (
+                    new_children[name].program,
+                    new_children[name].node,
+                    new_children[name].held,
+                )
+                child.modules, child.listens = new_children[name].modules, new_children[name].listens
                 # The next manager joins under the new name and adopts the services.
                 if is_renamed and child.process:
                     child.is_renewed = True
                     send(child.process, signal.SIGKILL)
-            elif holds_settings(name):
+            elif restarts_on_settings_change(name):
                 del self._children[name]
-            if holds_settings(name) and child.process and not is_same:
+            if restarts_on_settings_change(name) and child.process and not is_same:
                 child.is_renewed = True
                 send(child.process, signal.SIGTERM)
-        for name in wanted.keys() - self._children.keys():
+        for name in new_children.keys() - self._children.keys():
             # The first arbiter needs a feeder. The feeder stays when the last arbiter is removed.
-            if holds_settings(name) or name == "watchdog":
-                self._children[name] = wanted[name]
-                self._start(wanted[name])
+            if restarts_on_settings_change(name) or name == "watchdog":
+                self._children[name] = new_children[name]
+                self._start(new_children[name])
         self._listeners.keep_only({name for child in self._children.values() for name in child.listens})
 
     def _change_engine(self, switch: engine_switch.EngineSwitch, now: int) -> None:
         engines = [self._children[name] for name in ("engine", "corosync") if name in self._children]
-        if self._engines_until is None:
+        if self._engine_exit_deadline is None:
             is_due = switch.is_due(now)
             self._keep_spare(switch)
             if not is_due:
                 return
-            self._engines_until = now + _ENGINES_NS
+            self._engine_exit_deadline = now + _ENGINE_EXIT_NS
             for child in engines:
                 child.is_over, child.start_at = True, None
                 send(child.process, signal.SIGTERM)
         if any(child.process for child in engines):  # The old and the new engine use the same ports.
-            if now > self._engines_until:
+            if now > self._engine_exit_deadline:
                 for child in engines:
                     send(child.process, signal.SIGKILL)
             return
-        self._engines_until = None
-        self._listeners.guard(self._heartbeats())
+        self._engine_exit_deadline = None
+        self._listeners.reserve_heartbeat_ports(self._heartbeats())
         for child in engines:
             del self._children[child.name]
         spare = self._children.pop(_SPARE, None)
@@ -407,7 +417,7 @@ class Supervisor:
             del self._children[_SPARE]
             spare = None
         if spare is None and switch.next_engine:
-            program = [*switch.spare(), "--tolerant", WAIT]
+            program = [*switch.standby_program(), "--tolerant", WAIT]
             spare = self._children[_SPARE] = Child("engine", program, is_over=True, waits_for=switch.next_engine)
             self._start(spare)
 
@@ -416,19 +426,19 @@ class Supervisor:
         child.started_at = clock.now()
         sys.stdout.flush()
         sys.stderr.flush()
-        if child.name in WITHOUT_RIGHTS:
-            WITHOUT_RIGHTS[child.name].prepare()
+        if child.name in UNPRIVILEGED_LOGS:
+            UNPRIVILEGED_LOGS[child.name].prepare()
         preloading.load_late(child.modules)
         self._listeners.keep(child.listens)
         parent = os.getpid()
-        process = os.fork()
-        if process == 0:
-            self._become(child, parent)
-        child.process = process
+        pid = os.fork()
+        if pid == 0:
+            self._run_child(child, parent)
+        child.process = pid
         if child.name == "manager" and self._stop_signal is not None:
-            pass_on(self._stop_signal, process)
+            forward_to_manager(self._stop_signal, pid)
 
-    def _become(self, child: Child, parent: int) -> None:
+    def _run_child(self, child: Child, parent: int) -> None:
         """Run the child's program in the forked process. Never returns."""
         code = EXIT_INTERNAL
         try:
@@ -460,7 +470,7 @@ class Supervisor:
             # have threads.
             if child.name not in (
                 "tools",
-                *WITHOUT_RIGHTS,
+                *UNPRIVILEGED_LOGS,
             ):
                 memory.keep_small()
             code = child.program(self._listeners.of(child.listens)) if child.listens else child.program()
@@ -472,7 +482,7 @@ class Supervisor:
             sys.stderr.flush()
             os._exit(code)
 
-    def _end_all(self) -> None:
+    def _stop_children(self) -> None:
         """Stop all children.
 
         If the node has left cleanly, the engine announces that. The watchdog is then disarmed only if nothing runs here
@@ -481,26 +491,26 @@ class Supervisor:
         In any other case the engine is killed without notice, as on a failed node, and an armed watchdog resets the
         node. The exception is a node that could not start: its watchdog is disarmed.
         """
-        polite = [child for child in self._children.values() if child.name in ("corosync", "engine", "watchdog")]
+        graceful = [child for child in self._children.values() if child.name in ("corosync", "engine", "watchdog")]
         for child in self._children.values():
-            gently = child in polite and self._exit == EXIT_LEFT
+            is_graceful = child in graceful and self._exit == EXIT_LEFT
             if child.name == "watchdog":
-                gently = gently and self._is_emptied or self._exit == EXIT_CONFIGURATION
-            if child.name == "watchdog" and not gently:
+                is_graceful = is_graceful and self._is_emptied or self._exit == EXIT_CONFIGURATION
+            if child.name == "watchdog" and not is_graceful:
                 send(child.process, ORPHANED)
                 child.process = 0
-            send(child.process, signal.SIGTERM if gently else signal.SIGKILL)
-        until = clock.now() + _LAST_MOMENT_NS
+            send(child.process, signal.SIGTERM if is_graceful else signal.SIGKILL)
+        until = clock.now() + _SHUTDOWN_WAIT_NS
         while any(child.process for child in self._children.values()):
             if clock.now() > until:
-                for child in polite:
+                for child in graceful:
                     send(child.process, signal.SIGKILL)
                 break
             select.select([self._wakeups], [], [], 0.02)
             try:
-                process, _ = os.waitpid(-1, os.WNOHANG)
+                pid, _ = os.waitpid(-1, os.WNOHANG)
             except ChildProcessError:
                 break
             for child in self._children.values():
-                if process and child.process == process:
+                if pid and child.process == pid:
                     child.process = 0

@@ -13,13 +13,13 @@ import sys
 from pathlib import Path
 
 from quorate import __version__
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.host import builds, kept_settings, keys, places, state_format
 from quorate.host.engine import corosync_process
 from quorate.model import settings
 from quorate.model.cib import CibError
 from quorate.model.files import authkey
-from quorate.model.state.files import GENERATION_NAME, unsealed
+from quorate.model.state.files import GENERATION_NAME, decode_generation
 
 from . import preloading, reloading
 
@@ -28,7 +28,7 @@ _PROGRAMS = ("quorate.host.disk.service", "quorate.host.watchdog.feeder", "quora
 _OLDEST_PYTHON = (3, 11)
 
 
-class Unfit(Exception):
+class TrialError(Exception):
     """The installed version cannot take over. The message is one sentence that includes the remedy."""
 
 
@@ -37,35 +37,43 @@ def examine(config: Path, format: int) -> settings.Settings:
     TrialError.
     """
     if sys.version_info < _OLDEST_PYTHON:
-        raise Unfit(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
+        raise TrialError(f"quorate needs Python 3.11 or later, and {sys.executable} is {sys.version.split()[0]}")
     if format != reloading.FORMAT:
-        raise Unfit(
+        raise TrialError(
             f"The running quorate cannot be replaced by version {__version__} while it runs: what they hand over differs (format {format}, "
             f"here {reloading.FORMAT}). Use maintenance (docs/upgrade.md)"
         )
     try:
-        chosen = kept_settings.node_settings(config)
-        where = places.places(chosen)
-        state_format.check(where.state)
-        if chosen.engine == "heartbeat":
-            keys.load_keys(Path(chosen.key_file))
+        node_settings = kept_settings.node_settings(config)
+        paths = places.places(node_settings)
+        state_format.check(paths.state)
+        if node_settings.engine == "heartbeat":
+            keys.load_keys(Path(node_settings.key_file))
         else:
-            corosync_process.check(chosen)
+            corosync_process.check(node_settings)
     except (places.PlaceError, settings.SettingsError, authkey.AuthKeyError) as error:
-        raise Unfit(str(error)) from None
-    console = preloading.CONSOLE if chosen.console.is_on else ()
-    store = preloading.STORE if chosen.store.nodes else ()
-    _load((*preloading.shared_by(chosen), f"quorate.host.engine.{chosen.engine}", *_PROGRAMS, *console, *store))
-    _read_state(where.state / "cib")
-    return chosen
+        raise TrialError(str(error)) from None
+    console = preloading.CONSOLE if node_settings.console.is_enabled else ()
+    store = preloading.STORE if node_settings.store.nodes else ()
+    _import_modules(
+        (
+            *preloading.shared_by(node_settings),
+            f"quorate.host.engine.{node_settings.engine}",
+            *_PROGRAMS,
+            *console,
+            *store,
+        )
+    )
+    _read_state(paths.state / "cib")
+    return node_settings
 
 
-def _load(modules: tuple[str, ...]) -> None:
+def _import_modules(modules: tuple[str, ...]) -> None:
     for name in modules:
         try:
             importlib.import_module(name)
         except (ImportError, SyntaxError) as error:
-            raise Unfit(f"quorate is only partly installed ({name}: {error}): install it again") from None
+            raise TrialError(f"quorate is only partly installed ({name}: {error}): install it again") from None
 
 
 def _read_state(directory: Path) -> None:
@@ -76,17 +84,19 @@ def _read_state(directory: Path) -> None:
     )
     for number in numbers:
         try:
-            found = unsealed(number, (directory / f"cib-{number}.xml").read_bytes())
+            generation = decode_generation(number, (directory / f"cib-{number}.xml").read_bytes())
         except FileNotFoundError:
             continue  # The manager has just deleted it.
-        if found is not None:
+        if generation is not None:
             try:
-                replayed(found.xml, ())
+                replay_journal(generation.xml, ())
             except CibError as error:
-                raise Unfit(f"{directory}/cib-{number}.xml: version {__version__} cannot read it: {error}") from None
+                raise TrialError(
+                    f"{directory}/cib-{number}.xml: version {__version__} cannot read it: {error}"
+                ) from None
             return
     if numbers:
-        raise Unfit(f"{directory}: version {__version__} can read none of the stored configurations")
+        raise TrialError(f"{directory}: version {__version__} can read none of the stored configurations")
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -95,11 +105,11 @@ def main(arguments: list[str] | None = None) -> int:
     )
     parser.add_argument("--config", required=True)
     parser.add_argument("--format", type=int, required=True)
-    chosen = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     builds.pin()  # makes the copy while the running supervisor still guards the node; the next one logs a failure
     try:
-        examine(Path(chosen.config), chosen.format)
-    except Unfit as error:
+        examine(Path(options.config), options.format)
+    except TrialError as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION
     return 0

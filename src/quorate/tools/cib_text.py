@@ -7,7 +7,7 @@ from lxml import etree
 from quorate.tools.failure import CommandFailed, Exit
 
 
-def root_of(data: bytes, place: str) -> etree._Element:
+def parse_cib_root(data: bytes, source: str) -> etree._Element:
     """Parse `data` and return its <cib> element. Any other input causes CommandFailed(DATAERR), with `source` in the
     message.
     """
@@ -15,7 +15,7 @@ def root_of(data: bytes, place: str) -> etree._Element:
     try:
         root = etree.fromstring(data, parser)
     except etree.XMLSyntaxError as error:
-        raise CommandFailed(Exit.DATAERR, f"{place} is not well-formed XML: {error}") from None
+        raise CommandFailed(Exit.DATAERR, f"{source} is not well-formed XML: {error}") from None
     if root.tag != "cib":
-        raise CommandFailed(Exit.DATAERR, f"{place} holds <{root.tag}>, not <cib>")
+        raise CommandFailed(Exit.DATAERR, f"{source} holds <{root.tag}>, not <cib>")
     return root

@@ -43,14 +43,14 @@ def run_dir(environ: Mapping[str, str]) -> str:
         return environ["QUORATE_RUN"]
     path = config_file(environ)
     try:
-        found = raw_settings(path).get("run_dir")
+        configured_dir = raw_settings(path).get("run_dir")
     except FileNotFoundError:
         if environ.get("QUORATE_CONFIG"):
             raise CommandFailed(Exit.NOINPUT, f"There is no configuration file {path} (from QUORATE_CONFIG)") from None
         return RUN_DIR_DEFAULT
     except (OSError, ValueError) as error:
         raise CommandFailed(Exit.CONFIG, f"Cannot read {path}: {error}; `quorate check` says more") from None
-    return found if isinstance(found, str) and found else RUN_DIR_DEFAULT
+    return configured_dir if isinstance(configured_dir, str) and configured_dir else RUN_DIR_DEFAULT
 
 
 def raw_settings(path: str) -> dict[str, object]:
@@ -113,20 +113,20 @@ class Connection:
         """
         try:
             return _expect(self._roundtrip(request, timeout), answer)
-        except _Lost:
+        except _ConnectionLost:
             self._reconnect(_boottime() + int(RECONNECT_SECONDS * 1e9))
             try:
                 return _expect(self._roundtrip(request, timeout), answer)
-            except _Lost as lost:
+            except _ConnectionLost as error:
                 raise CommandFailed(
-                    Exit.DISCONNECT, f"Connection to the cluster on {self.path} was lost: {lost}"
+                    Exit.DISCONNECT, f"Connection to the cluster on {self.path} was lost: {error}"
                 ) from None
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
         """Send a change so that it is executed at most once. If the reply is lost, reconnect and ask for the outcome."""
         try:
             return _expect(self._roundtrip(request, timeout), protocol.Reply)
-        except _Lost:
+        except _ConnectionLost:
             pass
         deadline = _boottime() + int(RECONNECT_SECONDS * 1e9)
         while True:
@@ -149,11 +149,11 @@ class Connection:
                         data=fate.data.get("data"),
                     )
                 return _expect(self._roundtrip(request, timeout), protocol.Reply)
-            except _Lost as lost:
+            except _ConnectionLost as error:
                 if _boottime() > deadline:
                     raise CommandFailed(
                         Exit.INDETERMINATE,
-                        f"The answer was lost and the cluster on {self.path} does not come back ({lost}): "
+                        f"The answer was lost and the cluster on {self.path} does not come back ({error}): "
                         "it is not known whether the change was made",
                     ) from None
 
@@ -164,7 +164,7 @@ class Connection:
             except ConnectionRefusedError:  # a crashed manager left the socket behind, and is being restarted
                 return self._reconnect(_boottime() + int(CONNECT_SECONDS * 1e9))
             except OSError as error:
-                raise self._not_reached(error) from None
+                raise self._connect_error(error) from None
         return self._socket
 
     def _reconnect(self, deadline: int) -> socket.socket:
@@ -177,7 +177,7 @@ class Connection:
                 return self._dial()
             except OSError as error:
                 if isinstance(error, PermissionError) or _boottime() > deadline:
-                    raise self._not_reached(error) from None
+                    raise self._connect_error(error) from None
             time.sleep(0.05)
 
     def _dial(self) -> socket.socket:
@@ -191,12 +191,12 @@ class Connection:
         self._socket = connection
         return connection
 
-    def _not_reached(self, error: OSError) -> CommandFailed:
+    def _connect_error(self, error: OSError) -> CommandFailed:
         if isinstance(error, PermissionError):
-            told = f"No permission to talk to the cluster on {self.path}: be root or a member of the group haclient"
-            return CommandFailed(Exit.INSUFFICIENT_PRIV, told)
-        told = f"The cluster is not running on this node ({self.path}: {error.strerror or error}; not connected)"
-        return CommandFailed(Exit.DISCONNECT, told)
+            message = f"No permission to talk to the cluster on {self.path}: be root or a member of the group haclient"
+            return CommandFailed(Exit.INSUFFICIENT_PRIV, message)
+        message = f"The cluster is not running on this node ({self.path}: {error.strerror or error}; not connected)"
+        return CommandFailed(Exit.DISCONNECT, message)
 
     def _roundtrip(self, request: protocol.Request, timeout: float) -> protocol.Answer:
         connection = self._connect()
@@ -222,19 +222,19 @@ class Connection:
             ) from None
         except (OSError, EOFError) as error:
             self.close()
-            raise _Lost(str(error)) from None
+            raise _ConnectionLost(str(error)) from None
 
 
 def _boottime() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
-class _Lost(Exception):
+class _ConnectionLost(Exception):
     """The connection broke before the reply was complete."""
 
 
-def _expect(answer: protocol.Answer, wanted: type[AnswerT]) -> AnswerT:
-    if isinstance(answer, wanted):
+def _expect(answer: protocol.Answer, expected_type: type[AnswerT]) -> AnswerT:
+    if isinstance(answer, expected_type):
         return answer
     if isinstance(answer, protocol.Reply):  # a refusal arrives as a plain `Reply`
         raise CommandFailed(answer.rc or Exit.PROTOCOL, answer.message or "The cluster refused the request")

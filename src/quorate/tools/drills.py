@@ -16,7 +16,7 @@ from quorate.model.state.drills import BYTES_MAX, NAME, DrillRecord, KeepDrills,
 from .failure import CommandFailed
 from .peer_requests import ask_peers
 
-_SECONDS = 20.0
+_PEER_TIMEOUT_SECONDS = 20.0
 
 
 def read(state_dir: str | Path) -> DrillRecord:
@@ -31,21 +31,21 @@ def read(state_dir: str | Path) -> DrillRecord:
         return DrillRecord()
 
 
-def keep(state_dir: str | Path, news: DrillRecord) -> None:
+def store_update(state_dir: str | Path, update: DrillRecord) -> None:
     """Merge `update` into this node's record. A lock serializes concurrent writers. Raises OSError."""
-    place = Path(state_dir, NAME)
+    path = Path(state_dir, NAME)
     lock = os.open(Path(state_dir), os.O_RDONLY | os.O_CLOEXEC)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        atomic_file.write(place, render(read(state_dir).with_news(news)), 0o644, durable=False)
+        atomic_file.write(path, render(read(state_dir).with_updates(update)), 0o644, durable=False)
     finally:
         os.close(lock)
 
 
-def tell(environ: Mapping[str, str], news: DrillRecord, nodes: tuple[str, ...]) -> tuple[str, ...]:
+def broadcast_update(environ: Mapping[str, str], update: DrillRecord, nodes: tuple[str, ...]) -> tuple[str, ...]:
     """Send `update` to all `nodes` for their records, and return the nodes that could not store it."""
     try:
-        outcome = ask_peers(environ, KeepDrills(news=news), nodes, seconds=_SECONDS)
+        outcome = ask_peers(environ, KeepDrills(news=update), nodes, seconds=_PEER_TIMEOUT_SECONDS)
     except CommandFailed:
         return nodes
     return tuple(name for name in nodes if name not in outcome.answers or outcome.answers[name].problem)

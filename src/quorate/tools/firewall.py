@@ -17,7 +17,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from quorate.core.doctor import Card, MachineProblem
+from quorate.core.doctor import MachineProblem, NetworkInterface
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import SerialLink, Settings
 from quorate.model.untrusted import decode_json
@@ -50,61 +50,67 @@ class FirewallRule(msgspec.Struct, frozen=True):
     chain: str = ""  # The target of a jump or goto.
 
 
-def _every(matches: Iterable[Match]) -> Match:
+def _all_match(matches: Iterable[Match]) -> Match:
     """Combine matches with a three-valued AND."""
-    found = set(matches)
-    return False if False in found else None if None in found else True
+    values = set(matches)
+    return False if False in values else None if None in values else True
 
 
-def _some(matches: Iterable[Match]) -> Match:
+def _any_match(matches: Iterable[Match]) -> Match:
     """Combine matches with a three-valued OR."""
-    found = set(matches)
-    return True if True in found else None if None in found else False
+    values = set(matches)
+    return True if True in values else None if None in values else False
 
 
-def _unless(is_negated: bool, match: Match) -> Match:
+def _negate_if(is_negated: bool, match: Match) -> Match:
     return match if match is None else match != is_negated
 
 
 def _is_within(address: str, network: str) -> Match:
     try:
-        wanted = ipaddress.ip_network(network, strict=False)
-        return ipaddress.ip_address(address) in wanted if address else False if wanted.is_loopback else None
+        subnet = ipaddress.ip_network(network, strict=False)
+        return ipaddress.ip_address(address) in subnet if address else False if subnet.is_loopback else None
     except ValueError:
         return None
 
 
-def _comes_by(packet: Packet, name: str, wildcard: str) -> Match:
+def _interface_match(packet: Packet, name: str, wildcard: str) -> Match:
     if not packet.interface:
         return False if name == "lo" else None
     return packet.interface.startswith(name[:-1]) if name.endswith(wildcard) else packet.interface == name
 
 
-def _drops(chains: Mapping[str, Sequence[FirewallRule]], first: str, policy: str) -> bool:
+def _is_dropped(chains: Mapping[str, Sequence[FirewallRule]], first: str, policy: str) -> bool:
     """Return whether the rules certainly drop the packet. `policy` is the default policy of the chain `first`."""
-    ends = _ends(chains, first, 0, {})
-    return "accept" not in ends and ("return" not in ends or policy.lower() == "drop")
+    verdicts = _possible_verdicts(chains, first, 0, {})
+    return "accept" not in verdicts and ("return" not in verdicts or policy.lower() == "drop")
 
 
-def _ends(chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, known: dict[str, set[str]]) -> set[str]:
+def _possible_verdicts(
+    chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, verdicts_by_chain: dict[str, set[str]]
+) -> set[str]:
     """Return all verdicts with which the packet can leave the chain `name`. `verdicts_by_chain` caches the results."""
-    if name in known:
-        return known[name]
+    if name in verdicts_by_chain:
+        return verdicts_by_chain[name]
     if depth > _DEPTH_MAX:
         return {"accept"}
-    ends: set[str] = set()
+    verdicts: set[str] = set()
     for rule in chains.get(name, ()):
         if rule.matches is False or rule.verdict == "next":
             continue
-        reached = _ends(chains, rule.chain, depth + 1, known) if rule.verdict in ("jump", "goto") else {rule.verdict}
-        comes_back = rule.verdict == "jump" and "return" in reached
-        ends |= reached - {"return"} if comes_back else reached
-        if rule.matches and not comes_back:
+        reached = (
+            _possible_verdicts(chains, rule.chain, depth + 1, verdicts_by_chain)
+            if rule.verdict in ("jump", "goto")
+            else {rule.verdict}
+        )
+        may_return = rule.verdict == "jump" and "return" in reached
+        verdicts |= reached - {"return"} if may_return else reached
+        if rule.matches and not may_return:
             break
     else:
-        ends.add("return")
-    known[name] = ends
-    return ends
+        verdicts.add("return")
+    verdicts_by_chain[name] = verdicts
+    return verdicts
 
 
 # The nftables rules, from `nft --json list ruleset`. firewalld writes such rules. Source: libnftables-json(5).
@@ -112,41 +118,45 @@ def _ends(chains: Mapping[str, Sequence[FirewallRule]], name: str, depth: int, k
 
 Json = Any
 _FAMILIES = {4: ("inet", "ip"), 6: ("inet", "ip6")}
-_NUMBERS = {"tcp": 6, "udp": 17}
+_PROTOCOL_NUMBERS = {"tcp": 6, "udp": 17}
 _OTHER_PROTOCOLS = ("tcp", "udp", "icmp", "icmpv6", "igmp", "sctp", "dccp", "esp", "ah", "udplite")
 _WITHOUT_EFFECT = ("counter", "log", "mangle", "continue")
 
 
-def _closing_nftables(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
+def _dropping_nftables_chain(ruleset: Sequence[Mapping[str, Json]], packet: Packet) -> tuple[str, str, str] | None:
     """Return the family, table and name of a chain that drops the packet, or None if no chain does."""
-    for chain in (each["chain"] for each in ruleset if "chain" in each):
+    for chain in (entry["chain"] for entry in ruleset if "chain" in entry):
         if chain.get("hook") != "input" or chain["family"] not in _FAMILIES[packet.version]:
             continue
-        place = chain["family"], chain["table"]
+        table_key = chain["family"], chain["table"]
         if any(
-            "dormant" in each.get("flags", ())
-            for each in _all(ruleset, "table")
-            if (each["family"], each["name"]) == place
+            "dormant" in table.get("flags", ())
+            for table in _objects_of_kind(ruleset, "table")
+            if (table["family"], table["name"]) == table_key
         ):
             continue
         sets = {
-            f"@{each['name']}": each.get("elem", [])
-            for each in _all(ruleset, "set")
-            if (each["family"], each["table"]) == place
+            f"@{named_set['name']}": named_set.get("elem", [])
+            for named_set in _objects_of_kind(ruleset, "set")
+            if (named_set["family"], named_set["table"]) == table_key
         }
         chains: dict[str, list[FirewallRule]] = {}
-        for rule in (each for each in _all(ruleset, "rule") if (each["family"], each["table"]) == place):
-            chains.setdefault(rule["chain"], []).extend(_rules(rule["expr"], packet, sets))
-        if _drops(chains, chain["name"], chain.get("policy", "accept")):
-            return *place, chain["name"]
+        for rule in (
+            candidate
+            for candidate in _objects_of_kind(ruleset, "rule")
+            if (candidate["family"], candidate["table"]) == table_key
+        ):
+            chains.setdefault(rule["chain"], []).extend(_nftables_rules(rule["expr"], packet, sets))
+        if _is_dropped(chains, chain["name"], chain.get("policy", "accept")):
+            return *table_key, chain["name"]
     return None
 
 
-def _all(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
-    return (each[kind] for each in ruleset if kind in each)
+def _objects_of_kind(ruleset: Sequence[Mapping[str, Json]], kind: str) -> Iterator[Json]:
+    return (entry[kind] for entry in ruleset if kind in entry)
 
 
-def _rules(
+def _nftables_rules(
     statements: Sequence[Mapping[str, Json]], packet: Packet, sets: Mapping[str, Json]
 ) -> Iterator[FirewallRule]:
     """Convert the statements of one nftables rule to evaluated rules. A verdict map gives one rule for each entry."""
@@ -157,11 +167,11 @@ def _rules(
             matches.append(_nftables_match(value["left"], value["right"], value["op"], packet, sets))
         elif kind == "vmap" and isinstance(value["data"], dict):
             for key, verdict in value["data"]["set"]:
-                yield _rule(_every([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict)
+                yield _rule(_all_match([*matches, _nftables_match(value["key"], key, "==", packet, sets)]), verdict)
         elif kind == "limit":
             matches.append(None)
         elif kind not in _WITHOUT_EFFECT:
-            yield _rule(_every(matches), statement)
+            yield _rule(_all_match(matches), statement)
             matches.append(None)  # an unknown statement may also be a condition
 
 
@@ -196,10 +206,10 @@ def _nftables_match(left: Json, right: Json, operator: str, packet: Packet, sets
     if isinstance(right, str) and right.startswith("@"):
         right = sets.get(right, [None])
     values = right.get("set", [right]) if isinstance(right, dict) else right if isinstance(right, list) else [right]
-    return _unless(operator == "!=", _some(_is(field, value, packet) for value in values))
+    return _negate_if(operator == "!=", _any_match(_field_match(field, value, packet) for value in values))
 
 
-def _is(field: str, value: Json, packet: Packet) -> Match:
+def _field_match(field: str, value: Json, packet: Packet) -> Match:
     if field == "dport" and isinstance(value, dict) and "range" in value:
         return bool(value["range"][0] <= packet.port <= value["range"][1])
     if isinstance(value, dict) and "prefix" in value:
@@ -210,13 +220,13 @@ def _is(field: str, value: Json, packet: Packet) -> Match:
         case "dport":
             return value == packet.port if isinstance(value, int) else None
         case "protocol" | "nexthdr" | "meta l4proto":
-            return value in (packet.protocol, _NUMBERS[packet.protocol])
+            return value in (packet.protocol, _PROTOCOL_NUMBERS[packet.protocol])
         case "meta nfproto":
             return value == f"ipv{packet.version}"
         case "saddr" | "daddr":
             return _is_within(packet.source if field == "saddr" else packet.destination, str(value))
         case "meta iifname" | "meta iif":
-            return _comes_by(packet, str(value), "*")
+            return _interface_match(packet, str(value), "*")
         case "ct state":
             return value == "new"
         case "ct status":
@@ -237,7 +247,7 @@ _VERDICTS: Mapping[str, Verdict] = {
     "NFLOG": "next",
     "": "next",
 }
-_PLAIN = (
+_KNOWN_EXTENSIONS = (
     "tcp",
     "udp",
     "multiport",
@@ -253,27 +263,27 @@ def _is_closed_by_iptables(saved: str, packet: Packet) -> bool:
     iptables-save.
     """
     lines = saved.splitlines()
-    policies = {words[0][1:]: words[1] for words in (line.split() for line in lines if line.startswith(":"))}
+    policies = {args[0][1:]: args[1] for args in (line.split() for line in lines if line.startswith(":"))}
     chains: dict[str, list[FirewallRule]] = {name: [] for name in policies}
-    for _, chain, *words in (shlex.split(line) for line in lines if line.startswith("-A ")):
-        at = next((at for at, word in enumerate(words) if word in ("-j", "-g")), len(words))
-        matches, target = _every(_matches(words[:at], packet)), "".join(words[at + 1 : at + 2])
+    for _, chain, *args in (shlex.split(line) for line in lines if line.startswith("-A ")):
+        index = next((index for index, arg in enumerate(args) if arg in ("-j", "-g")), len(args))
+        matches, target = _all_match(_iptables_matches(args[:index], packet)), "".join(args[index + 1 : index + 2])
         if target in policies:
-            chains[chain].append(FirewallRule(matches, "jump" if words[at] == "-j" else "goto", target))
+            chains[chain].append(FirewallRule(matches, "jump" if args[index] == "-j" else "goto", target))
         else:
             chains[chain].append(
                 FirewallRule(matches, _VERDICTS[target])
                 if target in _VERDICTS
                 else FirewallRule(matches and None, "accept")
             )
-    return _drops(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
+    return _is_dropped(chains, "INPUT", policies.get("INPUT", "ACCEPT"))
 
 
-def _matches(words: Sequence[str], packet: Packet) -> Iterator[Match]:
-    for at, word in enumerate(words):
-        if word.startswith("-") and (at == 0 or words[at - 1] != "--comment"):
-            yield _unless(
-                at > 0 and words[at - 1] == "!", _iptables_match(word, "".join(words[at + 1 : at + 2]), packet)
+def _iptables_matches(args: Sequence[str], packet: Packet) -> Iterator[Match]:
+    for index, arg in enumerate(args):
+        if arg.startswith("-") and (index == 0 or args[index - 1] != "--comment"):
+            yield _negate_if(
+                index > 0 and args[index - 1] == "!", _iptables_match(arg, "".join(args[index + 1 : index + 2]), packet)
             )
 
 
@@ -284,10 +294,11 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
         case "-s" | "-d":
             return _is_within(packet.source if option == "-s" else packet.destination, value)
         case "-i":
-            return _comes_by(packet, value, "+")
+            return _interface_match(packet, value, "+")
         case "--dport" | "--dports":
-            return _some(
-                int(each.split(":")[0]) <= packet.port <= int(each.split(":")[-1]) for each in value.split(",")
+            return _any_match(
+                int(port_range.split(":")[0]) <= packet.port <= int(port_range.split(":")[-1])
+                for port_range in value.split(",")
             )
         case "--ctstate" | "--state":
             return "NEW" in value.split(",")
@@ -296,7 +307,7 @@ def _iptables_match(option: str, value: str, packet: Packet) -> Match:
         case "--comment":
             return True
         case "-m":
-            return value in _PLAIN or None
+            return value in _KNOWN_EXTENSIONS or None
     return None
 
 
@@ -306,98 +317,105 @@ _FILES = {
     "firewalld": "/usr/lib/firewalld/services/quorate.xml",
     "ufw": "/etc/ufw/applications.d/quorate",
 }  # pip does not install them
-_PROGRAMS = "/usr/sbin:/sbin:/usr/bin:/bin"
-_SECONDS = 5
+_PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
+_TIMEOUT_SECONDS = 5
 
-Ask = Callable[..., str]
+RunProgram = Callable[..., str]
 
 
-def _output(program: str, *words: str) -> str:
+def _output(program: str, *args: str) -> str:
     """Return the output of a program, or "" if it is not installed or fails."""
     try:
-        argv = [shutil.which(program, path=_PROGRAMS) or program, *words]
+        argv = [shutil.which(program, path=_PROGRAM_SEARCH_PATH) or program, *args]
         return subprocess.run(
-            argv, capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=True
+            argv, capture_output=True, text=True, errors="replace", timeout=_TIMEOUT_SECONDS, check=True
         ).stdout
     except (OSError, subprocess.SubprocessError):
         return ""
 
 
-def problems(settings: Settings, cards: Mapping[str, Card], ask: Ask = _output) -> Iterator[MachineProblem]:
+def problems(
+    settings: Settings, interfaces: Mapping[str, NetworkInterface], run: RunProgram = _output
+) -> Iterator[MachineProblem]:
     """Yield one problem for each port that the firewall blocks. `run` runs a program and returns its output."""
-    ask, told = cache(ask), set()
-    for purpose, packet in _expected(settings, cards):
-        if (packet.protocol, packet.port) in told:
+    run, reported = cache(run), set()
+    for purpose, packet in _expected_packets(settings, interfaces):
+        if (packet.protocol, packet.port) in reported:
             continue
         try:
-            found = _opening(packet, ask)
+            fix = _fix_for_blocked_port(packet, run)
         except (ValueError, LookupError, TypeError, AttributeError):
             continue  # rules in an unknown form allow no conclusion
-        if found is not None:
-            told.add((packet.protocol, packet.port))
-            what = say(
+        if fix is not None:
+            reported.add((packet.protocol, packet.port))
+            description = say(
                 "confinement.port-closed", protocol=packet.protocol.upper(), port=str(packet.port), purpose=purpose
             )
             yield MachineProblem(
                 code=CODE,
                 place=say("confinement.firewall"),
-                said=with_remedy(what, found[0]),
-                lines=found[1],
+                said=with_remedy(description, fix[0]),
+                lines=fix[1],
                 fatal=False,
             )
 
 
-def _expected(settings: Settings, cards: Mapping[str, Card]) -> Iterator[tuple[Said, Packet]]:
+def _expected_packets(settings: Settings, interfaces: Mapping[str, NetworkInterface]) -> Iterator[tuple[Said, Packet]]:
     """Yield the packets that other machines send to this one, each with its purpose."""
 
-    def packet(protocol: str, own: str, port: int, source: str = "") -> Packet:
-        address = ipaddress.ip_address(own)
-        card = cards.get(str(address))
+    def packet(protocol: str, local_address: str, port: int, source: str = "") -> Packet:
+        address = ipaddress.ip_address(local_address)
+        nic = interfaces.get(str(address))
         return Packet(
             version=address.version,
             protocol=protocol,
             port=port,
             source=source,
-            destination="" if address.is_unspecified else own,
-            interface=card.interface if card else "",
+            destination="" if address.is_unspecified else local_address,
+            interface=nic.interface if nic else "",
         )
 
-    def is_reachable(own: str) -> bool:
+    def is_reachable(local_address: str) -> bool:
         try:
-            return not ipaddress.ip_address(own).is_loopback
+            return not ipaddress.ip_address(local_address).is_loopback
         except ValueError:
             return False  # a host name, not an address
 
     for link in settings.my_links:
-        if not isinstance(link, SerialLink) and is_reachable(own := link.addresses[settings.node]):
+        if not isinstance(link, SerialLink) and is_reachable(local_address := link.addresses[settings.node]):
             others = (address for node, address in link.addresses.items() if node != settings.node)
             yield from (
-                (say("confinement.for-link", name=link.name), packet("udp", own, link.port, other)) for other in others
+                (say("confinement.for-link", name=link.name), packet("udp", local_address, link.port, other))
+                for other in others
             )
-    served = (
+    listeners = (
         (say("confinement.for-console"), settings.console.listen),
         (say("confinement.for-metrics"), settings.console.metrics),
         (say("confinement.for-answers"), settings.alerts.listen),
     )
-    yield from ((purpose, packet("tcp", *place)) for purpose, place in served if place and is_reachable(place[0]))
+    yield from (
+        (purpose, packet("tcp", *endpoint)) for purpose, endpoint in listeners if endpoint and is_reachable(endpoint[0])
+    )
 
 
-def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
+def _fix_for_blocked_port(packet: Packet, run: RunProgram) -> tuple[Said, tuple[str, ...]] | None:
     """Return the remedy and its commands, or None if the packet is not blocked."""
     program = "iptables" if packet.version == 4 else "ip6tables"
-    saved = ask(f"{program}-save", "-t", "filter")
+    saved = run(f"{program}-save", "-t", "filter")
     by_iptables = _is_closed_by_iptables(saved, packet)
-    chain = _closing_nftables(decode_json(ask("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet)
+    chain = _dropping_nftables_chain(
+        decode_json(run("nft", "--json", "list", "ruleset") or "{}").get("nftables", ()), packet
+    )
     port, service = f"{packet.port}/{packet.protocol}", SERVICES.get((packet.port, packet.protocol))
     if by_iptables and ":ufw" in saved:
         return say("confinement.open-port"), (
             f"ufw allow {service if service and os.path.exists(_FILES['ufw']) else port}",
         )
     if (chain is not None and chain[1] == "firewalld") or (by_iptables and ":INPUT_ZONES" in saved):
-        what = f"--add-service={service}" if service and os.path.exists(_FILES["firewalld"]) else f"--add-port={port}"
+        option = f"--add-service={service}" if service and os.path.exists(_FILES["firewalld"]) else f"--add-port={port}"
         # no --reload, which would discard the rules that are not permanent
-        words = f"{_zone(packet, ask)}{what}"
-        return say("confinement.open-port"), (f"firewall-cmd {words}", f"firewall-cmd --permanent {words}")
+        args = f"{_zone_option(packet, run)}{option}"
+        return say("confinement.open-port"), (f"firewall-cmd {args}", f"firewall-cmd --permanent {args}")
     if by_iptables:
         return say("confinement.open-and-keep-port"), (
             f"{program} -I INPUT -p {packet.protocol} --dport {packet.port} -j ACCEPT",
@@ -408,10 +426,10 @@ def _opening(packet: Packet, ask: Ask) -> tuple[Said, tuple[str, ...]] | None:
     return None
 
 
-def _zone(packet: Packet, ask: Ask) -> str:
+def _zone_option(packet: Packet, run: RunProgram) -> str:
     """Return the `--zone` option for the firewalld zone that handles this packet, or "" for the default zone."""
     zone, by_source, by_interface = "", "", ""
-    for line in ask("firewall-cmd", "--get-active-zones").splitlines():
+    for line in run("firewall-cmd", "--get-active-zones").splitlines():
         kind, *names = line.split() or [""]
         if not line.startswith(" "):
             zone = kind
@@ -419,4 +437,4 @@ def _zone(packet: Packet, ask: Ask) -> str:
             by_interface = zone
         elif kind == "sources:" and packet.source and any(_is_within(packet.source, name) for name in names):
             by_source = zone
-    return f"--zone={shlex.quote(found)} " if (found := by_source or by_interface) else ""
+    return f"--zone={shlex.quote(matching_zone)} " if (matching_zone := by_source or by_interface) else ""

@@ -28,7 +28,7 @@ from .client import Connection, run_dir
 from .failure import CommandFailed
 from .invocation import Invocation
 
-REAL_PLACES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")  # where Corosync's own programs are searched
+REAL_COMMAND_DIRECTORIES = ("/usr/sbin", "/sbin", "/usr/bin", "/bin")  # where Corosync's own programs are searched
 REAL_SECONDS = 60  # the timeout for Corosync's real command
 PROVIDER = "quorate"
 MTU = {"serial": 256}
@@ -54,10 +54,12 @@ class GroupFacts(msgspec.Struct, frozen=True):
 
     def addresses(self, name: str) -> list[str]:
         """Return a node's address on each of its links."""
-        return [found for link in self.settings.links if (found := address(link, name)) is not None]
+        return [link_address for link in self.settings.links if (link_address := address(link, name)) is not None]
 
     def is_connected(self, peer: str, link: str) -> bool:
-        return any(each.up for each in self.status.links if (each.peer, each.link) == (peer, link))
+        return any(
+            link_status.up for link_status in self.status.links if (link_status.peer, link_status.link) == (peer, link)
+        )
 
 
 def address(link: Link, name: str) -> str | None:
@@ -68,7 +70,7 @@ def address(link: Link, name: str) -> str | None:
     return (link.devices if isinstance(link, SerialLink) else link.addresses).get(name)
 
 
-def own_settings(environ: Mapping[str, str]) -> Settings | None:
+def embedded_engine_settings(environ: Mapping[str, str]) -> Settings | None:
     """Return this node's settings if it uses the embedded engine, else None. Raises CommandFailed(1) if they cannot be
     read.
     """
@@ -85,17 +87,17 @@ def own_settings(environ: Mapping[str, str]) -> Settings | None:
     return settings if settings.engine == "heartbeat" else None
 
 
-def ask(environ: Mapping[str, str], settings: Settings) -> GroupFacts | None:
+def query_facts(environ: Mapping[str, str], settings: Settings) -> GroupFacts | None:
     """Ask the manager for the membership data. Return None if no manager answers."""
     try:
         with Connection(run_dir(environ), client="corosync-tool") as connection:
-            asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
-            return GroupFacts(settings, connection.ask(asked, protocol.StatusReply))
+            query = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
+            return GroupFacts(settings, connection.ask(query, protocol.StatusReply))
     except CommandFailed:
         return None
 
 
-def hand_over(call: Invocation, watches: bool = False) -> int:
+def run_real_command(call: Invocation, watches: bool = False) -> int:
     """Run Corosync's real command, pass on its output, and return its exit code.
 
     If the command `watches` (runs until it is interrupted) and this is the caller's own process, the command replaces
@@ -112,23 +114,23 @@ def hand_over(call: Invocation, watches: bool = False) -> int:
     if watches and call.interactive:
         os.execve(real, [real, *call.args], environ)
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             [real, *call.args], capture_output=True, text=True, errors="replace", env=environ, timeout=REAL_SECONDS
         )
     except subprocess.TimeoutExpired:
         call.error(f"{call.name}: {real} did not end within {REAL_SECONDS} s")
         return 1
-    call.out.write(done.stdout)
-    call.err.write(done.stderr)
-    return done.returncode
+    call.out.write(result.stdout)
+    call.err.write(result.stderr)
+    return result.returncode
 
 
-def real_command(name: str, places: tuple[str, ...] = REAL_PLACES) -> str | None:
+def real_command(name: str, directories: tuple[str, ...] = REAL_COMMAND_DIRECTORIES) -> str | None:
     """Return the path of Corosync's program of this name, or None. It is an ELF binary, whereas quorate's version is a
     script.
     """
-    for place in places:
-        path = os.path.join(place, name)
+    for directory in directories:
+        path = os.path.join(directory, name)
         try:
             with open(path, "rb") as file:
                 if file.read(len(_ELF)) == _ELF:
@@ -138,49 +140,51 @@ def real_command(name: str, places: tuple[str, ...] = REAL_PLACES) -> str | None
     return None
 
 
-def keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
+def cmap_keys(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     """Return the cmap keys that have an equivalent in the embedded engine, as name -> (type, value)."""
     settings, status = facts.settings, facts.status
-    found: dict[str, tuple[str, str]] = {}
+    cmap: dict[str, tuple[str, str]] = {}
     for position, node in enumerate(settings.nodes):
-        at = f"nodelist.node.{position}."
-        found[at + "name"] = ("str", node.name)
-        found[at + "nodeid"] = ("u32", str(node.id))
-        found[at + "quorum_votes"] = ("u32", str(node.votes))
-        for number, own in enumerate(facts.addresses(node.name)):
-            found[f"{at}ring{number}_addr"] = ("str", own)
+        prefix = f"nodelist.node.{position}."
+        cmap[prefix + "name"] = ("str", node.name)
+        cmap[prefix + "nodeid"] = ("u32", str(node.id))
+        cmap[prefix + "quorum_votes"] = ("u32", str(node.votes))
+        for number, ring_address in enumerate(facts.addresses(node.name)):
+            cmap[f"{prefix}ring{number}_addr"] = ("str", ring_address)
         if node.name == settings.node:
-            found["nodelist.local_node_pos"] = ("u32", str(position))
-    found["quorum.provider"] = ("str", PROVIDER)
-    found["quorum.two_node"] = ("u8", str(int(settings.quorum.two_node)))
-    found["quorum.wait_for_all"] = ("u8", str(int(settings.quorum.wait_for_all)))
-    found["runtime.config.totem.token"] = ("u32", str(settings.token_ms))
+            cmap["nodelist.local_node_pos"] = ("u32", str(position))
+    cmap["quorum.provider"] = ("str", PROVIDER)
+    cmap["quorum.two_node"] = ("u8", str(int(settings.quorum.two_node)))
+    cmap["quorum.wait_for_all"] = ("u8", str(int(settings.quorum.wait_for_all)))
+    cmap["runtime.config.totem.token"] = ("u32", str(settings.token_ms))
     for fact in status.nodes:
-        rings = "".join(f"r({number}) ip({own}) " for number, own in enumerate(facts.addresses(fact.name)))
-        found[f"runtime.members.{fact.id}.ip"] = ("str", rings)
-        found[f"runtime.members.{fact.id}.status"] = ("str", "joined" if fact.in_view else "left")
+        rings = "".join(
+            f"r({number}) ip({ring_address}) " for number, ring_address in enumerate(facts.addresses(fact.name))
+        )
+        cmap[f"runtime.members.{fact.id}.ip"] = ("str", rings)
+        cmap[f"runtime.members.{fact.id}.status"] = ("str", "joined" if fact.in_view else "left")
     ids = [node.id for node in facts.present] or [status.node_id]
-    found["runtime.votequorum.highest_node_id"] = ("u32", str(max(ids)))
-    found["runtime.votequorum.lowest_node_id"] = ("u32", str(min(ids)))
-    found["runtime.votequorum.this_node_id"] = ("u32", str(status.node_id))
-    found["runtime.votequorum.two_node"] = ("u8", str(int(settings.quorum.two_node)))
-    found["totem.cluster_name"] = ("str", status.cluster)
+    cmap["runtime.votequorum.highest_node_id"] = ("u32", str(max(ids)))
+    cmap["runtime.votequorum.lowest_node_id"] = ("u32", str(min(ids)))
+    cmap["runtime.votequorum.this_node_id"] = ("u32", str(status.node_id))
+    cmap["runtime.votequorum.two_node"] = ("u8", str(int(settings.quorum.two_node)))
+    cmap["totem.cluster_name"] = ("str", status.cluster)
     for number, link in enumerate(settings.my_links):
-        found[f"totem.interface.{number}.bindnetaddr"] = ("str", address(link, settings.node) or "")
-    found["totem.token"] = ("u32", str(settings.token_ms))
-    found["totem.transport"] = ("str", settings.engine)
-    found["totem.version"] = ("u32", "2")
-    return found
+        cmap[f"totem.interface.{number}.bindnetaddr"] = ("str", address(link, settings.node) or "")
+    cmap["totem.token"] = ("u32", str(settings.token_ms))
+    cmap["totem.transport"] = ("str", settings.engine)
+    cmap["totem.version"] = ("u32", "2")
+    return cmap
 
 
 def statistics(facts: GroupFacts) -> dict[str, tuple[str, str]]:
     """Return the keys of the `stats` map, which say which links to which nodes are up."""
-    found = {}
+    stats = {}
     for node in facts.settings.nodes:
         for number, link in enumerate(facts.settings.my_links):
             if address(link, node.name) is None or node.name == facts.settings.node:
                 continue
-            at = f"stats.knet.node{node.id}.link{number}."
-            found[at + "connected"] = ("u8", str(int(facts.is_connected(node.name, link.name))))
-            found[at + "enabled"] = ("u8", "1")
-    return found
+            prefix = f"stats.knet.node{node.id}.link{number}."
+            stats[prefix + "connected"] = ("u8", str(int(facts.is_connected(node.name, link.name))))
+            stats[prefix + "enabled"] = ("u8", "1")
+    return stats

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
 
-from quorate.model.harmless import at_terminal, harmless, one_line
+from quorate.model.harmless import escape_for_terminal, escape_lines, one_line
 from quorate.model.zones import LocalTime, Zone, find_zone
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class Terminal(msgspec.Struct, frozen=True):
     sink: Sink
 
     def write(self, text: str, /) -> None:
-        self.sink.write(at_terminal(text))
+        self.sink.write(escape_for_terminal(text))
 
 
 class Invocation(msgspec.Struct, kw_only=True):
@@ -109,16 +109,16 @@ class Invocation(msgspec.Struct, kw_only=True):
         if name == STDIN:
             return self.read_input()
         with open(self.path(name), "rb") as file:
-            data = bounded(file, name)
-        if is_packed(data):
-            data = unpacked(data, name)
+            data = read_bounded(file, name)
+        if is_bzip2(data):
+            data = decompress_bzip2(data, name)
         if len(data) > INPUT_BYTES_MAX:
             raise OSError(f"{name} is larger than {INPUT_BYTES_MAX // 2**20} MiB")
         return data
 
     def print(self, text: str = "") -> None:
         """Print text that may span several lines, with control characters escaped."""
-        self.out.write(harmless(text) + "\n")
+        self.out.write(escape_lines(text) + "\n")
 
     def line(self, text: str) -> None:
         """Print exactly one line. Use this for text that contains untrusted names or values."""
@@ -129,9 +129,11 @@ class Invocation(msgspec.Struct, kw_only=True):
         self.out.write((one_line(text) if self.out_is_tty else text) + "\n")
 
     def error(self, text: str) -> None:
-        self.err.write(harmless(text) + "\n")
+        self.err.write(escape_lines(text) + "\n")
 
-    def derived(self, name: str, args: list[str], *, out: Sink | None = None, err: Sink | None = None) -> Invocation:
+    def for_command(
+        self, name: str, args: list[str], *, out: Sink | None = None, err: Sink | None = None
+    ) -> Invocation:
         """Return an invocation of another command by the same caller (crm_standby is crm_attribute with other
         arguments).
         """
@@ -158,7 +160,7 @@ Execute = Callable[
 ]  # runs a command by its name, and gives the exit code: `pacemaker_commands.execute`
 
 
-def bounded(file: BinaryIO, name: str) -> bytes:
+def read_bounded(file: BinaryIO, name: str) -> bytes:
     """Read a whole file. Raises OSError, without reading the rest, if it exceeds INPUT_BYTES_MAX, which no cluster
     would accept.
     """
@@ -174,11 +176,11 @@ def write_private(path: str, data: str | bytes) -> None:
     A new file is accessible to its owner only, whatever the umask. An existing file keeps its permissions. Raises
     OSError.
     """
-    with open(path, "wb", opener=private) as file:
+    with open(path, "wb", opener=private_opener) as file:
         file.write(data.encode() if isinstance(data, str) else data)
 
 
-def private(path: str, flags: int) -> int:
+def private_opener(path: str, flags: int) -> int:
     """Open a file that only its owner may read; for use as the `opener` of `open`.
 
     It goes through `open_file`, because root's shadow configurations are in a directory that hacluster owns.
@@ -188,21 +190,21 @@ def private(path: str, flags: int) -> int:
     return open_file(path, flags, 0o600)
 
 
-def is_packed(data: bytes) -> bool:
+def is_bzip2(data: bytes) -> bool:
     """Return whether the data is compressed with bzip2, as scheduler inputs are. The file name does not matter."""
     return data.startswith(b"BZh")
 
 
-def unpacked(data: bytes, name: str) -> bytes:
+def decompress_bzip2(data: bytes, name: str) -> bytes:
     """Decompress bzip2 data, up to INPUT_BYTES_MAX + 1 bytes. Raises OSError."""
     import bz2
 
-    unpacker = bz2.BZ2Decompressor()
+    decompressor = bz2.BZ2Decompressor()
     try:
-        text = unpacker.decompress(data, INPUT_BYTES_MAX + 1)
+        text = decompressor.decompress(data, INPUT_BYTES_MAX + 1)
     except OSError:
         text = b""
-    if not unpacker.eof and len(text) <= INPUT_BYTES_MAX:
+    if not decompressor.eof and len(text) <= INPUT_BYTES_MAX:
         raise OSError(f"{name} is compressed and damaged, or cut short; take another copy of it")
     return text
 
@@ -220,7 +222,7 @@ def from_process(name: str, args: list[str]) -> Invocation:
         args=args,
         out=Terminal(sys.stdout) if is_tty else sys.stdout,
         err=sys.stderr,
-        cwd=_directory(),
+        cwd=_working_directory(),
         environ=dict(os.environ),
         read_input=_read_stdin,
         out_is_tty=is_tty,
@@ -229,7 +231,7 @@ def from_process(name: str, args: list[str]) -> Invocation:
     )
 
 
-def _directory() -> str:
+def _working_directory() -> str:
     """Return the working directory.
 
     If it was deleted, return its former name with " (deleted)" appended, so that no relative file name resolves.
@@ -241,10 +243,10 @@ def _directory() -> str:
 
 
 def _read_stdin() -> bytes:
-    return bounded(sys.stdin.buffer, "standard input")
+    return read_bounded(sys.stdin.buffer, "standard input")
 
 
-def captured(
+def capturing_invocation(
     name: str, *args: str, environ: Mapping[str, str] | None = None, stdin: bytes = b"", cwd: str = "/"
 ) -> tuple[Invocation, io.StringIO, io.StringIO]:
     """Return an invocation whose output is captured, with its two output buffers. This is for tests."""

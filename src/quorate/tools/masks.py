@@ -41,7 +41,7 @@ _QUOTED = {
 _BARE = lazy_pattern(r"\[[^\]\n]*(?:\]|$)|(?:Bearer|Basic|Digest)[ ]+\S+|\S+", re.IGNORECASE | re.MULTILINE)
 _MASKED_IN_URL = (f"{HIDDEN}@", f"{HIDDEN}&")  # the rest of the URL stays readable
 _QUOTES = "\"'\\"
-_BEHIND = "\"',;:)]}>"  # trailing punctuation that is not part of an unquoted value
+_TRAILING_PUNCTUATION = "\"',;:)]}>"  # trailing punctuation that is not part of an unquoted value
 _TAG = lazy_pattern(r"<[A-Za-z][^<]*")  # an attribute value cannot contain "<"
 _TAG_NAME = lazy_pattern(r"""\b(?:name|attribute)\s*=\s*\\?["']([^"'\\]*)""")
 _TAG_VALUE = lazy_pattern(r"""\bvalue\s*=\s*(?:\\"(?:(?!\\").)*(?:\\")?|"[^"]*"|'[^']*'|["'][^\n]*)""")
@@ -70,18 +70,20 @@ class Masks:
             except re.error as error:
                 raise MaskError(f"{name!r} is no regular expression: {error}") from None
             patterns.append(f"(?:{name})")
-        self._more = re.compile("|".join(patterns), re.IGNORECASE) if patterns else None
-        self._known: dict[str, bool] = {}
+        self._extra_names = re.compile("|".join(patterns), re.IGNORECASE) if patterns else None
+        self._is_secret_cache: dict[str, bool] = {}
         self.counts: Counter[str] = Counter()
 
     def hides(self, name: str) -> bool:
         """Return whether values with this name are masked."""
-        found = self._known.get(name)
-        if found is None:
-            found = names_a_secret(name) or (self._more is not None and self._more.fullmatch(name) is not None)
-            if len(self._known) < 10 * NAMES_MAX:
-                self._known[name] = found
-        return found
+        is_secret = self._is_secret_cache.get(name)
+        if is_secret is None:
+            is_secret = names_a_secret(name) or (
+                self._extra_names is not None and self._extra_names.fullmatch(name) is not None
+            )
+            if len(self._is_secret_cache) < 10 * NAMES_MAX:
+                self._is_secret_cache[name] = is_secret
+        return is_secret
 
     def xml(self, data: bytes) -> bytes:
         """Return an XML document with its secrets masked. Data that is not XML is treated as text."""
@@ -94,10 +96,10 @@ class Masks:
         tree.docinfo.clear()
         for element in (*root.itersiblings(preceding=True), *root.itersiblings(), *root.iter()):
             if element.tag is not etree.Entity:
-                self._element(element)
+                self._mask_element(element)
         return etree.tostring(tree, encoding="utf-8", xml_declaration=False, pretty_print=True)
 
-    def _element(self, element: etree._Element) -> None:
+    def _mask_element(self, element: etree._Element) -> None:
         if (
             element.text is not None and not element.text.isspace()
         ):  # this includes comments, where people leave old fence devices
@@ -106,9 +108,9 @@ class Masks:
             element.tail = self.text(element.tail)
         name = element.get("name") or element.get("attribute") or ""
         for attribute, value in ((str(key), str(value)) for key, value in element.attrib.items()):
-            named = name if attribute == "value" and self.hides(name) else attribute.rpartition("}")[2]
-            if self.hides(named):
-                element.set(attribute, self._instead(named, value))
+            value_name = name if attribute == "value" and self.hides(name) else attribute.rpartition("}")[2]
+            if self.hides(value_name):
+                element.set(attribute, self._mask_value(value_name, value))
             elif (
                 "=" in value or " " in value or "://" in value
             ):  # not an id or a reference, but perhaps a URL or several options in one string
@@ -116,33 +118,33 @@ class Masks:
 
     def text(self, text: str) -> str:
         """Return a text with its secrets masked."""
-        text = mask_urls(_TAG.sub(self._tag, text), self.hides, self._instead)
+        text = mask_urls(_TAG.sub(self._mask_tag, text), self.hides, self._mask_value)
         text = _CHANGED.sub(
-            lambda found: found[1] + self._instead(found[2], found[3]) if self.hides(found[2]) else found[0], text
+            lambda match: match[1] + self._mask_value(match[2], match[3]) if self.hides(match[2]) else match[0], text
         )
         pieces: list[str] = []
-        done = 0
+        position = 0
         for head in _HEAD.finditer(text):  # an ordinary name may precede a secret one: "failed: passwd=x"
             name = head[1] or head[2]
-            if head.start() >= done and self.hides(name) and not text.startswith(_MASKED_IN_URL, head.end()):
+            if head.start() >= position and self.hides(name) and not text.startswith(_MASKED_IN_URL, head.end()):
                 end = _end_of_value(text, head.end())
-                pieces += [text[done : head.end()], self._instead(name, text[head.end() : end])]
-                done = end
-        return "".join((*pieces, text[done:]))
+                pieces += [text[position : head.end()], self._mask_value(name, text[head.end() : end])]
+                position = end
+        return "".join((*pieces, text[position:]))
 
-    def _tag(self, found: re.Match[str]) -> str:
-        name = _TAG_NAME.search(found[0])
+    def _mask_tag(self, match: re.Match[str]) -> str:
+        name = _TAG_NAME.search(match[0])
         if name is None or not self.hides(name[1]):
-            return found[0]
+            return match[0]
 
         def hide(value: re.Match[str]) -> str:
-            given = value[0].partition("=")[2].strip()
-            quote = '\\"' if given.startswith("\\") else '"'
-            return f"value={quote}{self._instead(name[1], given.strip(_QUOTES))}{quote}"
+            quoted_value = value[0].partition("=")[2].strip()
+            quote = '\\"' if quoted_value.startswith("\\") else '"'
+            return f"value={quote}{self._mask_value(name[1], quoted_value.strip(_QUOTES))}{quote}"
 
-        return _TAG_VALUE.sub(hide, found[0])
+        return _TAG_VALUE.sub(hide, match[0])
 
-    def _instead(self, name: str, value: str) -> str:
+    def _mask_value(self, name: str, value: str) -> str:
         """Return the replacement for a value, and count it. An empty or masked value, or a marker that it is stored
         elsewhere, is kept.
         """
@@ -166,12 +168,12 @@ def _end_of_value(text: str, start: int) -> int:
     for opening, rest in _QUOTED.items():
         if text.startswith(opening, start):
             begin = start + len(opening)
-            found = rest.match(text, begin, line) or rest.match(text, begin, longest)
-            return line if found is None else found.end()
-    found = _BARE.match(text, start, line)
-    if found is None:
+            match = rest.match(text, begin, line) or rest.match(text, begin, longest)
+            return line if match is None else match.end()
+    match = _BARE.match(text, start, line)
+    if match is None:
         return start
-    return found.end() if found[0][0] == "[" else start + len(found[0].rstrip(_BEHIND))
+    return match.end() if match[0][0] == "[" else start + len(match[0].rstrip(_TRAILING_PUNCTUATION))
 
 
 # The command line of a change in the form that the configuration history stores: without values that look like secrets.
@@ -180,7 +182,7 @@ def _end_of_value(text: str, start: int) -> int:
 CHARACTERS_MAX = 1_000
 
 
-def typed(name: str, args: Sequence[str]) -> str:
+def mask_command_line(name: str, args: Sequence[str]) -> str:
     """Return a command line with its secrets masked.
 
     If an argument is itself the name of a secret, the value is somewhere among the other arguments, so all of them are
@@ -188,25 +190,25 @@ def typed(name: str, args: Sequence[str]) -> str:
     """
     masks, program = Masks(), os.path.basename(name)
     # file names need not be UTF-8, but the history must be
-    args = [word.encode(errors="replace").decode() for word in args]
-    if program == "cibsecret" or any(_names_a_secret(part, masks) for word in args for part in word.split()):
+    args = [arg.encode(errors="replace").decode() for arg in args]
+    if program == "cibsecret" or any(_is_secret_name(part, masks) for arg in args for part in arg.split()):
         return f"{program} {HIDDEN}"
-    return " ".join((program, *(_masked(word, masks) for word in args)))[:CHARACTERS_MAX]
+    return " ".join((program, *(_mask_argument(arg, masks) for arg in args)))[:CHARACTERS_MAX]
 
 
-def _names_a_secret(word: str, masks: Masks) -> bool:
+def _is_secret_name(arg: str, masks: Masks) -> bool:
     """Return whether an argument names a secret, as `passwd`, `--parameter=passwd` and `-ppasswd` do, but
     `passwd=VALUE` does not.
     """
-    option, equals, value = word.partition("=")
+    option, equals, value = arg.partition("=")
     if not equals:
-        return masks.hides(word) or (word.startswith("-") and masks.hides(word[2:]))
+        return masks.hides(arg) or (arg.startswith("-") and masks.hides(arg[2:]))
     return option.startswith("-") and masks.hides(value)
 
 
-def _masked(word: str, masks: Masks) -> str:
-    name, equals, _ = mask_urls(word).partition("=")  # The password of a URL can hold a "=".
+def _mask_argument(arg: str, masks: Masks) -> str:
+    name, equals, _ = mask_urls(arg).partition("=")  # The password of a URL can hold a "=".
     if equals and masks.hides(name.lstrip("-")):
         return f"{masks.text(name)}={HIDDEN}"  # What precedes the first "=" can be a URL with a password.
-    text = masks.text(word)
-    return text if text != word else shlex.quote(word)
+    text = masks.text(arg)
+    return text if text != arg else shlex.quote(arg)

@@ -29,16 +29,16 @@ from .failure import CommandFailed
 def read_settings(path: Path) -> Settings:
     """Read a quorate.toml. Raises SettingsError, also when the file cannot be read. QUORATE_RUN overrides the run directory."""
 
-    def unreadable(what: Sentence, remedy: Sentence) -> SettingsError:
-        return SettingsError([Mistake(source=str(path), line=0, key="", what=what, remedy=remedy)])
+    def read_error(problem: Sentence, remedy: Sentence) -> SettingsError:
+        return SettingsError([Mistake(source=str(path), line=0, key="", what=problem, remedy=remedy)])
 
     try:
         with open(path, "rb") as file:
             data = file.read(FILE_BYTES_MAX + 1)
     except FileNotFoundError:
-        raise unreadable(say("machine.no-file"), say("machine.write-settings")) from None
+        raise read_error(say("machine.no-file"), say("machine.write-settings")) from None
     except OSError as error:
-        raise unreadable(say("machine.unread", error=error.strerror or ""), say("machine.correct-place")) from None
+        raise read_error(say("machine.unread", error=error.strerror or ""), say("machine.correct-place")) from None
     settings = Settings.parse_bytes(data, str(path))
     run_dir = os.environ.get("QUORATE_RUN")
     return msgspec.structs.replace(settings, run_dir=run_dir) if run_dir else settings
@@ -57,14 +57,14 @@ def read_keys(path: Path) -> tuple[authkey.AuthKey, ...]:
         problem = with_remedy(say("keys.unread", error=error.strerror or ""), say("keys.be-root"))
         raise authkey.AuthKeyError(str(path), problem) from error
     try:
-        facts = os.fstat(descriptor)
-        data = os.read(descriptor, authkey.FILE_BYTES_MAX + 1) if stat.S_ISREG(facts.st_mode) else b""
+        file_stat = os.fstat(descriptor)
+        data = os.read(descriptor, authkey.FILE_BYTES_MAX + 1) if stat.S_ISREG(file_stat.st_mode) else b""
     finally:
         os.close(descriptor)
-    return authkey.accept(data, mode=facts.st_mode, owner=facts.st_uid, reader=os.geteuid(), source=str(path))
+    return authkey.accept(data, mode=file_stat.st_mode, owner=file_stat.st_uid, reader=os.geteuid(), source=str(path))
 
 
-def write_whole(target: Path, text: str | bytes, mode: int) -> None:
+def write_atomically(target: Path, text: str | bytes, mode: int) -> None:
     """Write a file atomically, creating missing parent directories. Raises OSError."""
     directories.make(target.parent, 0o755)
     atomic_file.write(target, text.encode() if isinstance(text, str) else text, mode)
@@ -91,7 +91,7 @@ def is_running(settings: Settings) -> bool:
         return True
 
 
-def has_left(settings: Settings) -> bool:
+def has_exited(settings: Settings) -> bool:
     """Return whether this node's stack has exited completely, so that it can be started again.
 
     The manager exits before the supervisor does, so the supervisor's lock is checked as well.
@@ -115,8 +115,8 @@ def running_status(settings: Settings) -> protocol.StatusReply | None:
         return None
     try:
         with Connection(settings.run_dir, client="quorate") as connection:
-            asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
-            return connection.ask(asked, protocol.StatusReply)
+            query = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
+            return connection.ask(query, protocol.StatusReply)
     except CommandFailed:
         return None
 
@@ -124,20 +124,20 @@ def running_status(settings: Settings) -> protocol.StatusReply | None:
 # Waiting for nodes to leave the cluster, regardless of what asked them to leave.
 
 
-LEAVING_SECONDS = 300.0
+LEAVE_TIMEOUT_S = 300.0
 _POLL_SECONDS = 0.1
 
 
-def who_stays(
-    leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVING_SECONDS
+def wait_for_nodes_to_leave(
+    leaving: Collection[str], present: Callable[[], Collection[str]], seconds: float = LEAVE_TIMEOUT_S
 ) -> list[str]:
     """Wait until `present()` returns none of the nodes in `leaving`.
 
     Return an empty list on success, or the nodes that are still present after `seconds`.
     """
-    until = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + seconds
     while staying := sorted({*leaving} & {*present()}):
-        if time.clock_gettime(time.CLOCK_BOOTTIME) > until:
+        if time.clock_gettime(time.CLOCK_BOOTTIME) > deadline:
             return staying
         time.sleep(_POLL_SECONDS)
     return []

@@ -43,7 +43,7 @@ def opt(
     )
 
 
-class Parsed(msgspec.Struct):
+class ParsedArgs(msgspec.Struct):
     """A parsed command line."""
 
     # (key, value) in command-line order; "" for a flag or an omitted value
@@ -103,7 +103,7 @@ class OptionTable(msgspec.Struct, frozen=True):
     usage: str = "[OPTION?]"
     notes: str = ""
 
-    def parse(self, args: list[str]) -> Parsed:
+    def parse(self, args: list[str]) -> ParsedArgs:
         """Parse a command line. Raises CommandFailed with Exit.USAGE."""
         return _Parser(self).run(args)
 
@@ -122,14 +122,14 @@ class OptionTable(msgspec.Struct, frozen=True):
         for group, options in groups.items():
             lines.append(f"{group}:")
             for option in options:
-                lines += _help_lines(option)
+                lines += _format_option_help(option)
             lines.append("")
         if self.notes:
             lines += [self.notes, ""]
         return "\n".join(lines)
 
 
-def _help_lines(option: CommandOption) -> list[str]:
+def _format_option_help(option: CommandOption) -> list[str]:
     shorts = [f"-{n}" for n in option.names if len(n) == 1]
     longs = [f"--{n}" for n in option.names if len(n) > 1]
     if option.value:
@@ -155,8 +155,8 @@ class _Parser:
         self.table = table
         self.by_name = {name: option for option in table.options for name in option.names}
 
-    def run(self, args: list[str]) -> Parsed:
-        parsed = Parsed()
+    def run(self, args: list[str]) -> ParsedArgs:
+        parsed = ParsedArgs()
         index = 0
         while index < len(args):
             arg = args[index]
@@ -165,21 +165,21 @@ class _Parser:
                 parsed.words += args[index:]
                 break
             if arg.startswith("--"):
-                index = self._long(parsed, arg[2:], args, index)
+                index = self._parse_long(parsed, arg[2:], args, index)
             elif arg.startswith("-") and len(arg) > 1:
-                index = self._short(parsed, arg[1:], args, index)
+                index = self._parse_short(parsed, arg[1:], args, index)
             else:
                 parsed.words.append(arg)
         return parsed
 
-    def _long(self, parsed: Parsed, body: str, args: list[str], index: int) -> int:
+    def _parse_long(self, parsed: ParsedArgs, body: str, args: list[str], index: int) -> int:
         name, equals, value = body.partition("=")
         if name.startswith("help"):
             parsed.items.append(("help", ""))
             return index
         option = self.by_name.get(name) if len(name) > 1 else None
         if option is None:
-            option = self._abbreviated(name, body)
+            option = self._resolve_abbreviation(name, body)
         if not option.value:
             if equals:
                 raise CommandFailed(Exit.USAGE, f"Option --{name} does not take a value")
@@ -188,9 +188,9 @@ class _Parser:
         if equals:
             parsed.items.append((option.key, value))
             return index
-        return self._value(parsed, option, f"--{name}", args, index)
+        return self._consume_value(parsed, option, f"--{name}", args, index)
 
-    def _abbreviated(self, name: str, body: str) -> CommandOption:
+    def _resolve_abbreviation(self, name: str, body: str) -> CommandOption:
         matches = {o.key: o for n, o in self.by_name.items() if len(n) > 1 and n.startswith(name)}
         if len(matches) == 1:
             return next(iter(matches.values()))
@@ -203,26 +203,28 @@ class _Parser:
         near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
         raise CommandFailed(Exit.USAGE, f"Unknown option --{body}" + (f"; did you mean --{near[0]}?" if near else ""))
 
-    def _value(self, parsed: Parsed, option: CommandOption, spelled: str, args: list[str], index: int) -> int:
+    def _consume_value(
+        self, parsed: ParsedArgs, option: CommandOption, spelling: str, args: list[str], index: int
+    ) -> int:
         if index < len(args) and not (option.optional and args[index].startswith("-") and len(args[index]) > 1):
             parsed.items.append((option.key, args[index]))
             return index + 1
         if option.optional:
             parsed.items.append((option.key, ""))
             return index
-        raise CommandFailed(Exit.USAGE, f"Missing argument for {spelled}")
+        raise CommandFailed(Exit.USAGE, f"Missing argument for {spelling}")
 
-    def _short(self, parsed: Parsed, cluster: str, args: list[str], index: int) -> int:
+    def _parse_short(self, parsed: ParsedArgs, cluster: str, args: list[str], index: int) -> int:
         position = 0
         while position < len(cluster):
-            letter = cluster[position]
+            char = cluster[position]
             position += 1
-            option = self.by_name.get(letter)
+            option = self.by_name.get(char)
             if option is None:
-                if letter in "?h":
+                if char in "?h":
                     parsed.items.append(("help", ""))
                     continue
-                raise CommandFailed(Exit.USAGE, f"Unknown option -{letter}")
+                raise CommandFailed(Exit.USAGE, f"Unknown option -{char}")
             if not option.value:
                 parsed.items.append((option.key, ""))
                 continue
@@ -233,17 +235,19 @@ class _Parser:
             if rest:
                 parsed.items.append((option.key, ""))
                 continue
-            return self._value(parsed, option, f"-{letter}", args, index)
+            return self._consume_value(parsed, option, f"-{char}", args, index)
         return index
 
 
-def with_options(table: OptionTable) -> Callable[[Callable[[Invocation, Parsed], int]], Callable[[Invocation], int]]:
+def with_options(
+    table: OptionTable,
+) -> Callable[[Callable[[Invocation, ParsedArgs], int]], Callable[[Invocation], int]]:
     """Return a decorator that turns a function taking the parsed options into a command's `main`.
 
     The decorator handles --help and --version itself.
     """
 
-    def main(run: Callable[[Invocation, Parsed], int], call: Invocation) -> int:
+    def main(run: Callable[[Invocation, ParsedArgs], int], call: Invocation) -> int:
         parsed = table.parse(call.args)
         if "help" in parsed:
             call.out.write(table.help())

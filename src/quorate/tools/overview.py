@@ -23,7 +23,7 @@ RIGHTS = ("keep", "fence", "write", "take-over")
 POLLED_MAX = 10  # the most services to name in the "Polled" line
 
 
-def ask(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
+def query_status(environ: dict[str, str], *, cib: bool = False) -> protocol.StatusReply:
     """Ask the manager for the status, including the CIB if `cib` is set. Raises CommandFailed(102) if no manager
     answers.
     """
@@ -53,10 +53,10 @@ def format_promises(reply: protocol.StatusReply) -> list[str]:
     """Return the nodes' promises (their commitments to self-fence), one line for each distinct promise."""
     from quorate.model.words import in_words
 
-    return [in_words(sentence) for sentence in summarize_promises(reply.promises)]
+    return [in_words(message) for message in summarize_promises(reply.promises)]
 
 
-def describe(reply: protocol.StatusReply) -> str:
+def format_status(reply: protocol.StatusReply) -> str:
     lines = [f"!! {banner}" for banner in first_lines_of(reply)]
     if lines:
         lines.append("")
@@ -101,7 +101,7 @@ def node_state(node: protocol.NodeFacts) -> str:
     return "member" if node.synced else "member, joining"
 
 
-def describe_links(links: tuple[protocol.LinkState, ...]) -> str:
+def format_links(links: tuple[protocol.LinkState, ...]) -> str:
     if not links:
         return "This node has no peers.\n"
     rows = [("peer", "link", "kind", "address", "state")]
@@ -112,7 +112,7 @@ def describe_links(links: tuple[protocol.LinkState, ...]) -> str:
     )
 
 
-def as_json(reply: protocol.StatusReply) -> str:
+def format_json(reply: protocol.StatusReply) -> str:
     import msgspec
 
     value = msgspec.to_builtins(reply)

@@ -22,10 +22,10 @@ from quorate.model.untrusted import decode_msgpack
 from .client import run_dir
 from .failure import CommandFailed, Exit
 
-AGAIN_SECONDS = 20.0  # how long to retry; a membership change may take this long
+RETRY_SECONDS = 20.0  # how long to retry; a membership change may take this long
 _PAUSE_SECONDS = 0.5
-_LOST = (courier.WENT_AWAY.code, "errands.late")
-_LOST_HERE = (Exit.TIMEOUT, Exit.PROTOCOL)
+_LOST_ANSWER_REASONS = (courier.WENT_AWAY.code, "errands.late")
+_RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
 # added to the socket timeout: the service itself replies in time, naming the nodes that did not
 _MARGIN_SECONDS = 10.0
 _UNCHANGED = courier.encode(0)  # the answer of a node that did not store a secret
@@ -51,8 +51,8 @@ def keep_secrets(
     their clocks. If a node still keeps another value, its answer has `problem` set.
     """
     versions: dict[tuple[str, str], list[int]] = {}
-    for known in stored_secrets(environ, ask):
-        versions.setdefault(known.key, []).append(known.changed_at)
+    for stored_secret in stored_secrets(environ, ask):
+        versions.setdefault(stored_secret.key, []).append(stored_secret.changed_at)
     outcomes = []
     for secret in secrets:
         change = msgspec.structs.replace(secret, changed_at=next_version(versions.get(secret.key, ()), time.time_ns()))
@@ -101,18 +101,18 @@ def ask_until_answered(
 
     A membership change can lose the answers for work that was done.
     """
-    errand = ask or ask_peers
+    send_request = ask or ask_peers
     answers: dict[str, courier.NodeAnswer] = {}
-    deadline = _boottime_s() + AGAIN_SECONDS
+    deadline = _boottime_s() + RETRY_SECONDS
     while True:
         try:
-            outcome = errand(environ, work, nodes)
+            outcome = send_request(environ, work, nodes)
         except CommandFailed as failure:
-            if failure.code not in _LOST_HERE or _boottime_s() > deadline:
+            if failure.code not in _RETRY_EXIT_CODES or _boottime_s() > deadline:
                 raise
         else:
             answers |= outcome.answers
-            nodes = tuple(name for name, answer in answers.items() if answer.reason in _LOST)
+            nodes = tuple(name for name, answer in answers.items() if answer.reason in _LOST_ANSWER_REASONS)
             if not nodes or _boottime_s() > deadline:
                 return msgspec.structs.replace(outcome, answers=answers)
         time.sleep(_PAUSE_SECONDS)

@@ -47,7 +47,7 @@ OUTPUT_BYTES_MAX = 128 * 1024 * 1024
 FLUSH_BYTES = 32 * 1024
 CLIENT_SECONDS = 60.0  # a client that neither reads nor writes for this long is dropped
 UMASK = 0o022  # this process's umask; a caller with a different one writes its files itself
-LAST_SECONDS = 4.0  # time for running calls to finish at shutdown; the supervisor waits five seconds
+SHUTDOWN_GRACE_SECONDS = 4.0  # time for running calls to finish at shutdown; the supervisor waits five seconds
 FRAME_SECONDS = 30.0  # time limit for receiving one frame; for the call frame it counts from the connection
 SOCKET_NAME = "tools.sock"
 _CREDENTIALS = struct.Struct("iII")
@@ -59,10 +59,10 @@ def installed_version() -> tuple[int, int]:
     An installation replaces every file, so the inode and modification time of one file are enough.
     """
     try:
-        facts = os.stat(_ANY_FILE)
+        file_stat = os.stat(_ANY_FILE)
     except OSError:
         return (0, 0)
-    return (facts.st_ino, facts.st_mtime_ns)
+    return (file_stat.st_ino, file_stat.st_mtime_ns)
 
 
 _ANY_FILE = os.path.join(_build.installed_directory(), "__init__.py")
@@ -92,18 +92,18 @@ def parse_call(body: bytes) -> ClientCall:
     fields = [field.decode(errors="surrogateescape") for field in body.split(b"\0")]
     try:
         count = int(fields[0])
-        words = fields[1 : 1 + count]
-        kept = int(fields[1 + count])
-        environ = dict(entry.partition("=")[::2] for entry in fields[2 + count : 2 + count + kept])
-        cwd, flags = fields[2 + count + kept], fields[3 + count + kept]
-        if len(words) != count or count < 1 or len(fields) != 4 + count + kept:
+        argv = fields[1 : 1 + count]
+        environ_count = int(fields[1 + count])
+        environ = dict(entry.partition("=")[::2] for entry in fields[2 + count : 2 + count + environ_count])
+        cwd, flags = fields[2 + count + environ_count], fields[3 + count + environ_count]
+        if len(argv) != count or count < 1 or len(fields) != 4 + count + environ_count:
             raise ValueError(f"{len(fields)} fields")
         umask = int(flags[3:], 8) if flags[3:] else UMASK
     except (ValueError, IndexError) as error:
         raise CallerGone(f"malformed call: {error}") from None
     return ClientCall(
-        name=words[0],
-        args=words[1:],
+        name=argv[0],
+        args=argv[1:],
         environ=environ,
         cwd=cwd,
         stdin_tty=flags[:1] == "1",
@@ -128,20 +128,20 @@ class Channel:
         With `waits`, allow `CLIENT_SECONDS` for the first byte before the frame's own time limit starts, because a
         person may be typing.
         """
-        kind = self._exactly(1, _boottime() + CLIENT_SECONDS) if waits else b""
-        until = _boottime() + FRAME_SECONDS
-        header = kind + self._exactly(5 - len(kind), until)
+        kind = self._read_exactly(1, _boottime() + CLIENT_SECONDS) if waits else b""
+        deadline = _boottime() + FRAME_SECONDS
+        header = kind + self._read_exactly(5 - len(kind), deadline)
         length = int.from_bytes(header[1:], "big")
         if length > limit:
             raise CallerGone(f"a frame of {length} bytes")
-        data = self._exactly(length, until)
+        data = self._read_exactly(length, deadline)
         self.connection.settimeout(CLIENT_SECONDS)
         return header[:1], data
 
-    def _exactly(self, count: int, until: float) -> bytes:
+    def _read_exactly(self, count: int, deadline: float) -> bytes:
         data = bytearray()
         while len(data) < count:
-            left = until - _boottime()
+            left = deadline - _boottime()
             if left <= 0:
                 raise CallerGone("too slow")
             self.connection.settimeout(left)
@@ -194,16 +194,16 @@ class Channel:
             data = b"".join(self._pending)
             self._pending.clear()
             tail = _frame(self._pending_kind, data) + tail
-        self._raw(tail)
+        self._send_bytes(tail)
 
     def refer_back(self) -> None:
         """Tell the client to run the command itself."""
         self._send(b"X", b"")
 
     def _send(self, kind: bytes, data: bytes) -> None:
-        self._raw(_frame(kind, data))
+        self._send_bytes(_frame(kind, data))
 
-    def _raw(self, data: bytes) -> None:
+    def _send_bytes(self, data: bytes) -> None:
         try:
             self.connection.sendall(data)
         except OSError as error:
@@ -271,11 +271,11 @@ class Server:
             os.unlink(temporary)
         except FileNotFoundError:
             pass
-        former = os.umask(0o177)  # users who would not be served must not occupy connection slots
+        old_umask = os.umask(0o177)  # users who would not be served must not occupy connection slots
         try:
             listener.bind(temporary)
         finally:
-            os.umask(former)
+            os.umask(old_umask)
         listener.listen(128)
         os.rename(temporary, self.path)  # atomically replaces the socket of a dead server
         self._listener = listener
@@ -295,9 +295,9 @@ class Server:
                 threading.Thread(target=self._serve_one, args=(connection,), daemon=True).start()
         if self._pool is not None:
             self._pool.close()
-        until = _boottime() + LAST_SECONDS
+        deadline = _boottime() + SHUTDOWN_GRACE_SECONDS
         for _ in range(CALLS_MAX):
-            self._slots.acquire(timeout=max(0.0, until - _boottime()))
+            self._slots.acquire(timeout=max(0.0, deadline - _boottime()))
 
     def close(self) -> None:
         """Stop accepting new calls."""
@@ -307,7 +307,7 @@ class Server:
     def _serve_one(self, connection: socket.socket) -> None:
         try:
             with connection:
-                self._converse(connection)
+                self._dispatch_call(connection)
         except (CallerGone, OSError):
             pass  # the client is gone, so there is no one to report to
         except Exception:  # a bug: abort only this call, and send the traceback to the journal
@@ -315,7 +315,7 @@ class Server:
         finally:
             self._slots.release()
 
-    def _converse(self, connection: socket.socket) -> None:
+    def _dispatch_call(self, connection: socket.socket) -> None:
         connection.settimeout(CLIENT_SECONDS)
         _pid, uid, _gid = _CREDENTIALS.unpack(
             connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
@@ -335,7 +335,7 @@ class Server:
             return
         self.answer(channel, call)
 
-    def answer_aside(self, connection: socket.socket, body: bytes) -> None:
+    def answer_in_worker(self, connection: socket.socket, body: bytes) -> None:
         """Run one call in a worker process dedicated to it, using the caller's time zone."""
         connection.settimeout(CLIENT_SECONDS)
         call = parse_call(body)
@@ -388,7 +388,7 @@ def run(environ: Mapping[str, str], directory: str = "", has_forked: Callable[[]
         ),
         long=lambda call: cli.is_long(call.name, call.args),
     )
-    server.use_pool(WorkerPool.begin(server.answer_aside))
+    server.use_pool(WorkerPool.start(server.answer_in_worker))
     has_forked()
     try:
         server.listen()

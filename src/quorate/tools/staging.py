@@ -31,28 +31,28 @@ def echo(lines: Sequence[str]) -> None:
         os._exit(141)
 
 
-def document(data: bytes) -> None:
+def print_document(data: bytes) -> None:
     """Print a machine-readable document unchanged, except for characters that would affect a terminal."""
     click.echo(data.decode() if sys.stdout.isatty() else data, nl=False)
 
 
-def show_change(difference: Sequence[str], foreseen: Sequence[str]) -> None:
+def show_change(difference: Sequence[str], predicted_actions: Sequence[str]) -> None:
     """Print the diff of a configuration change, and what the cluster would do as a result."""
     echo(["The configuration would change:", *difference, "", "The cluster would then:"])
-    echo([f"  {line}" for line in foreseen or ["do nothing"]])
+    echo([f"  {line}" for line in predicted_actions or ["do nothing"]])
 
 
-def is_agreed(question: str = "Change it", undone: str = "Nothing was changed") -> bool:
+def ask_confirmation(question: str = "Change it", declined_message: str = "Nothing was changed") -> bool:
     """Ask the user to confirm, and return the answer. Without a terminal, the answer is no.
 
     If the answer is no, `declined_message` is printed.
     """
     if not sys.stdin.isatty():
-        click.echo(f"{undone}; --yes does it", err=True)
+        click.echo(f"{declined_message}; --yes does it", err=True)
         return False
     if click.confirm(question, default=False):
         return True
-    click.echo(undone)
+    click.echo(declined_message)
     return False
 
 
@@ -61,15 +61,15 @@ CONFIG_HELP = "This node's quorate.toml. Default: $QUORATE_CONFIG, else the file
 config_option = click.option("--config", metavar="PATH", help=CONFIG_HELP)
 
 
-def told(command: Callable[_P, int]) -> Callable[_P, int]:
+def report_errors(command: Callable[_P, int]) -> Callable[_P, int]:
     """Decorate a command so that it prints a CommandFailed or SettingsError to stderr, prefixed with `error:`, and
     returns the exit code.
     """
 
     @functools.wraps(command)
-    def run(*given: _P.args, **named: _P.kwargs) -> int:
+    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
         try:
-            return int(command(*given, **named))
+            return int(command(*args, **kwargs))
         except CommandFailed as error:
             message, code = error.message, error.code
         except SettingsError as error:
@@ -80,15 +80,15 @@ def told(command: Callable[_P, int]) -> Callable[_P, int]:
     return run
 
 
-def told_plainly(command: Callable[_P, int]) -> Callable[_P, int]:
+def report_failures(command: Callable[_P, int]) -> Callable[_P, int]:
     """Decorate a command so that it prints a CommandFailed to stderr, prefixed with `quorate:`, and returns the exit
     code.
     """
 
     @functools.wraps(command)
-    def run(*given: _P.args, **named: _P.kwargs) -> int:
+    def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
         try:
-            return command(*given, **named)
+            return command(*args, **kwargs)
         except CommandFailed as failure:
             click.echo(f"quorate: {failure.message}", err=True)
             return failure.code

@@ -30,32 +30,37 @@ def rule(pattern: str, style: str) -> ColourRule:
 
 def paint(text: str, rules: Sequence[ColourRule]) -> str:
     """Colour each line of a text by the first rule that matches it."""
-    return "\n".join(_painted(line, rules) for line in text.split("\n"))
+    return "\n".join(_paint_line(line, rules) for line in text.split("\n"))
 
 
-def _painted(line: str, rules: Sequence[ColourRule]) -> str:
-    for each in rules:
-        found = each.pattern.search(line)
-        if found is not None:
-            begin, end = found.span(1 if each.pattern.groups else 0)
-            return f"{line[:begin]}\033[{each.style}m{line[begin:end]}\033[0m{line[end:]}"
+def _paint_line(line: str, rules: Sequence[ColourRule]) -> str:
+    for colour_rule in rules:
+        match = colour_rule.pattern.search(line)
+        if match is not None:
+            begin, end = match.span(1 if colour_rule.pattern.groups else 0)
+            return f"{line[:begin]}\033[{colour_rule.style}m{line[begin:end]}\033[0m{line[end:]}"
     return line
 
 
 _COMMAND = re.compile(r"`[^`]*`")
-_JOINT = "\0"  # placeholder for a space at which a line must not be broken
+_NO_BREAK_SPACE = "\0"  # placeholder for a space at which a line must not be broken
 
 
-def paragraph(text: str, width: int, indent: str = "", commands: Iterable[str] = ()) -> list[str]:
+def wrap_paragraph(text: str, width: int, indent: str = "", commands: Iterable[str] = ()) -> list[str]:
     """Wrap a text to `width`, and return its lines.
 
     Spans in backquotes and the given `commands` are never broken, even if a line gets too long, because users copy
     them.
     """
-    held = _COMMAND.sub(lambda command: command[0].replace(" ", _JOINT), text)
+    protected = _COMMAND.sub(lambda command: command[0].replace(" ", _NO_BREAK_SPACE), text)
     for command in commands:
-        held = held.replace(command, command.replace(" ", _JOINT))
+        protected = protected.replace(command, command.replace(" ", _NO_BREAK_SPACE))
     lines = textwrap.wrap(
-        held, width, initial_indent=indent, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+        protected,
+        width,
+        initial_indent=indent,
+        subsequent_indent=indent,
+        break_long_words=False,
+        break_on_hyphens=False,
     )
-    return [line.replace(_JOINT, " ") for line in lines]
+    return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]

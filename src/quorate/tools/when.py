@@ -15,9 +15,9 @@ from quorate.model.patterns import lazy_pattern
 _UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
 _SPAN = lazy_pattern(r"-?(\d{1,9})\s*(s|sec|secs|seconds?|m|min|mins|minutes?|h|hours?|d|days?|w|weeks?)(?:\s+ago)?")
 _DAY = lazy_pattern(r"(today|yesterday|(?:last\s+)?(?:mon|tues|wednes|thurs|fri|satur|sun)day)(?:\s+(?:at\s+)?(\S+))?")
-_WEEK = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
-_FORMS = ("%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
-_CLOCK = ("%H:%M:%S", "%H:%M")
+_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_DATE_FORMATS = ("%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M", "%Y-%m-%dT%H:%M", "%Y-%m-%d")
+_TIME_FORMATS = ("%H:%M:%S", "%H:%M")
 
 
 def parse_time(text: str, now: float) -> int:
@@ -25,43 +25,43 @@ def parse_time(text: str, now: float) -> int:
 
     Raises ValueError with a list of the accepted formats.
     """
-    plain = re.sub(r"\s+", " ", text.strip())
-    words = plain.lower()
-    if words == "now":
+    normalized = re.sub(r"\s+", " ", text.strip())
+    lowercase = normalized.lower()
+    if lowercase == "now":
         return int(now)
-    if span := _SPAN.fullmatch(words):
+    if span := _SPAN.fullmatch(lowercase):
         return int(now) - int(span[1]) * _UNITS[span[2][0]]
-    if named := _DAY.fullmatch(words):
-        found = _at(_day(named[1], now), named[2] or "00:00")
+    if day_match := _DAY.fullmatch(lowercase):
+        timestamp = _parse_time_of_day(_resolve_day(day_match[1], now), day_match[2] or "00:00")
     else:
-        found = _at(datetime.date.fromtimestamp(now), words)
-        for form in _FORMS if found is None else ():
-            found = found if found is not None else _local(plain, form)
-    if found is None:
-        forms = "2026-11-21 13:05:00, 13:05, 2026-11-21, yesterday 18:00, or a span before now as 2h"
-        raise ValueError(f"{text!r} is no time: write {forms}")
-    return found
+        timestamp = _parse_time_of_day(datetime.date.fromtimestamp(now), lowercase)
+        for time_format in _DATE_FORMATS if timestamp is None else ():
+            timestamp = timestamp if timestamp is not None else _parse_local_time(normalized, time_format)
+    if timestamp is None:
+        examples = "2026-11-21 13:05:00, 13:05, 2026-11-21, yesterday 18:00, or a span before now as 2h"
+        raise ValueError(f"{text!r} is no time: write {examples}")
+    return timestamp
 
 
-def _day(word: str, now: float) -> datetime.date:
+def _resolve_day(word: str, now: float) -> datetime.date:
     """Return the date of "today", "yesterday" or a weekday. A weekday means its most recent occurrence before today."""
     today = datetime.date.fromtimestamp(now)
     if word in ("today", "yesterday"):
         return today - datetime.timedelta(days=word == "yesterday")
-    back = (today.weekday() - _WEEK.index(word.rpartition(" ")[2])) % 7 or 7
-    return today - datetime.timedelta(days=back)
+    days_ago = (today.weekday() - _WEEKDAYS.index(word.rpartition(" ")[2])) % 7 or 7
+    return today - datetime.timedelta(days=days_ago)
 
 
-def _at(day: datetime.date, clock: str) -> int | None:
-    for form in _CLOCK:
-        if (found := _local(f"{day.isoformat()} {clock}", f"%Y-%m-%d {form}")) is not None:
-            return found
+def _parse_time_of_day(day: datetime.date, clock: str) -> int | None:
+    for time_format in _TIME_FORMATS:
+        if (timestamp := _parse_local_time(f"{day.isoformat()} {clock}", f"%Y-%m-%d {time_format}")) is not None:
+            return timestamp
     return None
 
 
-def _local(text: str, form: str) -> int | None:
+def _parse_local_time(text: str, time_format: str) -> int | None:
     try:
-        return int(time.mktime(time.strptime(text, form)))
+        return int(time.mktime(time.strptime(text, time_format)))
     except (ValueError, OverflowError):
         return None
 
@@ -69,11 +69,11 @@ def _local(text: str, form: str) -> int | None:
 # Limits for the clock skew between two machines, and its formatting.
 
 
-CLOCK_MS_MAX = 3_600_000  # a node with more skew is not admitted to the cluster
-CLOCK_MS_WISE = 2_000  # the same threshold as in `quorate doctor`
+CLOCK_SKEW_MS_MAX = 3_600_000  # a node with more skew is not admitted to the cluster
+CLOCK_SKEW_WARNING_MS = 2_000  # the same threshold as in `quorate doctor`
 
 
-def time_words(ms: float) -> str:
+def format_duration(ms: float) -> str:
     """Format a duration roughly, such as `5 years`, `3 minutes` or `12 s`."""
     seconds = ms / 1000
     for unit, length in (("years", 31_556_952), ("days", 86_400), ("hours", 3600), ("minutes", 60)):

@@ -27,28 +27,28 @@ class WorkerPool:
     the connection.
     """
 
-    def __init__(self, end: socket.socket, process: int) -> None:
-        self._end = end
-        self.process = process
+    def __init__(self, channel: socket.socket, pid: int) -> None:
+        self._channel = channel
+        self.pid = pid
         self._lock = threading.Lock()
 
     @classmethod
-    def begin(cls, serve: Callable[[socket.socket, bytes], None]) -> WorkerPool:
+    def start(cls, serve: Callable[[socket.socket, bytes], None]) -> WorkerPool:
         """Start the fork server. `serve` answers one call on its connection, in a worker process that exits afterwards."""
-        ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        process = os.fork()
-        if process == 0:
+        parent_end, child_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        pid = os.fork()
+        if pid == 0:
             code = 1
             try:
-                ours.close()
-                code = _mother(theirs, serve)
+                parent_end.close()
+                code = _run_fork_server(child_end, serve)
             # on any error, this process must exit here and not return into the server's code
             except BaseException:
                 traceback.print_exc()
             finally:
                 os._exit(code)
-        theirs.close()
-        return cls(ours, process)
+        child_end.close()
+        return cls(parent_end, pid)
 
     def hand_over(self, connection: socket.socket, body: bytes) -> bool:
         """Pass a call to the fork server, and return whether it was accepted.
@@ -59,16 +59,16 @@ class WorkerPool:
             return False
         try:
             with self._lock:
-                socket.send_fds(self._end, [body], [connection.fileno()])
+                socket.send_fds(self._channel, [body], [connection.fileno()])
         except OSError:
             return False
         return True
 
     def close(self) -> None:
-        self._end.close()
+        self._channel.close()
 
 
-def _mother(end: socket.socket, serve: Callable[[socket.socket, bytes], None]) -> int:
+def _run_fork_server(channel: socket.socket, serve: Callable[[socket.socket, bytes], None]) -> int:
     """Fork a worker for each call, at most `PROCESSES_MAX` at a time. Return the exit code when the tool server closes
     the channel.
     """
@@ -77,27 +77,27 @@ def _mother(end: socket.socket, serve: Callable[[socket.socket, bytes], None]) -
     gc.freeze()
     running = 0
     while True:
-        body, descriptors, _, _ = socket.recv_fds(end, _BODY_BYTES_MAX, 1)
+        body, descriptors, _, _ = socket.recv_fds(channel, _BODY_BYTES_MAX, 1)
         if not descriptors:
             return 0  # the tool server has exited
         while running:
-            ended, _ = os.waitpid(-1, 0 if running >= PROCESSES_MAX else os.WNOHANG)
-            if not ended:
+            exited_pid, _ = os.waitpid(-1, 0 if running >= PROCESSES_MAX else os.WNOHANG)
+            if not exited_pid:
                 break
             running -= 1
         if os.fork() == 0:
-            end.close()
-            _answer(socket.socket(fileno=descriptors[0]), body, serve)
+            channel.close()
+            _run_worker(socket.socket(fileno=descriptors[0]), body, serve)
         running += 1
         os.close(descriptors[0])
 
 
-def _answer(connection: socket.socket, body: bytes, serve: Callable[[socket.socket, bytes], None]) -> None:
+def _run_worker(connection: socket.socket, body: bytes, serve: Callable[[socket.socket, bytes], None]) -> None:
     """Serve one call in a forked process, and exit. Never returns."""
     code = 1
     try:
         gc.disable()  # the process exits after this call
-        threading.Thread(target=_end_with_caller, args=(connection.fileno(),), daemon=True).start()
+        threading.Thread(target=_exit_on_disconnect, args=(connection.fileno(),), daemon=True).start()
         with connection:
             serve(connection, body)
         code = 0
@@ -107,8 +107,8 @@ def _answer(connection: socket.socket, body: bytes, serve: Callable[[socket.sock
         os._exit(code)
 
 
-def _end_with_caller(descriptor: int) -> None:
-    watch = select.poll()
-    watch.register(descriptor, _POLLRDHUP)
-    watch.poll()
+def _exit_on_disconnect(descriptor: int) -> None:
+    poller = select.poll()
+    poller.register(descriptor, _POLLRDHUP)
+    poller.poll()
     os._exit(0)

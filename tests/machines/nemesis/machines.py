@@ -147,7 +147,7 @@ def _arbiter_table(arbiter: Arbiter) -> str:
 
 def _service_files() -> Files:
     script = (INSIDE / "service.sh").read_text()
-    writer = shlex.join(python.file(str(INSIDE / "writer.py")))
+    writer = shlex.join(python.script_argv(str(INSIDE / "writer.py")))
     for name, value in {
         "ADDRESS": FLOATING,
         "WRITER": writer,

@@ -8,17 +8,17 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from quorate.base import handshake
-from quorate.base.handshake import Caller, Forged, Language, Seal, Secret, answered
+from quorate.base.handshake import AuthenticationError, Initiator, ProtocolId, Secret, SessionCipher, respond
 from quorate.host.remote import link
 from quorate.model.files.authkey import AuthKey
 
-LANGUAGE = Language(b"quorate-enrol-2\n", b"label\0")
+LANGUAGE = ProtocolId(b"quorate-enrol-2\n", b"label\0")
 CODE, OTHER = Secret(b"k" * 28), Secret(b"m" * 28)
 
 
-def pair() -> tuple[Seal, Seal]:
-    caller = Caller(LANGUAGE, CODE)
-    reply, found, there = answered(LANGUAGE, caller.hello, [OTHER, CODE])
+def pair() -> tuple[SessionCipher, SessionCipher]:
+    caller = Initiator(LANGUAGE, CODE)
+    reply, found, there = respond(LANGUAGE, caller.hello, [OTHER, CODE])
     assert found == CODE
     return caller.finish(reply), there
 
@@ -33,10 +33,10 @@ def test_another_secret_or_another_language_gets_no_answer() -> None:
     for language, secret in (
         (LANGUAGE, OTHER),
         (LANGUAGE, Secret(CODE.value, 1)),
-        (Language(LANGUAGE.magic, b"other\0"), CODE),
+        (ProtocolId(LANGUAGE.magic, b"other\0"), CODE),
     ):
-        with pytest.raises(Forged):
-            answered(LANGUAGE, Caller(language, secret).hello, [CODE])
+        with pytest.raises(AuthenticationError):
+            respond(LANGUAGE, Initiator(language, secret).hello, [CODE])
 
 
 @pytest.mark.parametrize("at", [0, 2, -1])
@@ -44,17 +44,17 @@ def test_a_changed_byte_is_found(at: int) -> None:
     here, there = pair()
     sealed = bytearray(here.seal(b"one"))
     sealed[at] ^= 1
-    with pytest.raises(Forged):
+    with pytest.raises(AuthenticationError):
         there.open(bytes(sealed))
 
 
 @pytest.mark.parametrize("at", range(0, handshake.HELLO_BYTES, 9))
 def test_a_changed_greeting_is_found_on_either_side(at: int) -> None:
-    caller = Caller(LANGUAGE, CODE)
-    reply, _, _ = answered(LANGUAGE, caller.hello, [CODE])
-    with pytest.raises(Forged):
-        answered(LANGUAGE, changed(caller.hello, at), [CODE])
-    with pytest.raises(Forged):
+    caller = Initiator(LANGUAGE, CODE)
+    reply, _, _ = respond(LANGUAGE, caller.hello, [CODE])
+    with pytest.raises(AuthenticationError):
+        respond(LANGUAGE, changed(caller.hello, at), [CODE])
+    with pytest.raises(AuthenticationError):
         caller.finish(changed(reply, at))
 
 
@@ -70,10 +70,10 @@ def test_what_was_recorded_sent_back_or_left_out_does_not_open() -> None:
         second = {"again": first, "left out": third, "sent back": there.seal(b"two")}.get(wrong) or pair()[0].seal(
             b"two"
         )
-        with pytest.raises(Forged):
+        with pytest.raises(AuthenticationError):
             there.open(second)
-    caller = Caller(LANGUAGE, CODE)
-    with pytest.raises(Forged):
+    caller = Initiator(LANGUAGE, CODE)
+    with pytest.raises(AuthenticationError):
         caller.finish(caller.hello)  # a mirror
 
 
@@ -90,7 +90,7 @@ def test_remote_nodes_of_released_versions_understand_it(monkeypatch: pytest.Mon
     monkeypatch.setattr(handshake, "X25519PrivateKey", Chosen)
     key = AuthKey(epoch=3, secret=bytes(range(32)))
     caller = link.ClusterSide(key)
-    reply, there = link.answered(caller.hello, (key,))
+    reply, there = link.respond_to_hello(caller.hello, (key,))
     here = caller.finish(reply)
     assert [data.hex() for data in (caller.hello[-32:], reply[-32:], here.seal(b"status"), there.seal(b"served"))] == [
         "d0d879ca679d16d211e524e78259be545beaf42504f55f281a2d70c6564b6796",

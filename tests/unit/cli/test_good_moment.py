@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.cli import good_moment
-from quorate.cli.good_moment import GoodMoment
+from quorate.cli.good_moment import ReloadLock
 from quorate.host.places import Places
 from quorate.model.messages import protocol
 from quorate.simulation.campaigns.life.cluster import first_settings
@@ -28,11 +28,11 @@ def test_only_a_member_that_is_reloaded_is_waited_for(
         return protocol.Reply(serial=1)
 
     monkeypatch.setattr(good_moment, "ask", ask)
-    monkeypatch.setattr(GoodMoment, "_objection", lambda self: "")
+    monkeypatch.setattr(ReloadLock, "_objection", lambda self: "")
     monkeypatch.setattr(good_moment.time, "sleep", lambda seconds: None)
-    moment = GoodMoment(Places(run=tmp_path, state=tmp_path), first_settings(("n1", "n2")), lambda text: None)
+    moment = ReloadLock(Places(run=tmp_path, state=tmp_path), first_settings(("n1", "n2")), lambda text: None)
     if has_come:
-        moment.take(0)
+        moment.acquire(0)
     else:
         with pytest.raises(TimeoutError, match="n2 is being reloaded"):
-            moment.take(0)
+            moment.acquire(0)

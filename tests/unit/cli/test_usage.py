@@ -120,4 +120,4 @@ def test_without_a_cluster_it_exits_with_102(monkeypatch: pytest.MonkeyPatch) ->
 
 def test_before_anybody_has_measured(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Known, "told", ())
-    assert asked() == (0, f"{usage.NOTHING}\n")
+    assert asked() == (0, f"{usage.NO_DATA_MESSAGE}\n")

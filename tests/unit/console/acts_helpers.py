@@ -5,16 +5,16 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from quorate.console.cluster import Visitor
+from quorate.console.cluster import Principal
 from quorate.console.manager import LiveCluster
 
 from .asking import Answer, asked
 from .reads_helpers import app
 
-OPERATOR = Visitor(user="root", scope="operate")
+OPERATOR = Principal(user="root", scope="operate")
 
 
-async def post(found: LiveCluster, path: str, body: Any = None, who: Visitor = OPERATOR, **headers: str) -> Answer:
+async def post(found: LiveCluster, path: str, body: Any = None, who: Principal = OPERATOR, **headers: str) -> Answer:
     named = {name.replace("_", "-"): value for name, value in headers.items()}
     data = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
     return await asked(app(found, who), "POST", f"/api/v1{path}", headers=named, body=data)

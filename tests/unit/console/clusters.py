@@ -10,7 +10,7 @@ import msgspec
 from quorate.console.metrics.page import MetricFacts
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.tools.monitor.words import calendar
+from quorate.tools.monitor.words import format_ctime
 from tests import build
 from tests.build import meta, monitored
 
@@ -102,7 +102,7 @@ def demo_cib(states: str, *, pg: str = "", options: str = "") -> bytes:
         {"crm_feature_set": "3.20.1"}
         | build.VALIDATED
         | build.QUORATE
-        | {"epoch": "7", "cib-last-written": calendar(CHANGED_AT)}
+        | {"epoch": "7", "cib-last-written": format_ctime(CHANGED_AT)}
     )
     nodes = '<node id="1" uname="db1"/><node id="2" uname="db2"/>'
     options = pair("stonith-enabled", "true") + options

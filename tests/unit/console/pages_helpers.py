@@ -6,7 +6,7 @@ from urllib.parse import unquote
 
 from lxml import html
 
-from quorate.console.cluster import Visitor
+from quorate.console.cluster import Principal
 from tests.console.standin import StandIn, application
 
 from .asking import ask
@@ -15,7 +15,12 @@ CHINESE = {"accept-language": "zh-CN,zh;q=0.9,en;q=0.8"}
 
 
 def page(
-    cluster: StandIn, path: str, *, who: Visitor | None = None, status: int = 200, headers: dict[str, str] | None = None
+    cluster: StandIn,
+    path: str,
+    *,
+    who: Principal | None = None,
+    status: int = 200,
+    headers: dict[str, str] | None = None,
 ) -> html.HtmlElement:
     app = application(cluster)
     app.who = who or app.who

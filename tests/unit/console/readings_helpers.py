@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.console.reading.look import look
+from quorate.console.reading.look import build_snapshot
 from quorate.console.reading.status import status
 from quorate.console.values import Status
 from quorate.model.messages import protocol
@@ -63,7 +63,7 @@ def reply(
 
 
 def read(given: protocol.StatusReply, at: int = AT + 60) -> Status:
-    return status(look(given, LocalTime(at, UTC)), {})
+    return status(build_snapshot(given, LocalTime(at, UTC)), {})
 
 
 POWER = history("power", recorded("power", "start", AT - 500), agent='type="fence_test" class="stonith"')

@@ -13,22 +13,22 @@ from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from quorate.console.api.routes import routes
-from quorate.console.cluster import Refused, Visitor
+from quorate.console.cluster import Principal, Refused
 from quorate.console.manager import LiveCluster
-from quorate.console.web.page import refusal
+from quorate.console.web.page import refusal_response
 
 from .asking import Answer, asked
 from .standing import Standing, live
 
-ROOT = Visitor(user="root", scope="configure")
+ROOT = Principal(user="root", scope="configure")
 
 
 async def _refused(request: Request, error: Exception) -> Response:
     assert isinstance(error, Refused)
-    return refusal(request, error)
+    return refusal_response(request, error)
 
 
-def app(found: LiveCluster, who: Visitor = ROOT) -> ASGIApp:
+def app(found: LiveCluster, who: Principal = ROOT) -> ASGIApp:
     """The API as behind the door."""
     inner = Starlette(routes=routes(found), exception_handlers={Refused: _refused})
 
@@ -47,5 +47,5 @@ def run(standing: Standing, directory: Path, work: Callable[[LiveCluster], Await
     return asyncio.run(inner())
 
 
-def get(standing: Standing, directory: Path, path: str, who: Visitor = ROOT, **headers: str) -> Answer:
+def get(standing: Standing, directory: Path, path: str, who: Principal = ROOT, **headers: str) -> Answer:
     return run(standing, directory, lambda found: asked(app(found, who), "GET", f"/api/v1{path}", headers=headers))  # type: ignore[no-any-return]

@@ -14,12 +14,12 @@ from starlette.routing import Route
 from quorate.console.access.entry import form_token
 from quorate.console.process import Console
 from quorate.host import places
-from quorate.host.listening import name_place
+from quorate.host.listening import write_socket_id
 from quorate.host.log import Log
 from quorate.host.web.access import token_hash
 from quorate.model.state.console import BOOK, Book, Scope, Token
 from quorate.peer_requests.visitors import sessions
-from quorate.peer_requests.visitors.judge import LEFT, Refused
+from quorate.peer_requests.visitors.judge import REVOKED_SESSIONS_FILE, Refused
 from quorate.peer_requests.visitors.sessions import RevokedSessions
 from tests import build
 
@@ -144,7 +144,7 @@ def test_leaving_ends_the_session_for_its_copies_too(house: House) -> None:
     answer = ask(house.app, "POST", "/leave", headers=headers, body=body)
     assert answer.status == 200 and "Max-Age=0" in answer.headers["set-cookie"]
     assert house.look(cookie).status == 401
-    kept = house.directory / LEFT
+    kept = house.directory / REVOKED_SESSIONS_FILE
     assert session.id in RevokedSessions(house.now, kept), "also after a restart"
     assert session.id not in RevokedSessions(session.ends_at, kept) and kept.read_bytes() == b"", (
         "what has ended is forgotten"
@@ -173,7 +173,7 @@ def test_without_the_couriers_word_nobody_is_in(house: House) -> None:
     (house.directory / "console" / BOOK).unlink()
     assert house.look(cookie).status == 503
     session = sessions.Session(id="1", user="root", scope="read", began_at=0, ends_at=9**9)
-    assert sessions.read(sessions.signed(session, "", ""), "", "") is None
+    assert sessions.read(sessions.sign_session(session, "", ""), "", "") is None
 
 
 def test_a_token_counts_until_it_ends_or_is_revoked(house: House) -> None:
@@ -208,12 +208,12 @@ def test_without_tls_a_session_ends_with_the_socket(tmp_path: Path) -> None:
     courier.say(Book(key="k" * 64))
     with pytest.raises(Refused, match="does not listen"):
         courier.judge.enter(courier.judge.invite("anna", "read", "root"))
-    name_place(tmp_path)
+    write_socket_id(tmp_path)
     proof = f"session {courier.judge.enter(courier.judge.invite('anna', 'read', 'root')).cookie}"
-    assert asyncio.run(courier.judge.visitor(proof)).user == "anna"
-    name_place(tmp_path)
+    assert asyncio.run(courier.judge.authenticate(proof)).user == "anna"
+    write_socket_id(tmp_path)
     with pytest.raises(Refused, match="no session"):
-        asyncio.run(courier.judge.visitor(proof))
+        asyncio.run(courier.judge.authenticate(proof))
 
 
 def test_what_the_courier_refuses_is_said_in_the_browsers_language(house: House) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorate.console.cluster import Refused, Visitor
+from quorate.console.cluster import Principal, Refused
 from quorate.console.live import acts, visible_status
 from quorate.console.live.acts import Submitter
 from quorate.console.live.visible_status import VisibleStatus, local_now
@@ -308,7 +308,7 @@ def test_a_question_is_answered_once(tmp_path: Path, monkeypatch: pytest.MonkeyP
         path = f"/questions/{question.id}/answer"
         wrong = await post(found, path, {"word": "perhaps"})
         assert wrong.status == 400 and "now or no" in wrong.json["detail"]
-        link = Visitor(user="", incident="n3-b-n3")
+        link = Principal(user="", incident="n3-b-n3")
         assert (await post(found, "/nodes/n2/standby", who=link)).status == 403
         (shown,) = (await found.incident(link, link.incident)).questions
         assert shown.id == question.id and [choice.word for choice in shown.choices] == ["now", "no"]
@@ -444,13 +444,13 @@ def test_access_lists_narrow_acts_too(tmp_path: Path) -> None:
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
-        for who in (Visitor(user="guest", scope="operate"), Visitor(user="mover", scope="operate")):
+        for who in (Principal(user="guest", scope="operate"), Principal(user="mover", scope="operate")):
             assert (await post(found, "/nodes/n2/standby?dry_run=true", who=who)).status == 403
             assert (await post(found, "/nodes/n2/standby", who=who)).status == 403
-        mover = Visitor(user="mover", scope="operate")
+        mover = Principal(user="mover", scope="operate")
         assert (await post(found, "/resources/web/move", {"node": "n2"}, who=mover)).status == 200
         assert constraints(standing) == ["cli-prefer-web"]
-        assert (await post(found, "/resources/web/clear", who=Visitor(user="mover"))).json["code"] == "scope"
+        assert (await post(found, "/resources/web/clear", who=Principal(user="mover"))).json["code"] == "scope"
 
     run(standing, tmp_path, work)
 
@@ -525,7 +525,7 @@ def test_who_sees_a_part_acts_on_it_and_hears_nothing_of_the_rest(tmp_path: Path
     )
 
     async def work(found: LiveCluster) -> None:
-        anna = Visitor("anna", "configure")
+        anna = Principal("anna", "configure")
         given = await found.configuration(anna)
         assert (await post(found, "/changes", given, anna)).json["code"] == "exists"
         near = b'<constraints><rsc_location id="near" rsc="web" node="n2" score="5"/></constraints>'
@@ -553,7 +553,7 @@ def test_without_access_lists_too_it_is_known_who_did_it(tmp_path: Path) -> None
     off = b'<cluster_property_set id="o"><nvpair id="e" name="enable-acl" value="false"/></cluster_property_set>'
     standing.change(b"<crm_config>%s</crm_config>" % off, "crm_config")
     assert (
-        run(standing, tmp_path, lambda found: post(found, "/nodes/n2/standby", who=Visitor("anna", "operate"))).status
+        run(standing, tmp_path, lambda found: post(found, "/nodes/n2/standby", who=Principal("anna", "operate"))).status
         == 200
     )
     assert cib_of(standing).root.get("update-user") == "anna"

@@ -14,11 +14,11 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate.console.access import alert_links
-from quorate.console.access.entry import Entry
+from quorate.console.access.entry import SessionGate
 from quorate.console.cluster import Cluster, Refused
 from quorate.console.values import Incident, Text
 from quorate.console.web.guard import Guard
-from quorate.console.web.page import refusal
+from quorate.console.web.page import refusal_response
 from quorate.host.alerts import answering
 from quorate.host.alerts.alert_links import Links
 from quorate.model.alerts import AlertEvent, answers
@@ -56,8 +56,8 @@ class House:
         self.courier = Courier(directory, lambda: self.now)
         self.courier.say(Book(key=KEY, url="https://n1:7480"))
         self.book = self.courier.where.console / BOOK
-        self.entry = Entry(self.courier.ask, "n1", is_plain=False)
-        self.links = Links("demo", directory / "authkey", book=self.book)
+        self.entry = SessionGate(self.courier.ask, "n1", is_plain=False)
+        self.links = Links("demo", directory / "authkey", registry_path=self.book)
         routes = [
             *alert_links.routes(self.entry, cast(Cluster, self), directory / "m.sock"),
             Route("/incidents/{name}", self.page),
@@ -74,7 +74,7 @@ class House:
         return PlainTextResponse(f"{visitor.user!r} {visitor.scope} {visitor.incident}")
 
     async def refused(self, request: Request, refused: Exception) -> Response:
-        return refusal(request, cast(Refused, refused))
+        return refusal_response(request, cast(Refused, refused))
 
     def link(self, kind: str = "node", **values: str) -> str:
         event = AlertEvent(sequence=1, id="1", kind=kind, at=0, wall=AT, values=values)

@@ -7,7 +7,7 @@ import re
 import pytest
 from starlette.routing import Route
 
-from quorate.console.access.entry import OPEN, Entry
+from quorate.console.access.entry import PUBLIC_PATHS, SessionGate
 from quorate.console.process import Console, parts
 from quorate.console.web.guard import Guard
 from quorate.host import places
@@ -27,10 +27,13 @@ async def nobody(request: visits.Request) -> protocol.Answer:
     raise AssertionError(request)
 
 
-ENTRY = Entry(nobody, "n1", is_plain=False)
+ENTRY = SessionGate(nobody, "n1", is_plain=False)
 ROUTES = [each for each in parts(ENTRY, CHOSEN, places.places(CHOSEN), {})[0] if isinstance(each, Route)]
 BEHIND = [
-    (method, each.path) for each in ROUTES for method in sorted(each.methods or ()) if not each.path.startswith(OPEN)
+    (method, each.path)
+    for each in ROUTES
+    for method in sorted(each.methods or ())
+    if not each.path.startswith(PUBLIC_PATHS)
 ]
 ANNA = Token(name="t", user="anna", scope="read", sha256=token_hash("qc_t"), created_at=0, ends_at=9**12)
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.api.reference import document, is_open, page
+from quorate.console.api.reference import is_allowed, openapi_json, updated_page
 from quorate.console.api.routes import ROWS
-from quorate.console.cluster import Scope, Visitor
+from quorate.console.cluster import Principal, Scope
 from quorate.console.manager import LiveCluster
 from quorate.model.messages import protocol
 from tests import REPO_ROOT
@@ -26,43 +26,45 @@ NAMES = {"node": "n2", "resource": "web", "question": "none", "incident": "none"
 def test_the_stored_description_is_current() -> None:
     """If this fails because something was added, run `make docs`. Nothing may be taken away or renamed within v1."""
     stored = (DOCS / "reference/console-api.json").read_bytes()
-    assert stored == document()
+    assert stored == openapi_json()
 
 
 def test_the_page_has_the_current_table() -> None:
     text = (DOCS / "console-api.md").read_text()
-    assert text == page(text)
+    assert text == updated_page(text)
 
 
 def test_every_reference_leads_somewhere() -> None:
-    whole = document().decode()
+    whole = openapi_json().decode()
     known = json.loads(whole)["components"]["schemas"]
     references = re.findall(r'"#/components/schemas/([^"]+)"', whole)
     assert references and set(references) <= set(known)
 
 
 def test_the_openapi_description_is_served(tmp_path: Path) -> None:
-    assert get(cluster(2), tmp_path, "/openapi.json").json == json.loads(document())
+    assert get(cluster(2), tmp_path, "/openapi.json").json == json.loads(openapi_json())
 
 
 @pytest.mark.parametrize(
     "who",
     [
-        *(Visitor(user="root", scope=scope) for scope in ("read", "operate", "configure")),
-        Visitor(user="guest", scope="configure"),
-        Visitor(user="stranger", scope="configure"),
-        Visitor(user="", scope="configure"),
+        *(Principal(user="root", scope=scope) for scope in ("read", "operate", "configure")),
+        Principal(user="guest", scope="configure"),
+        Principal(user="stranger", scope="configure"),
+        Principal(user="", scope="configure"),
     ],
     ids=lambda who: f"{who.user or 'nobody'}-{who.scope}",
 )
-def test_each_role_at_each_route(tmp_path: Path, who: Visitor) -> None:
+def test_each_role_at_each_route(tmp_path: Path, who: Principal) -> None:
     """Root by scope; a user whose access lists let him read; one of whom they say nothing; and nobody."""
     standing = cluster(2)
 
     async def work(found: LiveCluster) -> None:
         for row in ROWS:
-            path = "/api/v1" + row.path.format(**NAMES) + ("?dry_run=true" if row.is_act else "")
-            body = b'{"word": "now"}' if row.path.endswith("answer") else b"<cib/>" if row.takes is bytes else b""
+            path = "/api/v1" + row.path.format(**NAMES) + ("?dry_run=true" if row.is_action else "")
+            body = (
+                b'{"word": "now"}' if row.path.endswith("answer") else b"<cib/>" if row.request_type is bytes else b""
+            )
             answer = await asked(app(found, who), row.method, path, body=body)
             assert (answer.status == 403) == (not _may(who, row.scope, row.path)), (row.method, row.path, answer.text)
             assert answer.status < 500
@@ -71,10 +73,10 @@ def test_each_role_at_each_route(tmp_path: Path, who: Visitor) -> None:
     assert not any(isinstance(request, protocol.CibChange | protocol.FenceAsked) for request in standing.asked)
 
 
-def _may(who: Visitor, scope: Scope, path: str) -> bool:
+def _may(who: Principal, scope: Scope, path: str) -> bool:
     if who.user == ROOT.user:
         row = next(row for row in ROWS if row.path == path and row.scope == scope)
-        return is_open(row, who.scope)
+        return is_allowed(row, who.scope)
     if who.user == "guest":  # he reads all; what he stages or acts is judged by what it would change
         is_judged = path.startswith(("/changes", "/proofs")) or path.endswith(
             ("/clear", "/resources/{resource}/cleanup", "/cleanup")

@@ -12,9 +12,9 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.routing import Route
 
-from quorate.console.cluster import Refused, Visitor
+from quorate.console.cluster import Principal, Refused
 from quorate.console.web import guard as guards
-from quorate.console.web.guard import FORM_TOKEN, Guard, Visit, form_of, form_token
+from quorate.console.web.guard import FORM_TOKEN, Authentication, Guard, form_token, read_form
 from tests.waiting import PATIENCE_SECONDS
 
 from .asking import ask, asked, scope_of
@@ -37,14 +37,14 @@ class TestDoor:
     async def counts(self) -> bool:
         return self.is_good
 
-    async def visit(self, request: Request) -> Visit | None:
+    async def visit(self, request: Request) -> Authentication | None:
         user = request.headers.get("x-user")
         if request.url.path.startswith(("/static/", "/enter")):
             return None
         if user is None:
             raise Refused(401, "who", "Say who you are.", remedy="quorate console open")
         form = "" if "x-program" in request.headers else "secret"
-        return Visit(visitor=Visitor(user), client=user, form_token=form, is_good=self.counts)
+        return Authentication(principal=Principal(user), client=user, form_token=form, is_valid=self.counts)
 
     async def client(self, request: Request, body: bytes) -> str:
         return request.headers.get("x-session", "") or body.decode() * body.startswith(b"link")
@@ -70,7 +70,7 @@ class House:
         return PlainTextResponse(f"{visitor and visitor.user} {form_token(request)}")
 
     async def act(self, request: Request) -> Response:
-        self.done.append(await form_of(request))
+        self.done.append(await read_form(request))
         return PlainTextResponse("done")
 
     async def events(self, request: Request) -> Response:

@@ -10,16 +10,16 @@ import pytest
 from lxml import etree
 from msgspec.structs import replace
 
-from quorate.console.cluster import Refused, Visitor
-from quorate.console.reading.incidents import cases, timeline
-from quorate.console.reading.look import look
-from quorate.console.reading.resources import resources, why
+from quorate.console.cluster import Principal, Refused
+from quorate.console.reading.incidents import incident_records, timeline
+from quorate.console.reading.look import build_snapshot
+from quorate.console.reading.resources import explain_placement, resources
 from quorate.console.reading.status import status
 from quorate.console.values import Fault, Proof, TimeLine, Why
 from quorate.core.events import AgentExited
-from quorate.core.executor.results import outcome
+from quorate.core.executor.results import exit_outcome
 from quorate.model import entries
-from quorate.model.cib.status_marks import said_attribute
+from quorate.model.cib.status_marks import localized_reason_attribute
 from quorate.model.messages.protocol import ArbiterState, FenceRecord, Loss, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import fields_of, in_words, table
@@ -51,23 +51,23 @@ class Seen(StandIn):
     """What the console reads from a manager's reply."""
 
     def __init__(self, given: StatusReply, proof: Proof | None = None) -> None:
-        self.look = look(given, LocalTime(AT + 60, UTC))
+        self.look = build_snapshot(given, LocalTime(AT + 60, UTC))
         super().__init__(status(self.look, {}))
         self.proof = proof
 
-    async def why(self, who: Visitor, resource: str) -> Why:
-        found = why(self.look, resource)
+    async def why(self, who: Principal, resource: str) -> Why:
+        found = explain_placement(self.look, resource)
         assert found is not None
         return found
 
-    async def incident(self, who: Visitor, name: str) -> TimeLine:
+    async def incident(self, who: Principal, name: str) -> TimeLine:
         return next(
             timeline(self.look, case)
-            for case in cases(self.look, tuple(resources(self.look)))
+            for case in incident_records(self.look, tuple(resources(self.look)))
             if case.incident.id == name
         )
 
-    async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
+    async def proofs(self, who: Principal) -> tuple[Proof, ...]:
         return (self.proof,) if self.proof is not None else ()
 
 
@@ -93,7 +93,10 @@ def read_all(cluster: Seen) -> list[str]:
 def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
     """The start of `server`, as the status section has it."""
     record = recorded("server", "start", AT, rc=rc, status=op_status, reason=escape(in_words(said)))
-    more = "".join(f'{name}="{escape(value)}" ' for name, value in said_attribute(entries.coded(said)).items())
+    more = "".join(
+        f'{name}="{escape(value)}" '
+        for name, value in localized_reason_attribute(entries.localized_field(said)).items()
+    )
     record = record.replace("exit-reason", f"{more}exit-reason")
     return node(1, POWER, history("ip", recorded("ip", "start", AT - 300)), history("server", record))
 
@@ -118,7 +121,7 @@ def failed(said: Said, rc: int = 1, op_status: int = 0) -> str:
     ],
 )
 def test_an_agent_that_has_failed(event: AgentExited) -> None:
-    rc, op_status, said = outcome(event, REQUEST)
+    rc, op_status, said = exit_outcome(event, REQUEST)
     assert read_all(Seen(reply(failed(said, rc, op_status), node(2)))) == []
 
 
@@ -226,7 +229,7 @@ def test_a_refusal_has_no_english(said: Sentence) -> None:
     """Any reason could be why."""
     cluster = Seen(reply(RUNNING, node(2)))
 
-    async def refuse(who: Visitor) -> None:
+    async def refuse(who: Principal) -> None:
         raise Refused(409, "error", said, remedy=say("reasons.look"))
 
     cluster.status = refuse  # type: ignore[assignment, method-assign]

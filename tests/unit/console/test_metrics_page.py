@@ -17,7 +17,7 @@ from starlette.applications import Starlette
 from quorate.console.cluster import Refused
 from quorate.console.metrics import drbd, own, pacemaker, page, quorum
 from quorate.console.metrics.routes import routes
-from quorate.console.metrics.sheet import Family, Sheet
+from quorate.console.metrics.sheet import Family, Samples
 from quorate.host import clock
 from quorate.model.cib import parse_fragment
 from quorate.model.messages.protocol import StatusReply
@@ -61,7 +61,7 @@ def read(text: bytes) -> dict[str, Rows]:
 
 
 def rows(reply: StatusReply | None = HEALTHY, **more: object) -> dict[str, Rows]:
-    return read(page.text(facts(reply, **more)))
+    return read(page.format_metrics(facts(reply, **more)))
 
 
 def resources(found: dict[str, Rows], status: str = "active") -> set[tuple[str, ...]]:
@@ -105,7 +105,7 @@ def test_members_of_a_cloned_group_and_of_a_bundle_have_rows() -> None:
 
 
 def test_values_that_look_secret_are_hidden() -> None:
-    text = page.text(facts())
+    text = page.format_metrics(facts())
     assert b"hidden-value" not in text
     assert ("db1", "api-token", "******") in read(text)["ha_cluster_pacemaker_node_attributes"]
     document = (HEALTHY.cib or b"").replace(
@@ -217,7 +217,7 @@ def test_a_quorum_disk_that_is_missing_or_silent_is_unhealthy(more: dict[str, ob
 
 
 def test_without_a_manager_the_node_tells_what_it_knows() -> None:
-    known = drbd.Drbd(resources=drbd.resources_of(clusters.DRBD), split_brains=(("data", "0"),))
+    known = drbd.Drbd(resources=drbd.parse_resources(clusters.DRBD), split_brains=(("data", "0"),))
     found = rows(None, drbd=known)
     assert found["quorate_up"] == {("shop", "db1"): 0}
     assert found["ha_cluster_scrape_success"] == {("corosync",): 0, ("pacemaker",): 0, ("drbd",): 1}
@@ -237,7 +237,7 @@ def test_a_configuration_that_cannot_be_read_fails_alone(document: bytes | None)
 
 @pytest.mark.parametrize("output", [b"", b"no resources defined!", b'{"name": 1}'])
 def test_other_output_of_drbdsetup_is_a_failure(output: bytes) -> None:
-    assert rows(drbd=drbd.Drbd(resources=drbd.resources_of(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
+    assert rows(drbd=drbd.Drbd(resources=drbd.parse_resources(output)))["ha_cluster_scrape_success"][("drbd",)] == 0
 
 
 class FakeCluster:
@@ -299,7 +299,7 @@ def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
 def test_a_page_is_made_anew_only_for_news(monkeypatch: pytest.MonkeyPatch) -> None:
     module = sys.modules["quorate.console.metrics.routes"]
     made: list[object] = []
-    monkeypatch.setattr(module, "text", lambda facts: made.append(facts) or page.text(facts))
+    monkeypatch.setattr(module, "text", lambda facts: made.append(facts) or page.format_metrics(facts))
     monkeypatch.setattr(module, "KEPT_NS", 0)
     monkeypatch.setattr(clock, "wall", lambda: clusters.NOW)
     cluster = FakeCluster()
@@ -361,7 +361,7 @@ def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest
 
 
 def test_texts_and_numbers_are_read_as_they_were() -> None:
-    sheet, hostile = Sheet(), 'a"b\\n\\\n{x="1"} é'
+    sheet, hostile = Samples(), 'a"b\\n\\\n{x="1"} é'
     family = Family(name="x", text="first\nsecond \\", labels=("name", "at"))
     for number, value in enumerate((float("inf"), -float("inf"), 1_797_856_063, 0.1)):
         sheet.put(family, value, name=hostile, at=str(number))
@@ -372,7 +372,7 @@ def test_texts_and_numbers_are_read_as_they_were() -> None:
 
 def test_a_family_takes_only_its_labels() -> None:
     with pytest.raises(ValueError, match="quorate_up has the labels cluster, node, not cluster"):
-        Sheet().put(own.UP, 1, cluster="shop")
+        Samples().put(own.UP, 1, cluster="shop")
 
 
 def test_alerts_and_dashboard_name_metrics_that_exist() -> None:

@@ -12,17 +12,17 @@ from lxml import etree, html
 from msgspec.structs import replace
 from starlette.requests import Request
 
-from quorate.console.cluster import Refused, Visitor
-from quorate.console.live.acts import _unknown
-from quorate.console.live.connection import ManagerSilent, refused
-from quorate.console.pages.language import Words
-from quorate.console.pages.overview import cut
+from quorate.console.cluster import Principal, Refused
+from quorate.console.live.acts import _outcome_unknown_error
+from quorate.console.live.connection import ManagerUnavailable, refusal_for_answer
+from quorate.console.pages.language import Localizer
+from quorate.console.pages.overview import truncate
 from quorate.console.pages.proof import headline
-from quorate.console.pages.resource import reason
+from quorate.console.pages.resource import format_reason
 from quorate.console.values import Answer, Fence, Move, Node, Reason, Resource, Status, Text, TimeLine
 from quorate.console.web.elements import element
 from quorate.console.web.elements import html as written
-from quorate.console.web.page import language_of, refusal
+from quorate.console.web.page import language_of, refusal_response
 from quorate.model.messages import protocol
 from quorate.model.promises import Promise
 from quorate.model.sentences import say
@@ -116,15 +116,15 @@ def test_a_resource_says_why_on_each_node() -> None:
 
 
 def test_a_reason_without_words_of_its_own_is_told_as_explain_does() -> None:
-    english, chinese = Words("english", 0), Words("chinese", 0)
+    english, chinese = Localizer("english", 0), Localizer("chinese", 0)
     known = Reason(kind="standby", text=Text(text="node db1 is in standby (standby)"), subject="standby", node="db1")
-    assert (reason(english, known), reason(chinese, known)) == (
+    assert (format_reason(english, known), format_reason(chinese, known)) == (
         "db1 is in standby",
         "db1 \u5904\u4e8e\u5907\u7528\u72b6\u6001",
     )
     other = Reason(kind="clone-limit", text=Text(text="web has its instances elsewhere"))
-    assert reason(english, other) == "web has its instances elsewhere"
-    shown = reason(chinese, other)
+    assert format_reason(english, other) == "web has its instances elsewhere"
+    shown = format_reason(chinese, other)
     assert isinstance(shown, etree._Element) and (shown.get("lang"), shown.text) == (
         "en",
         "web has its instances elsewhere",
@@ -132,7 +132,7 @@ def test_a_reason_without_words_of_its_own_is_told_as_explain_does() -> None:
 
 
 def test_who_may_only_read_sees_no_buttons() -> None:
-    guest = Visitor("guest", "read")
+    guest = Principal("guest", "read")
     for path in PAGES[:5]:
         tree = page(StandIn(samples.LOST), path, who=guest)
         assert not tree.xpath("//main//form | //a[starts-with(@href, '/act/')]"), path
@@ -141,7 +141,7 @@ def test_who_may_only_read_sees_no_buttons() -> None:
 
 def test_a_link_for_one_incident_leads_there_and_shows_nothing_else() -> None:
     app = application(StandIn(samples.LOST))
-    app.who = Visitor("", "read", samples.LOSS.id)
+    app.who = Principal("", "read", samples.LOSS.id)
     assert ask(app, "GET", "/").headers["location"] == f"/incidents/{samples.LOSS.id}"
     tree = html.document_fromstring(ask(app, "GET", f"/incidents/{samples.LOSS.id}").text)
     assert texts(tree, "//h1") == ["db1 was lost and fenced"]
@@ -151,7 +151,7 @@ def test_a_link_for_one_incident_leads_there_and_shows_nothing_else() -> None:
 def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
     cluster = StandIn(samples.LOST)
     app = application(cluster)
-    app.who = Visitor("", "read", samples.LOSS.id)
+    app.who = Principal("", "read", samples.LOSS.id)
     path = f"/incidents/{samples.LOSS.id}"
     address = html.document_fromstring(ask(app, "GET", path).text).xpath("//a[text()='Take over now']/@href")[0]
     tree = html.document_fromstring(ask(app, "GET", address).text)
@@ -162,7 +162,7 @@ def test_who_comes_by_a_link_answers_the_question_of_its_incident() -> None:
     )
     assert "It is done" in ask(app, "GET", answer.headers["location"]).text
 
-    async def forgotten(who: Visitor, name: str) -> TimeLine:
+    async def forgotten(who: Principal, name: str) -> TimeLine:
         raise Refused(404, "nosuch", "It is not known")
 
     cluster.incident = forgotten  # type: ignore[method-assign]
@@ -359,7 +359,7 @@ def test_a_refusal_is_told_and_nothing_is_done() -> None:
 
 def test_when_the_answer_was_lost_the_page_does_not_say_that_nothing_was_done() -> None:
     cluster = StandIn()
-    cluster.refuses = _unknown(ManagerSilent("The connection was lost"))
+    cluster.refuses = _outcome_unknown_error(ManagerUnavailable("The connection was lost"))
     answer = send(application(cluster), "/act/standby", {"node": "db1", "etag": "41-7"})
     tree = html.document_fromstring(answer.text)
     assert answer.status == 504 and texts(tree, "//h1") == ["Nobody knows yet whether this was done"]
@@ -381,7 +381,7 @@ def test_a_remedy_is_a_command_or_a_sentence() -> None:
 def test_a_refusal_of_the_manager_is_told_in_the_language_of_the_reader() -> None:
     said = say("refusals.no-history", resource="web", node="token=hunter2")
     cluster = StandIn()
-    cluster.refuses = refused(protocol.Reply(serial=1, rc=105, message=in_words(said), said=said))
+    cluster.refuses = refusal_for_answer(protocol.Reply(serial=1, rc=105, message=in_words(said), said=said))
     answer = ask(application(cluster), "POST", "/act/standby", headers=FORM | CHINESE, body=b"node=db1&etag=41-7")
     assert (
         answer.status == 404
@@ -390,7 +390,7 @@ def test_a_refusal_of_the_manager_is_told_in_the_language_of_the_reader() -> Non
         and "hunter2" not in answer.text
     )
     asked = Request({"type": "http", "method": "GET", "path": "/api/v1/status", "headers": [], "server": ("n1", 443)})
-    problem = json.loads(bytes(refusal(asked, cluster.refuses).body))
+    problem = json.loads(bytes(refusal_response(asked, cluster.refuses).body))
     assert problem["said"]["code"] == "refusals.no-history" and problem["said"]["fields"]["resource"] == "web"
 
 
@@ -420,9 +420,9 @@ def test_the_browser_chooses_the_language(accepted: str, language: str) -> None:
 
 
 def test_long_names_are_cut_by_their_width() -> None:
-    assert cut("db1", 4) == "db1"
-    assert cut("database", 5) == "data\u2026"
-    assert cut("\u6570\u636e\u5e93\u96c6\u7fa4", 6) == "\u6570\u636e\u2026"
+    assert truncate("db1", 4) == "db1"
+    assert truncate("database", 5) == "data\u2026"
+    assert truncate("\u6570\u636e\u5e93\u96c6\u7fa4", 6) == "\u6570\u636e\u2026"
 
 
 def test_groups_in_clones_are_found() -> None:
@@ -472,8 +472,8 @@ def test_how_a_fault_ended_without_the_change_is_told_in_the_readers_language(mo
 def test_a_fault_that_could_not_be_played_is_no_good_news(change: str) -> None:
     unknown = replace(samples.FAULTS[2], verdict="not-played", why="a mistake")
     found = replace(samples.PROOFS[0], change=change, faults=(samples.FAULTS[2], unknown))
-    assert headline(Words("english", 0), found) == "Not played: db3 loses power"
-    assert headline(Words("english", 0), replace(found, faults=(unknown,) * 4)).endswith("db3 loses power, ...")
+    assert headline(Localizer("english", 0), found) == "Not played: db3 loses power"
+    assert headline(Localizer("english", 0), replace(found, faults=(unknown,) * 4)).endswith("db3 loses power, ...")
 
 
 @pytest.mark.parametrize("path", ["/resources/web", "/nodes/db1"])

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.console.cluster import Visitor
+from quorate.console.cluster import Principal
 from quorate.console.live import workers
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Fault, Proof
@@ -74,7 +74,7 @@ def test_one_at_a_time_of_the_present_configuration_or_a_staged_change(
         assert (await post(found, "/proofs")).status == 202
         assert [each.change for each in await found.proofs(ROOT)] == ["", change.id]
         await ended(found)
-        assert [each.change for each in await found.proofs(Visitor(user="root", scope="operate"))] == [
+        assert [each.change for each in await found.proofs(Principal(user="root", scope="operate"))] == [
             ""
         ]  # who may not see the change
 
@@ -85,7 +85,7 @@ def test_each_person_has_a_turn(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     async def work(found: LiveCluster) -> None:
         given = (await found.configuration(ROOT)).replace(b'id="db" class', b'id="db" description="x" class')
         change = await found.stage(ROOT, given)
-        assert (await post(found, "/proofs", who=Visitor(user="hacluster", scope="configure"))).status == 202
+        assert (await post(found, "/proofs", who=Principal(user="hacluster", scope="configure"))).status == 202
         assert (await post(found, f"/changes/{change.id}/proof", who=ROOT)).status == 202
         assert (await post(found, "/proofs", who=ROOT)).json["code"] == "busy"
         await ended(found)

@@ -8,10 +8,10 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.console.actions.plan import foreseen
-from quorate.console.reading.incidents import cases, timeline
-from quorate.console.reading.look import document, look
-from quorate.console.reading.resources import resources, why
+from quorate.console.actions.plan import predict
+from quorate.console.reading.incidents import incident_records, timeline
+from quorate.console.reading.look import build_snapshot, parse_cib
+from quorate.console.reading.resources import explain_placement, resources
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
@@ -40,10 +40,10 @@ RICH = REPO_ROOT / "tests" / "golden/cib/rich.xml"
 
 
 def test_a_takeover_is_told_from_the_loss_to_the_last_start() -> None:
-    seen = look(
+    seen = build_snapshot(
         reply(TAKEN_OVER, node(2, state=GONE), presences=("online", "down"), fences=(FENCED,)), LocalTime(AT + 60, UTC)
     )
-    (case,) = cases(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 4)
     line = timeline(seen, case)
     assert [(mark.at - AT, mark.kind) for mark in line.marks] == [
@@ -67,31 +67,31 @@ def test_a_takeover_is_not_over_while_a_service_is_being_started(began: str) -> 
     """What is under way has no time in the status, as a rule."""
     start = recorded("ip", "start", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', began)
     fenced = msgspec.structs.replace(FENCED, ended_at=AT)
-    seen = look(
+    seen = build_snapshot(
         reply(
             node(1, POWER, history("ip", start)), node(2, state=GONE), presences=("online", "down"), fences=(fenced,)
         ),
         LocalTime(AT + 1, UTC),
     )
-    (case,) = cases(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(resources(seen)))
     assert case.incident.ended_at is None
 
 
 def test_what_a_lost_node_had_begun_keeps_no_incident_open() -> None:
     stop = recorded("ip", "stop", AT, rc=193, status=-1).replace(f'last-rc-change="{AT}"', "")
-    seen = look(
+    seen = build_snapshot(
         reply(TAKEN_OVER, node(2, history("ip", stop), state=GONE), presences=("online", "down"), fences=(FENCED,)),
         LocalTime(AT + 60, UTC),
     )
-    (case,) = cases(seen, tuple(resources(seen)))
+    (case,) = incident_records(seen, tuple(resources(seen)))
     assert case.incident.ended_at == AT + 4
 
 
 def test_a_loss_without_fencing_is_remembered_with_what_was_said() -> None:
     loss = protocol.Loss(node="n2", boot_id="boot-2-long", loss=1, lost_at=AT, word="no", by="anna", said_at=AT + 5)
     back = msgspec.structs.replace(loss, back_at=AT + 9)
-    seen = look(reply(RUNNING, node(2), losses=(back,)), LocalTime(AT + 60, UTC))
-    (case,) = cases(seen, tuple(resources(seen)))
+    seen = build_snapshot(reply(RUNNING, node(2), losses=(back,)), LocalTime(AT + 60, UTC))
+    (case,) = incident_records(seen, tuple(resources(seen)))
     assert (case.incident.id, case.incident.began_at, case.incident.ended_at) == ("n2-boot-2-l", AT, AT + 9)
     assert case.incident.text.text == "n2 was lost, and anna said no to the takeover of its services"
     assert [(mark.at - AT, mark.kind) for mark in timeline(seen, case).marks] == [
@@ -204,12 +204,12 @@ def test_the_etag_changes_with_what_is_shown_and_not_with_the_time() -> None:
 
 
 def test_nobody_misses_a_fence_device() -> None:
-    whole = document(reply(TAKEN_OVER, node(2)))
+    whole = parse_cib(reply(TAKEN_OVER, node(2)))
     (resting,) = whole.root.iterfind("configuration/nodes/node[@uname='n1']")
     resting.append(
         etree.fromstring('<instance_attributes id="s"><nvpair id="p" name="standby" value="on"/></instance_attributes>')
     )
-    found = foreseen(whole.root, LocalTime(AT, UTC))
+    found = predict(whole.root, LocalTime(AT, UTC))
     assert set(found.away_s) == {"ip", "server"} and any("power" in text.text for text in found.actions)
 
 
@@ -243,5 +243,5 @@ def test_remote_nodes_are_nodes_without_a_vote() -> None:
 )
 def test_of_a_lost_node_nobody_says_that_a_service_runs_there(name: str, service: str, said: str) -> None:
     state, more, _ = MATRIX[name]
-    found = why(look(state.reply(**more), LocalTime(NOW, UTC)), service)
+    found = explain_placement(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), service)
     assert found is not None and found.text.text == said

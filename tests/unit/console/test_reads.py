@@ -15,7 +15,7 @@ from starlette.requests import Request
 
 from quorate.console import manager
 from quorate.console.api.reads import events
-from quorate.console.cluster import Refused, Visitor
+from quorate.console.cluster import Principal, Refused
 from quorate.console.live.workers import WAITING_MAX
 from quorate.console.manager import LiveCluster
 from quorate.console.values import Standby
@@ -110,7 +110,7 @@ def test_many_visitors_with_the_same_rights_cost_the_manager_four_looks_a_second
     async def work(found: LiveCluster) -> float:
         began = time.clock_gettime(time.CLOCK_BOOTTIME)
         for _ in range(6):
-            await asyncio.gather(*(found.status(Visitor(user=user)) for user in users * 5))
+            await asyncio.gather(*(found.status(Principal(user=user)) for user in users * 5))
             await asyncio.sleep(0.05)
         return time.clock_gettime(time.CLOCK_BOOTTIME) - began
 
@@ -122,22 +122,23 @@ def test_many_visitors_with_the_same_rights_cost_the_manager_four_looks_a_second
 
 def test_access_lists_decide_what_a_user_sees(tmp_path: Path) -> None:
     standing = cluster(2, LOCK)
-    whole = get(standing, tmp_path, "/configuration", Visitor(user="guest"))
+    whole = get(standing, tmp_path, "/configuration", Principal(user="guest"))
     assert b"s3cret" not in whole.body and b'name="passwd" value="******"' in whole.body
     assert whole.headers["content-type"] == "application/xml"
-    part = get(standing, tmp_path, "/configuration", Visitor(user="webmaster"), accept="application/json")
+    part = get(standing, tmp_path, "/configuration", Principal(user="webmaster"), accept="application/json")
     assert (
         "web" in part.text
         and '"db"' not in part.text
         and "s3cret" not in part.text
         and json.loads(part.text)["name"] == "cib"
     )
-    assert [each["id"] for each in get(standing, tmp_path, "/resources", Visitor(user="webmaster")).json] == ["web"]
+    assert [each["id"] for each in get(standing, tmp_path, "/resources", Principal(user="webmaster")).json] == ["web"]
     assert (
-        get(standing, tmp_path, "/status", Visitor(user="webmaster")).json["verdict"]["code"] == "cluster.nodes-hidden"
+        get(standing, tmp_path, "/status", Principal(user="webmaster")).json["verdict"]["code"]
+        == "cluster.nodes-hidden"
     )
-    assert get(standing, tmp_path, "/arbiters", Visitor(user="guest")).json == []
-    for who in (Visitor(user="stranger"), Visitor(user="")):
+    assert get(standing, tmp_path, "/arbiters", Principal(user="guest")).json == []
+    for who in (Principal(user="stranger"), Principal(user="")):
         refused = get(standing, tmp_path, "/status", who)
         assert (
             refused.status == 403
@@ -148,13 +149,13 @@ def test_access_lists_decide_what_a_user_sees(tmp_path: Path) -> None:
 
 def test_many_questions_for_reasons_do_not_hold_up_an_act(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     standing, goes_on = cluster(2), threading.Event()
-    monkeypatch.setattr(manager, "why", lambda seen, name: goes_on.wait(PATIENCE_SECONDS) and None)
+    monkeypatch.setattr(manager, "explain_placement", lambda seen, name: goes_on.wait(PATIENCE_SECONDS) and None)
 
     async def work(found: LiveCluster) -> None:
         names = [f"/api/v1/resources/r{number}/why" for number in range(WAITING_MAX)]
         waiting = [asyncio.create_task(asked(app(found), "GET", name)) for name in names]
         try:
-            while found._viewer._unrestricted._reasons.waiting(ROOT.user) < WAITING_MAX:
+            while found._viewer._unrestricted._scheduler_queue.waiting(ROOT.user) < WAITING_MAX:
                 await asyncio.sleep(0.01)
             one_more = await asked(app(found), "GET", "/api/v1/resources/web/why")
             assert (one_more.status, one_more.json["code"]) == (503, "busy")
@@ -174,7 +175,7 @@ def test_the_link_of_an_alert_shows_its_incident_alone(tmp_path: Path) -> None:
     assert [each["word"] for each in question["choices"]] == ["now", "no"]
     (incident,) = get(standing, tmp_path, "/incidents").json
     assert incident["id"] == "n3-b-n3" and incident["ended_at"] is None and incident["text"]["text"] == "n3 was lost"
-    who = Visitor(user="", incident=incident["id"])
+    who = Principal(user="", incident=incident["id"])
     line = get(standing, tmp_path, f"/incidents/{incident['id']}", who).json
     assert [mark["kind"] for mark in line["marks"]] == ["lost"]
     for path in ("/status", "/incidents/other", "/configuration", "/resources/web/why"):
@@ -226,6 +227,6 @@ def test_the_stream_of_events(tmp_path: Path) -> None:
         assert (await asyncio.wait_for(anext(pieces), 30)).startswith(b"event: changed")  # type: ignore[arg-type]
         await pieces.aclose()  # type: ignore[attr-defined]
         with pytest.raises(Refused):
-            await events(found, Request({"type": "http", "state": {"visitor": Visitor(user="stranger")}}))
+            await events(found, Request({"type": "http", "state": {"visitor": Principal(user="stranger")}}))
 
     run(standing, tmp_path, work)

@@ -14,4 +14,4 @@ def test_thousands_of_attributes_on_one_element_are_refused_unread(monkeypatch: 
     pairs = " ".join(f'a{number}="1"' for number in range(300_000))
     given = f'<cib><configuration><resources><primitive id="web" {pairs}/></resources></configuration></cib>'
     with pytest.raises(CommandFailed, match="has more than 200 attributes"):
-        changes.wanted(Cib.empty(), given.encode())
+        changes.target_cib(Cib.empty(), given.encode())

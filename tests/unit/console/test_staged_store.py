@@ -40,7 +40,7 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
             assert (await again.commit(ROOT, kept.id, etag=kept.effects.etag)).text.code == "effects.done"
 
     asyncio.run(work())
-    assert path.stat().st_mode & 0o777 == 0o600 and StagedStore(path).found == {}
+    assert path.stat().st_mode & 0o777 == 0o600 and StagedStore(path).loaded == {}
     db = standing.nodes.managers["n1"].state.cib.find_id("db")
     assert db is not None and db.get("description") == "x"
 
@@ -48,7 +48,7 @@ def test_a_staged_change_is_there_after_a_restart(tmp_path: Path) -> None:
 def test_the_file_of_an_earlier_version_is_read(tmp_path: Path) -> None:
     path = tmp_path / "staged"
     path.write_bytes(FORMAT_1)
-    (found,) = StagedStore(path).found.values()
+    (found,) = StagedStore(path).loaded.values()
     assert (found.id, found.by, found.patch, found.epoch) == ("a1", "anna", b"<diff/>", (0, 7))
     assert found.shown is not None and found.shown.text.text == "Done"
 
@@ -59,7 +59,7 @@ def test_the_file_of_a_later_version_stays_as_it_is(tmp_path: Path, text: bytes)
     path.write_bytes(text)
     store = StagedStore(path, told.append)
     store.drop("a")
-    assert store.found == {} and path.read_bytes() == text and "reads format 1" in told[0]
+    assert store.loaded == {} and path.read_bytes() == text and "reads format 1" in told[0]
 
 
 def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -73,9 +73,9 @@ def test_a_full_disk_takes_nothing_that_was_kept(tmp_path: Path, monkeypatch: py
 
     monkeypatch.setattr(os, "write", full)
     begins = b"{"  # there is room for the first line only
-    assert [*StagedStore(path, told.append).found] == ["a1"] and path.read_bytes() == FORMAT_1
+    assert [*StagedStore(path, told.append).loaded] == ["a1"] and path.read_bytes() == FORMAT_1
     begins = b"nothing"
     store = StagedStore(path, told.append)
     begins = b"quorate-staged"
-    store.write_anew(store.found.values())
+    store.rewrite(store.loaded.values())
     assert len(told) == 2 and all("No space left" in text for text in told)

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, Changes, StagedChange, StagedStore
-from quorate.console.cluster import Refused, Visitor
+from quorate.console.actions.changes import BYTES_MAX, KEPT_MAX, StagedChange, StagedChanges, StagedStore
+from quorate.console.cluster import Principal, Refused
 from quorate.console.live import workers as module
 from quorate.console.live.workers import Workers
 from quorate.tools.failure import CommandFailed
@@ -63,15 +63,15 @@ async def until(is_so: Callable[[], object]) -> None:
 
 def test_work_comes_back_from_its_process(tmp_path: Path) -> None:
     async def work(workers: Workers) -> None:
-        assert await workers.do(workers.acts, "anna", os.getpid) != os.getpid()
-        assert await workers.do(workers.acts, "anna", max, 3, 2**100) == 2**100
+        assert await workers.do(workers.actions, "anna", os.getpid) != os.getpid()
+        assert await workers.do(workers.actions, "anna", max, 3, 2**100) == 2**100
         with pytest.raises(CommandFailed, match="not so") as caught:
-            await workers.do(workers.acts, "anna", refused, "not so")
+            await workers.do(workers.actions, "anna", refused, "not so")
         assert caught.value.code == 78
         with pytest.raises(RuntimeError, match="KeyError"):
-            await workers.do(workers.acts, "anna", failed)
+            await workers.do(workers.actions, "anna", failed)
         with pytest.raises(Refused, match="too much memory"):
-            await workers.do(workers.acts, "anna", greedy)
+            await workers.do(workers.actions, "anna", greedy)
 
     run(work)
 
@@ -81,9 +81,9 @@ def test_endless_work_holds_up_only_who_has_asked_for_it(tmp_path: Path) -> None
         file = tmp_path / "process"
         busy = [asyncio.ensure_future(workers.do(workers.documents, "anna", endless, str(file))) for _ in range(3)]
         await until(lambda: file.exists() and file.read_text())
-        assert await workers.do(workers.acts, "anna", len, "abc") == 3, "an act of hers, too"
-        assert await workers.do(workers.acts, "root", len, "abc") == 3
-        assert await workers.do(workers.words, "root", len, "abc") == 3
+        assert await workers.do(workers.actions, "anna", len, "abc") == 3, "an act of hers, too"
+        assert await workers.do(workers.actions, "root", len, "abc") == 3
+        assert await workers.do(workers.decisions, "root", len, "abc") == 3
         for each in busy:
             each.cancel()
         await asyncio.wait(busy)
@@ -114,7 +114,7 @@ def test_one_person_has_so_much_waiting_and_no_more(monkeypatch: pytest.MonkeyPa
         await asyncio.sleep(0)
         with pytest.raises(Refused, match="Too many"):
             await workers.do(workers.documents, "anna", len, "")
-        assert await workers.do(workers.acts, "berta", len, "") == 0
+        assert await workers.do(workers.actions, "berta", len, "") == 0
         for each in busy:
             each.cancel()
         await asyncio.wait(busy)
@@ -134,7 +134,7 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
                 await found.stage(ROOT, given)
             with pytest.raises(Refused) as caught:
                 await found.stage(
-                    Visitor("guest", "configure"), given.replace(b'id="db" class', b'id="db" description="y" class')
+                    Principal("guest", "configure"), given.replace(b'id="db" class', b'id="db" description="y" class')
                 )
             assert caught.value.status == 403
             assert (await found.commit(ROOT, change.id, etag=change.effects.etag)).text.code == "effects.done"
@@ -145,14 +145,14 @@ def test_acts_and_staged_changes_are_worked_out_there(tmp_path: Path) -> None:
 
 
 def test_who_stages_most_loses_his_oldest() -> None:
-    changes = Changes(StagedStore())
+    changes = StagedChanges(StagedStore())
 
     def stage(id: str, by: str, size: int = 1) -> str:
-        changes.keep(StagedChange(id=id, by=by, created_at=0, patch=bytes(size), lines=(), epoch=(0, 1)))
+        changes.add(StagedChange(id=id, by=by, created_at=0, patch=bytes(size), lines=(), epoch=(0, 1)))
         return id
 
     own = stage("own", "root")
     many = [stage(f"many-{number}", "anna") for number in range(2 * KEPT_MAX)]
-    assert list(changes._kept) == [own, *many[1 - KEPT_MAX :]]
+    assert list(changes._by_id) == [own, *many[1 - KEPT_MAX :]]
     large = [stage(f"large-{number}", "anna", BYTES_MAX // 2) for number in range(3)]
-    assert own in changes._kept and large[-1] in changes._kept and large[0] not in changes._kept
+    assert own in changes._by_id and large[-1] in changes._by_id and large[0] not in changes._by_id

@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.base.frames import frame
-from quorate.console.access.entry import Entry
+from quorate.console.access.entry import SessionGate
 from quorate.host.accounts import Gone
 from quorate.host.places import Places
 from quorate.model.messages import protocol, visits
@@ -56,7 +56,7 @@ class Courier:
             writer.close()
             await porter
 
-    def cookie(self, entry: Entry, user: str, scope: Scope = "configure") -> str:
+    def cookie(self, entry: SessionGate, user: str, scope: Scope = "configure") -> str:
         """Of a browser that this user has opened."""
         code = self.judge.invite(user, scope, "root")
         return asyncio.run(entry.enter(code)).partition(";")[0]

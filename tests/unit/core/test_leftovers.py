@@ -81,13 +81,13 @@ def test_the_report_of_what_is_left_running_is_bounded_and_harmless() -> None:
     value = left_running.format_attribute(processes)
     assert value is not None and len(value) < 8000
     for text in (value, json.dumps(processes)):  # the second is from a remote node that bounds nothing
-        lines = [in_words(sentence) for sentence in left_running.sentences("n1", text)]
+        lines = [in_words(sentence) for sentence in left_running.status_messages("n1", text)]
         assert len(lines) == left_running.RESOURCES_MAX
         assert all(line.isprintable() and len(line) < 400 and line.endswith("...") for line in lines)
     too_long = json.dumps({"r": ["x" * ATTRIBUTE_CHARACTERS_MAX]})  # no remote node may set that much
-    assert left_running.sentences("n1", too_long) == []
+    assert left_running.status_messages("n1", too_long) == []
 
 
 @pytest.mark.parametrize("value", [None, "", "[]", '{"r": 1}', "{"])
 def test_a_report_that_cannot_be_read_says_nothing(value: str | None) -> None:
-    assert left_running.sentences("n1", value) == []
+    assert left_running.status_messages("n1", value) == []

@@ -166,7 +166,7 @@ def test_there_is_room_for_so_many_locks_and_looking_takes_none():
     )
     assert locks.handle(LockRequest(lock="other", operation=LOOK, owner="n1"), 0).outcome is LockOutcome.FREE
     assert len(locks) == 1
-    assert locks.out(0) == 1
+    assert locks.count_active_leases(0) == 1
 
 
 def test_a_free_lock_makes_room_unless_its_record_may_still_refuse_somebody():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.locks import LEASE_MS_DEFAULT, Lock, LockTable, Wish, handle_plain
+from quorate.core.locks import LEASE_MS_DEFAULT, Lock, LockTable, PlainOperation, handle_plain
 
 MS = 1_000_000
 
@@ -16,7 +16,7 @@ class Script:
         self.table = LockTable(locks=locks, last_token=0, now=0, settle_ms=settle_ms)
 
     def __call__(self, client: str, wish: str, at_ms: int) -> tuple[int, str]:
-        word = handle_plain(self.table, "default", Wish(wish), client, LEASE_MS_DEFAULT, at_ms * MS)
+        word = handle_plain(self.table, "default", PlainOperation(wish), client, LEASE_MS_DEFAULT, at_ms * MS)
         return word.status, word.text
 
 
@@ -76,7 +76,7 @@ def test_for_another_name_a_free_lock_is_forgotten_and_a_held_one_is_not():
     table = LockTable(locks=(), last_token=0, now=0, locks_max=1)
 
     def says(name: str, wish: str) -> str:
-        return handle_plain(table, name, Wish(wish), "a", 8_000, 0).text
+        return handle_plain(table, name, PlainOperation(wish), "a", 8_000, 0).text
 
     assert [says("first", "lock"), says("second", "lock")] == ["ok", "no room for another lock"]
     assert [says("second", "updatelock"), says("second", "unlock")] == ["lock is not held", "ok,unlock"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.slowness import cause
+from quorate.core.slowness import diagnose_wait
 from quorate.model.agents.waits import BlockDevice, FilePlace, ProcessSample, Socket, WaitSample
 from quorate.model.words import in_words
 
@@ -75,7 +75,7 @@ def look(*processes: ProcessSample, **device: object) -> WaitSample:
     ],
 )
 def test_the_cause_of_slowness_has_its_sentence(seen: WaitSample, text: str) -> None:
-    found = cause(seen)
+    found = diagnose_wait(seen)
     assert found is not None and in_words(found.said) == text
 
 
@@ -99,8 +99,8 @@ def readers(*more: ProcessSample) -> WaitSample:
 
 def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
     """One after the other, there are more ways through them than anybody can go."""
-    assert cause(readers()) is None
-    found = cause(readers(changed(CAT, pid=30, parent=10)))
+    assert diagnose_wait(readers()) is None
+    found = diagnose_wait(readers(changed(CAT, pid=30, parent=10)))
     assert (
         found is not None and found.code == "disk-suspended" and found.subject == ("disk-suspended", "/dev/mapper/data")
     )
@@ -109,8 +109,8 @@ def test_processes_that_all_wait_for_each_other_are_judged_once() -> None:
 def test_a_process_of_which_not_all_moments_are_known() -> None:
     """It was found at the end of a socket before it was known to belong to the operation."""
     child = ProcessSample(pid=2, parent=1, name="sh", states="RR", ran_ms=900)
-    assert cause(look(child)) is None
-    found = cause(look(child, changed(child, pid=3, states="RRRR")))
+    assert diagnose_wait(look(child)) is None
+    found = diagnose_wait(look(child, changed(child, pid=3, states="RRRR")))
     assert found is not None and found.code == "busy"
 
 
@@ -131,7 +131,7 @@ def test_a_process_of_which_not_all_moments_are_known() -> None:
     ],
 )
 def test_no_cause_is_named_without_evidence(seen: WaitSample) -> None:
-    assert cause(seen) is None
+    assert diagnose_wait(seen) is None
 
 
 SERVER = changed(SLEEP, pid=9, parent=8, name="nslcd", part="other")
@@ -157,14 +157,16 @@ CLIENT_WAITS = "psql (PID 2) waited for an answer from nslcd (PID 9)"
     ],
 )
 def test_a_wait_that_may_be_that_of_an_idle_thread_ends_the_sentence(server: ProcessSample, rest: str) -> None:
-    assert in_words(cause(look(PSQL, server)).said) == CLIENT_WAITS + rest
+    assert in_words(diagnose_wait(look(PSQL, server)).said) == CLIENT_WAITS + rest
 
 
 def test_the_sleeping_parent_of_workers_is_not_blamed() -> None:
     client = changed(PSQL, sockets=(msgspec.structs.replace(DATABASE, ends=(9, 10)),))
     worker = changed(SERVER, pid=10, parent=9, sleeps_s=0, call="futex")
-    assert in_words(cause(look(client, SERVER, worker)).said) == "psql (PID 2) waited for an answer from /run/pg"
+    assert (
+        in_words(diagnose_wait(look(client, SERVER, worker)).said) == "psql (PID 2) waited for an answer from /run/pg"
+    )
 
 
 def test_a_client_whose_main_thread_sleeps_while_another_one_works_is_not_said_to_sleep() -> None:
-    assert cause(look(changed(SLEEP, threads=2, active_threads=1))) is None
+    assert diagnose_wait(look(changed(SLEEP, threads=2, active_threads=1))) is None

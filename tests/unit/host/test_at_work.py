@@ -8,7 +8,7 @@ import signal
 import time
 from collections.abc import Callable
 
-from quorate.host.stamp import AtWork
+from quorate.host.stamp import BusyHeartbeat
 from quorate.model.ids import MILLISECOND, SECOND
 
 
@@ -28,10 +28,10 @@ def work_until(is_so: Callable[[], bool]) -> None:
 
 def test_signs_are_given_while_it_works() -> None:
     signs: list[int] = []
-    at_work = AtWork(lambda: signs.append(1), 1_000 * SECOND)
+    at_work = BusyHeartbeat(lambda: signs.append(1), 1_000 * SECOND)
     at_work.begin()
     try:
-        at_work.turned()
+        at_work.on_loop_iteration()
         work_until(lambda: len(signs) >= 4)
     finally:
         at_work.end()
@@ -42,22 +42,22 @@ def test_signs_are_given_while_it_works() -> None:
 
 def test_none_is_given_when_one_turn_has_taken_too_long() -> None:
     signs: list[int] = []
-    at_work = AtWork(lambda: signs.append(1), 100 * MILLISECOND)
+    at_work = BusyHeartbeat(lambda: signs.append(1), 100 * MILLISECOND)
     at_work.begin()
     try:
-        at_work.turned()
+        at_work.on_loop_iteration()
         work(0.5)
         given = len(signs)
         assert given <= 2
-        at_work.turned()  # the next turn has its own time
-        work_until(lambda: at_work.turned() or len(signs) > given)
+        at_work.on_loop_iteration()  # the next turn has its own time
+        work_until(lambda: at_work.on_loop_iteration() or len(signs) > given)
     finally:
         at_work.end()
 
 
 def test_a_signal_that_comes_late_does_no_harm() -> None:
     signs: list[int] = []
-    at_work = AtWork(lambda: signs.append(1), SECOND)
+    at_work = BusyHeartbeat(lambda: signs.append(1), SECOND)
     at_work.begin()
     at_work.end()
     assert callable(signal.getsignal(signal.SIGPROF))  # else the next line would end this process

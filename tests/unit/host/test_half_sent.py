@@ -20,7 +20,7 @@ from quorate.base import frames
 from quorate.host import clock, places, sockets
 from quorate.host.log import Log
 from quorate.host.scheduler import worker
-from quorate.host.sockets.half_sent import PATIENCE_NS, Deadlines
+from quorate.host.sockets.half_sent import REQUEST_TIMEOUT_NS, Deadlines
 from quorate.host.web import server as arbiter
 from quorate.model.graph import Graph
 from quorate.model.ids import SECOND
@@ -86,7 +86,7 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
         state = ServerState()
         loop = asyncio.get_running_loop()
         made = await loop.create_server(
-            lambda: arbiter.BoundedProtocol(entrances=[], config=config, server_state=state, app_state={}),
+            lambda: arbiter.BoundedProtocol(listeners=[], config=config, server_state=state, app_state={}),
             "127.0.0.1",
             0,
         )
@@ -101,12 +101,12 @@ def test_the_lock_service_and_the_witness(monkeypatch: pytest.MonkeyPatch) -> No
 
 
 def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(courier, "_ERRAND_SECONDS", SHORT)
+    monkeypatch.setattr(courier, "_REQUEST_SECONDS", SHORT)
     chosen = build.settings(f'state_dir = "{tmp_path}"\nrun_dir = "{tmp_path}"\n')
     path = tmp_path / "courier.sock"
 
     async def run() -> bytes:
-        service = courier.Courier(
+        service = courier.PeerRpcService(
             tmp_path / "quorate.toml", chosen, places.places(chosen), Log("n1", "courier", str(tmp_path / "log"))
         )
         async with await asyncio.start_unix_server(service._serve, path):
@@ -116,7 +116,7 @@ def test_the_courier_cuts_off_a_request_that_trickles(tmp_path: Path, monkeypatc
 
 
 def test_the_scheduler_goes_on_with_the_next_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(worker, "PATIENCE_NS", SECOND // 5)
+    monkeypatch.setattr(worker, "REQUEST_TIMEOUT_NS", SECOND // 5)
     log = Log("n1", "scheduler", str(tmp_path / "log"))
     listener = sockets.listen(tmp_path / "s.sock")
 
@@ -142,15 +142,15 @@ def test_a_request_after_the_other_has_the_whole_time_each() -> None:
     """Who sends without a pause has always begun the next one."""
     deadlines, reader, now = Deadlines(), frames.FrameReader(1000), clock.now()
     deadlines.heard(1, reader, now)
-    assert deadlines.late(now + PATIENCE_NS) == [] and deadlines.late(now + PATIENCE_NS + 1) == [1]
+    assert deadlines.late(now + REQUEST_TIMEOUT_NS) == [] and deadlines.late(now + REQUEST_TIMEOUT_NS + 1) == [1]
     stream = frames.frame(b"x" * 10)
     for step in range(1, 5):
         reader.feed(stream[5:] + stream[:5] if step > 1 else stream + stream[:5])
-        deadlines.heard(1, reader, now + step * PATIENCE_NS)
-        assert deadlines.late(now + (step + 1) * PATIENCE_NS) == []
+        deadlines.heard(1, reader, now + step * REQUEST_TIMEOUT_NS)
+        assert deadlines.late(now + (step + 1) * REQUEST_TIMEOUT_NS) == []
     reader.feed(stream[5:7])
-    deadlines.heard(1, reader, now + 5 * PATIENCE_NS)
-    assert deadlines.late(now + 5 * PATIENCE_NS + 1) == [1]
+    deadlines.heard(1, reader, now + 5 * REQUEST_TIMEOUT_NS)
+    assert deadlines.late(now + 5 * REQUEST_TIMEOUT_NS + 1) == [1]
     reader.feed(stream[7:])
-    deadlines.heard(1, reader, now + 6 * PATIENCE_NS)
-    assert deadlines.late(now + 99 * PATIENCE_NS) == []
+    deadlines.heard(1, reader, now + 6 * REQUEST_TIMEOUT_NS)
+    assert deadlines.late(now + 99 * REQUEST_TIMEOUT_NS) == []

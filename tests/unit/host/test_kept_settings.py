@@ -5,10 +5,18 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host.kept_settings import NAME, PASSED, is_written, keep, kept, node_settings, take
+from quorate.host.kept_settings import (
+    NAME,
+    SUPERSEDED,
+    apply_agreed,
+    load_agreed,
+    matches_agreed,
+    node_settings,
+    store_agreed,
+)
 from quorate.host.places import PlaceError, load_settings
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import node_renamed
+from quorate.model.settings.changes import rename_node
 
 TEXT = """# our web servers
 cluster = "web"
@@ -37,7 +45,9 @@ def config(tmp_path: Path) -> Path:
 
 
 def agreed_of(config: Path, **changes: object) -> Agreed:
-    return msgspec.structs.replace(Agreed.of(load_settings(config)), **{"epoch": 1, "identity": "a"} | changes)
+    return msgspec.structs.replace(
+        Agreed.from_settings(load_settings(config)), **{"epoch": 1, "identity": "a"} | changes
+    )
 
 
 def test_without_agreed_settings_the_file_counts(config: Path) -> None:
@@ -45,64 +55,64 @@ def test_without_agreed_settings_the_file_counts(config: Path) -> None:
 
 
 def test_what_was_agreed_counts_and_links_are_the_files(config: Path) -> None:
-    assert take(config, config.parent, agreed_of(config, token_ms=3_000)) is False
+    assert apply_agreed(config, config.parent, agreed_of(config, token_ms=3_000)) is False
     assert load_settings(config).token_ms == 3_000 and config.read_text().startswith("# our web servers")
-    assert is_written(load_settings(config))
+    assert matches_agreed(load_settings(config))
     config.write_text(config.read_text().replace("3000", "5000").replace("10.0.0.", "10.9.9."))
-    assert not is_written(load_settings(config))
+    assert not matches_agreed(load_settings(config))
     started = node_settings(config)
     assert started.token_ms == 3_000
     assert started.links == load_settings(config).links
     assert (
-        take(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
+        apply_agreed(config, config.parent, agreed_of(config, token_ms=4_000, epoch=2)) is True
     )  # what somebody has edited stays
     assert load_settings(config).token_ms == 5_000 and node_settings(config).token_ms == 4_000
 
 
 def test_an_edited_file_that_is_no_wish_any_more_is_remembered(config: Path) -> None:
-    assert kept(config.parent, PASSED) is None
+    assert load_agreed(config.parent, SUPERSEDED) is None
     for passed in (agreed_of(config, token_ms=700), None, None):
-        keep(config.parent, passed, PASSED)
-        assert kept(config.parent, PASSED) == passed
+        store_agreed(config.parent, passed, SUPERSEDED)
+        assert load_agreed(config.parent, SUPERSEDED) == passed
 
 
 def test_the_engine_is_the_files(config: Path) -> None:
-    keep(config.parent, agreed_of(config))
+    store_agreed(config.parent, agreed_of(config))
     config.write_text('engine = "corosync"\n' + config.read_text())
     assert node_settings(config).engine == "corosync"
 
 
 def test_a_state_of_another_cluster_is_not_started_on(config: Path) -> None:
-    keep(config.parent, agreed_of(config))
+    store_agreed(config.parent, agreed_of(config))
     config.write_text(config.read_text().replace('"web"', '"shop"'))
     with pytest.raises(PlaceError, match='belongs to the cluster "web", .* names "shop"; to join that one .*: mv '):
         node_settings(config)
 
 
 def test_a_removed_node_does_not_start_by_itself(config: Path) -> None:
-    keep(config.parent, agreed_of(config, nodes=load_settings(config).nodes[1:]))
+    store_agreed(config.parent, agreed_of(config, nodes=load_settings(config).nodes[1:]))
     with pytest.raises(PlaceError, match="n1 is not a node of web any more"):
         node_settings(config)
 
 
 def test_a_node_finds_its_new_name_by_its_id(config: Path) -> None:
-    renamed = node_renamed(agreed_of(config), "n1", "db1")
-    keep(config.parent, renamed)
+    renamed = rename_node(agreed_of(config), "n1", "db1")
+    store_agreed(config.parent, renamed)
     assert node_settings(config).node == "db1"  # also when the file could not be written
-    keep(config.parent, agreed_of(config))
-    assert take(config, config.parent, renamed) is False
+    store_agreed(config.parent, agreed_of(config))
+    assert apply_agreed(config, config.parent, renamed) is False
     assert load_settings(config).node == "db1"
 
 
 def test_a_damaged_copy_is_none_and_a_newer_one_is_refused(config: Path) -> None:
-    keep(config.parent, agreed_of(config))
+    store_agreed(config.parent, agreed_of(config))
     path = config.parent / NAME
     data = path.read_bytes()
     path.write_bytes(data[:-9] + b"x" + data[-8:])
-    assert kept(config.parent) is None
+    assert load_agreed(config.parent) is None
     path.write_bytes(b"quorate-settings 2 whatever\n")
     with pytest.raises(PlaceError, match="was written by a newer release"):
-        kept(config.parent)
+        load_agreed(config.parent)
 
 
 def test_version_1_is_read(tmp_path: Path) -> None:
@@ -113,5 +123,5 @@ def test_version_1_is_read(tmp_path: Path) -> None:
     text += '"epoch":7,"identity":"c0ffee"}\n'
     digest = "7c650f9c14c104e2ac9d092d52b0e6cf6a34bff5da909734e92322c220910e98"
     (tmp_path / NAME).write_text(f"quorate-settings 1 sha256={digest}\n{text}")
-    agreed = kept(tmp_path)
+    agreed = load_agreed(tmp_path)
     assert agreed is not None and (agreed.cluster, agreed.epoch, agreed.identity) == ("web", 7, "c0ffee")

@@ -36,8 +36,8 @@ def test_a_mount_point_does_not_keep_a_manager_from_starting(
     monkeypatch.setattr(io, "open", open_table)
     monkeypatch.setattr(builtins, "open", open_table)
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: True)
-    assert groups.place_of("/quorate") == Path("/sys/fs/cgroup/quorate")
-    assert not clock._has_id_of_its_own()
+    assert groups.directory_of("/quorate") == Path("/sys/fs/cgroup/quorate")
+    assert not clock._has_mounted_boot_id()
 
 
 def test_a_line_end_in_a_mount_point_does_not_hide_a_disk() -> None:
@@ -49,8 +49,8 @@ def test_an_unmount_is_reported_with_a_name_that_can_be_recorded(tmp_path: Path)
     watch = KernelWatch(mock.Mock(), mock.Mock(), mock.Mock(), places.append)
     (tmp_path / "mountinfo").write_bytes(b"")
     with open(tmp_path / "mountinfo", "rb") as table, watch._poll:
-        watch._table, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
-        watch._hear_mounts()
+        watch._mount_table, watch._mounts = table.fileno(), frozenset({b"/tmp/caf\xe9"})
+        watch._check_mounts()
     assert [place.encode() for place in places] == [rb"/tmp/caf\xe9"]
 
 

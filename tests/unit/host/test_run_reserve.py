@@ -76,7 +76,7 @@ def test_a_write_that_exceeds_the_reserve_leaves_the_old_file(run: Path) -> None
 
 def test_agents_get_their_log_only_while_it_has_room(run: Path) -> None:
     log, environment = AgentsLog(run / "agents.log"), {VARIABLE: str(run / "agents.log"), "A": "b"}
-    assert log.without_if_full(environment) == environment and log.end() == 0
+    assert log.without_if_full(environment) == environment and log.end_offset() == 0
     flood(run, "space")
     with open(log.path, "ab") as file:
         file.write(bytes(100_000))  # an action that has begun can still log
@@ -113,5 +113,5 @@ def test_the_reserve_of_the_state_directory_holds_inodes_too(run: Path) -> None:
     reserve = Reserve(run, 1024 * 1024)
     reserve.fill()
     flood(run, "inodes")
-    assert reserve.give()
+    assert reserve.release()
     atomic_file.write(run / "promise", b"kept", 0o600)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
-from quorate.model.secrets import Secret, problem_of
+from quorate.model.secrets import Secret, validate_secret
 from quorate.model.sentences import Sentence, say
 
 
@@ -25,7 +25,7 @@ def store(tmp_path: Path) -> SecretStore:
 def test_only_its_owner_reads_it(store: SecretStore) -> None:
     former = os.umask(0)
     try:
-        store.keep([secret("hush", 5_000)])
+        store.merge([secret("hush", 5_000)])
     finally:
         os.umask(former)
     modes = {path.name: stat.S_IMODE(path.stat().st_mode) for path in [store.directory, *store.directory.rglob("*")]}
@@ -34,17 +34,17 @@ def test_only_its_owner_reads_it(store: SecretStore) -> None:
 
 
 def test_the_later_change_counts_in_whatever_order_they_come(store: SecretStore) -> None:
-    assert store.keep([secret("new", 7_000)]) == 1
-    assert store.keep([secret("old", 6_000), secret(None, 6_500)]) == 0
+    assert store.merge([secret("new", 7_000)]) == 1
+    assert store.merge([secret("old", 6_000), secret(None, 6_500)]) == 0
     assert store.get("fence1", "password") == "new"
-    assert store.keep([secret(None, 8_000), secret("older", 7_500)]) == 1
+    assert store.merge([secret(None, 8_000), secret("older", 7_500)]) == 1
     assert store.all() == [secret(None, 8_000)]
-    assert store.keep([secret("again", 9_000)]) == 1
+    assert store.merge([secret("again", 9_000)]) == 1
     assert store.all() == [secret("again", 9_000)]
 
 
 def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> None:
-    store.keep([secret("hush", 5_000)])
+    store.merge([secret("hush", 5_000)])
     (store.directory / "fence1" / "password").write_text("hash")
     with pytest.raises(SecretError, match="digest differs") as failure:
         store.get("fence1", "password")
@@ -56,24 +56,24 @@ def test_what_is_damaged_is_not_used_and_does_not_spread(store: SecretStore) -> 
 def test_names_that_leave_the_directory_are_refused(store: SecretStore, name: str) -> None:
     for given in (secret("v", 1, resource=name), secret("v", 1, parameter=name)):
         with pytest.raises(SecretError, match="cannot be the name"):
-            store.keep([given])
+            store.merge([given])
     with pytest.raises(SecretError, match="cannot be the name"):
         store.get(name, "password")
     assert not store.directory.exists()
 
 
 def test_no_parameter_is_called_like_what_is_known_of_another(store: SecretStore) -> None:
-    store.keep([secret("hush", 5_000)])
+    store.merge([secret("hush", 5_000)])
     for name in ("password.sign", "password.gone", "password.new"):
         with pytest.raises(SecretError, match="cannot be the name"):
-            store.keep([secret("v", 9_000, parameter=name)])
+            store.merge([secret("v", 9_000, parameter=name)])
     assert store.get("fence1", "password") == "hush"
 
 
 def test_a_value_that_no_agent_can_be_given_is_refused(store: SecretStore) -> None:
     for value in ("a\0b", "x" * 20_000):
         with pytest.raises(SecretError, match="zero byte|KiB"):
-            store.keep([secret(value, 1)])
+            store.merge([secret(value, 1)])
 
 
 @pytest.mark.parametrize(
@@ -87,11 +87,11 @@ def test_a_value_that_no_agent_can_be_given_is_refused(store: SecretStore) -> No
     ],
 )
 def test_why_a_secret_cannot_be_kept_is_a_code(given: Secret, problem: Sentence | None) -> None:
-    assert problem_of(given) == problem
+    assert validate_secret(given) == problem
 
 
 def test_parameters_of_an_instance_get_the_resources_secret(store: SecretStore) -> None:
-    store.keep([secret("hush", 5_000)])
+    store.merge([secret("hush", 5_000)])
     given = {"ip": "10.0.0.1", "password": "lrm://"}
     assert with_secrets(store, "fence1:2", given) == {"ip": "10.0.0.1", "password": "hush"}
     with pytest.raises(SecretError, match="cibsecret sync"):

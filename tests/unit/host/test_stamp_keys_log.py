@@ -11,14 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from quorate.arbiter_servers.lock_service.server import say
+from quorate.arbiter_servers.lock_service.server import log_line
 from quorate.host import keys
 from quorate.host.log import Log
 from quorate.host.log_for_others import LogForOthers
 from quorate.host.stamp import StampReader, StampWriter
 from quorate.model.files import authkey
 from quorate.model.words.english.reports import SENTENCES
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from tests.waiting import PATIENCE_SECONDS
 
 KEY = authkey.AuthKey(epoch=3, secret=bytes(range(32)))
@@ -93,20 +93,20 @@ def test_what_is_no_key_file_is_told_with_its_place(tmp_path: Path) -> None:
 
 
 def test_known_codes_are_sentences_and_the_rest_of_the_fields_follows() -> None:
-    assert sentence("engine-gone", {"cause": "crash", "view": "3"}) == "The engine is gone: crash (view=3)"
-    assert sentence("no-such", {"a": "1\n2"}) == "a=1 2"
-    assert sentence("engine-gone", {"view": "3"}) == "view=3"
-    assert sentence("engine-gone", {"cause": "{x} 100%"}) == "The engine is gone: {x} 100%"
+    assert format_report("engine-gone", {"cause": "crash", "view": "3"}) == "The engine is gone: crash (view=3)"
+    assert format_report("no-such", {"a": "1\n2"}) == "a=1 2"
+    assert format_report("engine-gone", {"view": "3"}) == "view=3"
+    assert format_report("engine-gone", {"cause": "{x} 100%"}) == "The engine is gone: {x} 100%"
 
 
 def test_the_first_sentence_whose_fields_are_there_is_taken_and_empty_ends_are_cut() -> None:
     gone = {"node": "n2", "grace_ms": "5"}
-    assert sentence("manager-gone", gone) == (
+    assert format_report("manager-gone", gone) == (
         "The manager of n2 is gone; for 5 ms nothing moves, then its node is fenced"
     )
-    assert sentence("manager-gone", {"cause": "x"}) == "The manager is absent: x"
+    assert format_report("manager-gone", {"cause": "x"}) == "The manager is absent: x"
     view = {"members": "a", "nodes": "a b", "lost": "", "view": "3.1.0"}
-    assert sentence("view-changed", view) == "The group is now a; up: a b (view=3.1.0)"
+    assert format_report("view-changed", view) == "The group is now a; up: a b (view=3.1.0)"
 
 
 def test_every_sentence_can_be_filled() -> None:
@@ -115,7 +115,7 @@ def test_every_sentence_can_be_filled() -> None:
     for code, templates in SENTENCES.items():
         for template in templates:
             names = {name for _, name, _, _ in string.Formatter().parse(template) if name}
-            assert sentence(code, dict.fromkeys(names, "x")), code
+            assert format_report(code, dict.fromkeys(names, "x")), code
 
 
 def test_a_log_writes_whole_lines_above_its_threshold_and_reopens(tmp_path: Path) -> None:
@@ -139,7 +139,7 @@ def test_only_the_journal_is_spared_the_time(
     told = os.fstat(2)
     monkeypatch.setenv("JOURNAL_STREAM", f"{told.st_dev}:{told.st_ino if is_journal else told.st_ino + 1}")
     Log("n1", "manager").write("error", "x", {"error": "y"})
-    say("error", "z")
+    log_line("error", "z")
     found = [re.match(r"<3>|\d{4}-\d\d-\d\dT", line) for line in capfd.readouterr().err.splitlines()]
     assert [each and each[0][:1] for each in found] == (["<"] * 2 if is_journal else ["2"] * 2)
 
@@ -149,11 +149,11 @@ def test_who_may_not_open_the_log_is_given_the_new_file(tmp_path: Path) -> None:
     supervisor, console = (Log("n1", name, str(path)) for name in ("supervisor", "console"))
     logs = LogForOthers()
     assert logs.fileno() == -1
-    logs.give(supervisor)  # there is no child yet
+    logs.send_log(supervisor)  # there is no child yet
     logs.prepare()
     path.rename(tmp_path / "log.1")
     supervisor.reopen()
-    logs.give(supervisor)
+    logs.send_log(supervisor)
     assert select.select([logs], [], [], PATIENCE_SECONDS)[0]
     logs.take(console)
     logs.take(console)  # there is no other one
@@ -170,7 +170,7 @@ def test_a_reader_that_does_not_read_costs_lines_not_time(monkeypatch: pytest.Mo
     monkeypatch.setattr("quorate.host.log.STANDARD_ERROR", second)
     for _ in range(1000):
         log.write("notice", "x", {"text": "y" * 1000})
-    lost = log._left_out
+    lost = log._dropped
     assert lost > 800
     while len(os.read(reading, 1 << 20)) == 1 << 20:
         pass

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host.stop_signals import pass_on
+from quorate.host.stop_signals import forward_to_manager
 from quorate.model.entries import StopSignal
 from tests.waiting import PATIENCE_SECONDS
 
@@ -47,7 +47,7 @@ def test_the_sender_is_named_if_it_is_known(
         if passed_on is None:
             receiver.send_signal(signal.SIGINT)
         else:
-            pass_on(passed_on, receiver.pid)
+            forward_to_manager(passed_on, receiver.pid)
         assert msgspec.json.decode(receiver.communicate(timeout=PATIENCE_SECONDS)[0], type=list[StopSignal]) == [
             expected
         ]

@@ -19,15 +19,15 @@ _LONG = b"9" * 5_000
 
 @pytest.mark.parametrize("field", [b"generation=", b"promised=", b"lineage=", b"index=", b"bytes="])
 def test_a_saved_state_with_thousands_of_digits_is_damaged(field: bytes) -> None:
-    data = files.sealed(1, 2**64 - 1, Position(1, 1), b"<cib/>")
-    assert files.unsealed(1, data) is not None
-    assert files.unsealed(1, data.replace(field, field + _LONG)) is None
+    data = files.encode_generation(1, 2**64 - 1, Position(1, 1), b"<cib/>")
+    assert files.decode_generation(1, data) is not None
+    assert files.decode_generation(1, data.replace(field, field + _LONG)) is None
 
 
 @pytest.mark.parametrize("field", [b"promised=", b"lineage=", b"generation=", b"journal="])
 def test_a_promise_with_thousands_of_digits_is_damaged(field: bytes) -> None:
     promise = files.Promise(promised=2**64 - 1)
-    data = files.promise_text(promise)
+    data = files.encode_promise(promise)
     assert files.parse_promise(data) == promise
     assert files.parse_promise(data.replace(field, field + _LONG)) is None
 

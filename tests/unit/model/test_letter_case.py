@@ -10,7 +10,7 @@ from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
-from quorate.model.node_names import ByNodeName, as_known
+from quorate.model.node_names import ByNodeName, canonical_name
 from tests.build import device, primitive
 from tests.build import live_cib as scheduled
 from tests.unit.core.controller.rig import cib_with
@@ -31,7 +31,7 @@ def test_each_name_is_found_in_whatever_letters() -> None:
     assert (ports["node2"], ports["NODE2"], sorted(ports)) == ("8", "9", ["NODE2", "Node1", "node2"])
     for copied in (copy.deepcopy(ports), pickle.loads(pickle.dumps(ports))):
         assert copied == ports and copied["node1"] == "7"
-    assert (as_known("DB1", ("db1", "db2")), as_known("db3", ("db1",))) == ("db1", "db3")
+    assert (canonical_name("DB1", ("db1", "db2")), canonical_name("db3", ("db1",))) == ("db1", "db3")
 
 
 def test_a_device_fences_the_node_that_it_lists_in_capitals() -> None:

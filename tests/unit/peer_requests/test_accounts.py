@@ -10,7 +10,7 @@ import pytest
 
 from quorate.host.accounts import Gone, Silent, groups_of, name_of
 from quorate.peer_requests.visitors import judge
-from quorate.peer_requests.visitors.judge import KEPT_NS, YOUNG_NS, Accounts
+from quorate.peer_requests.visitors.judge import FALLBACK_NS, FRESH_NS, Accounts
 
 
 class Directory:
@@ -18,7 +18,7 @@ class Directory:
 
     def __init__(self) -> None:
         self.asked = 0
-        self.now = KEPT_NS
+        self.now = FALLBACK_NS
         self.says: Callable[[], tuple[str, ...]] = lambda: ("ops",)
         self.accounts = Accounts(self._find, lambda: self.now)
 
@@ -41,7 +41,7 @@ def silent() -> NoReturn:
 def test_who_is_gone_has_no_rights_until_he_is_there_again() -> None:
     directory = Directory()
     assert directory.groups() == directory.groups() == ("ops",) and directory.asked == 1
-    directory.now += YOUNG_NS
+    directory.now += FRESH_NS
     directory.says = gone
     for _ in range(2):
         with pytest.raises(Gone):
@@ -54,7 +54,7 @@ def test_a_silent_directory_takes_nothing_from_who_was_known_lately() -> None:
     directory = Directory()
     assert directory.groups() == ("ops",)
     directory.says = silent
-    directory.now += KEPT_NS - 1
+    directory.now += FALLBACK_NS - 1
     assert directory.groups() == ("ops",)
     directory.now += 1
     with pytest.raises(Silent):
@@ -77,7 +77,7 @@ def test_a_directory_that_hangs_is_asked_once_and_holds_up_nobody_else(monkeypat
         } and directory.asked == 1
         assert await directory.accounts.groups_of("root") == () and await directory.accounts.groups_of("12345") == ()
         never.set()
-        while directory.accounts._asking:
+        while directory.accounts._lookups:
             await asyncio.sleep(0.001)
         assert await directory.accounts.groups_of("anna") == ("ops",) and directory.asked == 1
 

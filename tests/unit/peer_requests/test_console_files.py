@@ -40,7 +40,7 @@ def test_all_nodes_have_certificates_of_one_authority(tmp_path: Path) -> None:
     assert not first.files.refresh(), "nobody has made the keys yet"
     keys = first.files.make_keys()
     assert first.files.refresh()
-    second.store.keep(keys)
+    second.store.merge(keys)
     assert second.files.refresh()
     assert first.read(AUTHORITY_FILE) == second.read(AUTHORITY_FILE)
     assert "PRIVATE" not in first.read(AUTHORITY_FILE) and first.read(CERTIFICATE) != second.read(CERTIFICATE)
@@ -77,7 +77,7 @@ def test_the_book_has_tokens_and_closings_and_no_key_of_the_authority(tmp_path: 
     node = Node(tmp_path)
     node.files.make_keys()
     token = Token(name="watch", user="anna", scope="read", sha256="00", created_at=1, ends_at=2)
-    node.store.keep((token.secret(5), Closed(user="DOMAIN\\berta", at=7).secret(5)))
+    node.store.merge((token.secret(5), Closed(user="DOMAIN\\berta", at=7).secret(5)))
     node.files.refresh()
     assert (node.book().tokens, node.book().closed) == ((token,), {"DOMAIN\\berta": 7})
     assert "PRIVATE" not in node.read(BOOK)

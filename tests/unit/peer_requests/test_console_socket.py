@@ -11,10 +11,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.console.cluster import Refused, Scope, Visitor
-from quorate.console.live.visible_status import seconds
+from quorate.console.cluster import Principal, Refused, Scope
+from quorate.console.live.visible_status import monotonic_seconds
 from quorate.console.manager import LiveCluster
-from quorate.console.values import Act, Answer, Cleanup, Clear, Maintenance, Move, Run, Standby
+from quorate.console.values import Answer, Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Standby
 from quorate.host.alerts.alert_links import incident_link
 from quorate.host.web.access import token_hash
 from quorate.model.alerts import AlertEvent
@@ -67,8 +67,8 @@ def proof(user: str, scope: Scope) -> str:
     return f"token {user}-{scope}"
 
 
-def visitor(user: str, scope: Scope) -> Visitor:
-    return Visitor(user, scope, proof=proof(user, scope))
+def visitor(user: str, scope: Scope) -> Principal:
+    return Principal(user, scope, proof=proof(user, scope))
 
 
 @asynccontextmanager
@@ -151,7 +151,7 @@ def test_a_request_has_the_rights_of_who_has_proved_who_he_is(tmp_path: Path) ->
     assert standing.nodes.managers["n1"].state.cib.find_id("new") is not None
 
 
-ACTS: tuple[Act, ...] = (
+ACTS: tuple[ConsoleAction, ...] = (
     Standby(node="n2"),
     Standby(node="n2", on=False),
     Maintenance(),
@@ -182,7 +182,7 @@ def test_the_scope_operate_permits_each_act_and_nothing_else(tmp_path: Path) -> 
             assert (await found.do(visitor("root", "operate"), act)).request, act
         assert (await found.do(visitor("mover", "operate"), Move(resource="web", node="n2"))).request
         given = await found.configuration(visitor("root", "configure"))
-        operator = Visitor(
+        operator = Principal(
             "root", "configure", proof=proof("root", "operate")
         )  # the console claims more than was proved
         for old, new in (
@@ -207,8 +207,12 @@ def test_the_link_of_an_alert_gives_the_one_answer(tmp_path: Path) -> None:
         given = incident_link(BOOK, alert, BEGAN).partition("t=")[2]
         (incident,) = await found.incidents()
         (question,) = (await found.status(visitor("root", "read"))).questions
-        who = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, incident.id).cookie}")
-        other = Visitor("", incident=incident.id, proof=f"session {courier.judge.begin_duty(given, 'another').cookie}")
+        who = Principal(
+            "", incident=incident.id, proof=f"session {courier.judge.start_alert_session(given, incident.id).cookie}"
+        )
+        other = Principal(
+            "", incident=incident.id, proof=f"session {courier.judge.start_alert_session(given, 'another').cookie}"
+        )
         assert (await found.incident(who, incident.id)).questions
         for request in (
             protocol.TakeoverAsked(serial=1, request="t", node="n2", word="now"),
@@ -235,7 +239,7 @@ def test_requests_of_one_user_take_no_places_of_another(tmp_path: Path, monkeypa
             asyncio.create_task(courier.ask(visits.For(proof=proof("guest", "configure"), request=wait)))
             for _ in range(2)
         ]
-        while courier.porter._under_way["guest", protocol.WaitIdle] < 2:
+        while courier.porter._in_flight["guest", protocol.WaitIdle] < 2:
             await asyncio.sleep(0.001)
         refused = await courier.ask(visits.For(proof=proof("guest", "configure"), request=wait))
         assert isinstance(refused, protocol.Reply) and refused.rc == 11
@@ -281,9 +285,9 @@ def test_the_end_of_a_session_is_not_told_to_others(tmp_path: Path) -> None:
     """All who see the same share a look, in the name of one of them."""
 
     async def work(courier: Courier, found: LiveCluster) -> None:
-        gone = Visitor("root", "read", proof="token that was revoked")
+        gone = Principal("root", "read", proof="token that was revoked")
         for _ in range(3):
-            looks = (found._viewer.shown(who, seconds()) for who in (gone, visitor("root", "read"), gone))
+            looks = (found._viewer.reply_for(who, monotonic_seconds()) for who in (gone, visitor("root", "read"), gone))
             told = await asyncio.gather(*looks, return_exceptions=True)
             assert [type(each) for each in told] == [Refused, protocol.StatusReply, Refused]
 
@@ -305,7 +309,7 @@ def test_what_the_console_sends_does_not_fill_the_memory(tmp_path: Path, monkeyp
         assert isinstance(await courier.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
         for _, writer in connections:
             writer.close()
-        while courier.porter._held:
+        while courier.porter._held_bytes:
             await asyncio.sleep(0.001)
 
     run(standing, tmp_path, work)

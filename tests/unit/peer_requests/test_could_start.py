@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from quorate.analysis.drill import check as checking
-from quorate.analysis.drill.services import services
+from quorate.analysis.drill.services import find_services
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import courier
 from quorate.model.messages.courier import PeerAnswers
@@ -93,7 +93,7 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
         looks.append(look)
         return Readiness(node="n1")
 
-    monkeypatch.setattr(readiness, "_looked", looked)
+    monkeypatch.setattr(readiness, "_run_check", looked)
     device = (
         '<primitive id="power-1" class="stonith" type="fence_ipmilan"><instance_attributes id="p">'
         + "".join(
@@ -128,7 +128,7 @@ def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypa
 
 def test_services_are_named_by_their_parts() -> None:
     configuration = pair_cib(POWER, DUMMY, status=started("power"))
-    (found,) = services(configuration, NOW, ("goods",))
+    (found,) = find_services(configuration, NOW, ("goods",))
     assert (found.id, found.parts, found.active) == ("shop", ("goods", "gone"), ("n2",))
     with pytest.raises(CommandFailed, match="There is no service x; there are: shop"):
-        services(configuration, NOW, ("x",))
+        find_services(configuration, NOW, ("x",))

@@ -17,7 +17,7 @@ from click.testing import CliRunner, Result
 
 from quorate.base.frames import frame
 from quorate.cli import console
-from quorate.host.listening import forget_place, name_place
+from quorate.host.listening import remove_socket_id, write_socket_id
 from quorate.host.places import Places
 from quorate.model.access.table import CONNECTIONS, LOGIN
 from quorate.model.state.console import AUTHORITY_FILE, BOOK, CERTIFICATE, Book
@@ -42,7 +42,7 @@ def house(directory: Path, table: str = TABLE) -> LoginSocket:
     (where.console / CERTIFICATE).write_text(PEM)
     (where.console / AUTHORITY_FILE).write_text(PEM)
     (where.console / BOOK).write_bytes(msgspec.json.encode(Book(key="k")))
-    name_place(directory)
+    write_socket_id(directory)
     return LoginSocket(Authenticator(where, is_plain=False), chosen, where)
 
 
@@ -95,7 +95,7 @@ def test_what_is_not_ready_says_so(node: Path, monkeypatch: pytest.MonkeyPatch) 
     assert "has not given this console its keys yet" in opened(node, made=made).stderr
     assert "listen is not set" in opened(node, made=house(node, '[console]\nmetrics_listen = "0.0.0.0:9664"\n')).stderr
     made = house(node)
-    forget_place(node)
+    remove_socket_id(node)
     assert "it is being started" in opened(node, made=made).stderr
     (node / "door.sock").unlink()
     done = RUNNER.invoke(console.console, ["open"], standalone_mode=False)
@@ -113,7 +113,7 @@ def test_many_links_of_one_make_none_of_another_void(node: Path) -> None:
         judge.invite("rita", "read", "rita")
     assert judge.enter(code)
     with pytest.raises(Refused):
-        judge.look(code)  # it opens once
+        judge.check_code(code)  # it opens once
 
 
 def test_half_questions_of_one_keep_no_other_out(node: Path, monkeypatch: pytest.MonkeyPatch) -> None:

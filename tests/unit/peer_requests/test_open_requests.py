@@ -6,39 +6,39 @@ import pytest
 
 from quorate.model.messages import courier
 from quorate.model.messages.courier import AnswerPiece, NodeAnswer
-from quorate.peer_requests.service import ERRANDS_MAX, OpenPeerRequests, pieces_of
+from quorate.peer_requests.service import REQUESTS_MAX, OpenPeerRequests, split_answer
 
 
 @pytest.fixture
 def desk() -> OpenPeerRequests:
     made = OpenPeerRequests(("n1", "n2", "n3"))
-    made.view(("n1", "n2"))
+    made.on_view(("n1", "n2"))
     return made
 
 
 def test_a_long_answer_comes_in_pieces(desk: OpenPeerRequests) -> None:
     data = bytes(range(256)) * 1000
     assert desk.begin("k", ("n2",)) == ("n2",)
-    pieces = pieces_of("k", NodeAnswer(data=data))
+    pieces = split_answer("k", NodeAnswer(data=data))
     assert len(pieces) == 6 and all(len(piece.data) <= courier.PIECE_BYTES for piece in pieces)
     for piece in pieces:
         assert not desk.is_complete("k")
-        desk.arrived("n2", piece)
+        desk.on_piece("n2", piece)
     assert desk.is_complete("k")
     assert desk.close("k") == {"n2": NodeAnswer(data=data)}
 
 
 def test_an_empty_answer_is_one(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
-    for piece in pieces_of("k", NodeAnswer(problem="no such secret")):
-        desk.arrived("n1", piece)
+    for piece in split_answer("k", NodeAnswer(problem="no such secret")):
+        desk.on_piece("n1", piece)
     assert desk.close("k") == {"n1": NodeAnswer(problem="no such secret")}
 
 
 def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests) -> None:
     assert desk.begin("k", None) == ("n1", "n2")
-    desk.arrived("n1", AnswerPiece(id="k", is_last=True, data=b"1"))
-    desk.view(("n1",))
+    desk.on_piece("n1", AnswerPiece(id="k", is_last=True, data=b"1"))
+    desk.on_view(("n1",))
     assert desk.is_complete("k")
     assert desk.close("k") == {
         "n1": NodeAnswer(data=b"1"),
@@ -49,12 +49,12 @@ def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests
 
 def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1", "n2"))
-    desk.arrived("n2", AnswerPiece(id="k", is_last=False, data=b"half"))
+    desk.on_piece("n2", AnswerPiece(id="k", is_last=False, data=b"half"))
     assert {node: answer.problem for node, answer in desk.close("k").items()} == {
         "n1": "it did not answer in time",
         "n2": "it did not answer in time",
     }
-    desk.arrived("n2", AnswerPiece(id="k", is_last=True, data=b"late"))
+    desk.on_piece("n2", AnswerPiece(id="k", is_last=True, data=b"late"))
     desk.begin("k", ("n2",))
     assert not desk.is_complete("k")
 
@@ -62,21 +62,21 @@ def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPee
 def test_an_answer_without_end_is_cut(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
     for _ in range(courier.ANSWER_BYTES_MAX // courier.PIECE_BYTES + 1):
-        desk.arrived("n1", AnswerPiece(id="k", is_last=False, data=bytes(courier.PIECE_BYTES)))
+        desk.on_piece("n1", AnswerPiece(id="k", is_last=False, data=bytes(courier.PIECE_BYTES)))
     assert desk.close("k")["n1"].problem == "its answer is too long"
 
 
 def test_pieces_of_strangers_do_not_count(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
-    desk.arrived("n2", AnswerPiece(id="k", is_last=True))
-    desk.arrived("n1", AnswerPiece(id="other", is_last=True))
+    desk.on_piece("n2", AnswerPiece(id="k", is_last=True))
+    desk.on_piece("n1", AnswerPiece(id="other", is_last=True))
     assert not desk.is_complete("k")
 
 
 def test_unknown_nodes_and_too_many_requests_are_refused(desk: OpenPeerRequests) -> None:
     with pytest.raises(ValueError, match="n9: no such node; the cluster has n1, n2, n3"):
         desk.begin("k", ("n1", "n9"))
-    for number in range(ERRANDS_MAX):
+    for number in range(REQUESTS_MAX):
         desk.begin(str(number), ("n1",))
     with pytest.raises(ValueError, match="under way"):
         desk.begin("one more", ("n1",))

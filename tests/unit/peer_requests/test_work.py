@@ -17,10 +17,10 @@ def test_a_file_is_edited_only_if_it_says_something_else_than_it_was_written_fro
     config, state = tmp_path / "quorate.toml", tmp_path / "state"
     config.write_text(FILE.format(home=tmp_path))
     state.mkdir()
-    written = Agreed.of(read_settings(config))
+    written = Agreed.from_settings(read_settings(config))
     following = options_set(written, {"token_ms": "2000"})
     worker = Worker(config, SecretStore(tmp_path / "secrets"))
-    kept_settings.keep(state, written)
+    kept_settings.store_agreed(state, written)
     assert worker._do(Fit(agreed=following)).is_behind
     config.write_text(FILE.format(home=tmp_path).replace("two_node", "wait_for_all = false\ntwo_node"))
     assert not worker._do(Fit(agreed=following)).is_behind

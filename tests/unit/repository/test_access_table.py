@@ -13,7 +13,7 @@ import pytest
 
 from quorate.console.api.routes import ROWS
 from quorate.console.api.row import ROOT
-from quorate.core.locks import Wish
+from quorate.core.locks import PlainOperation
 from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
 from quorate.model.access.rules import Listener, Role, Share
@@ -92,7 +92,7 @@ def test_every_request_type_is_in_the_table() -> None:
         (table.CONSOLE, paths_in("console/") | api | {"/duty", "/answer"}),
         (table.METRICS, paths_in("console/metrics/")),
         (table.LOCK_SERVICE, paths_in("arbiter_servers/lock_service/")),
-        (table.PLAIN_LOCK_SERVICE, {f"/{wish.value}" for wish in Wish}),
+        (table.PLAIN_LOCK_SERVICE, {f"/{wish.value}" for wish in PlainOperation}),
         (table.WITNESS, paths_in("arbiter_servers/witness/") | {"/metrics", "/healthz"}),
     )
     for listener, names in expected:

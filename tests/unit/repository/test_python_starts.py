@@ -141,7 +141,7 @@ def test_nothing_of_the_present_directory_runs(shared: Path, path: str | None, w
 
 
 def test_nor_of_what_the_crm_shell_and_the_laboratory_start(shared: Path) -> None:
-    for command in (cluster._program("--version", []), python.module("quorate.lab.keeper")):
+    for command in (cluster._quorate_argv("--version", []), python.module("quorate.lab.keeper")):
         subprocess.run(command, cwd=shared, capture_output=True, timeout=PATIENCE_SECONDS)
         assert not (shared / "ran").exists(), command
 

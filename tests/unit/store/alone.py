@@ -34,11 +34,11 @@ class Alone:
     """`node`: the store's machine, whose disk answers at once."""
 
     def __init__(self, image: Image = Image()) -> None:
-        self.node = Store("n1", "n2", "b1", "d1", image, None, fresh=7, now=clock.now())
+        self.node = Store("n1", "n2", "b1", "d1", image, None, seed=7, now=clock.now())
         self.programs = StorePrograms(self.node, "n2", self.happens, lambda request, writer: None)
 
     def open(self) -> None:
-        self.happens(ev.ManagerKnows(boot="b2", is_off=True, may_take_over=True))
+        self.happens(ev.ManagerReport(boot="b2", is_off=True, may_take_over=True))
         self.happens(ev.AcceptLoss(at_ms=1_000))
 
     def happens(self, event: ev.Event) -> None:
@@ -49,12 +49,12 @@ class Alone:
                 case fx.Answer():
                     self.programs.answer(effect.number, effect.answer)
                 case fx.Changed():
-                    self.programs.changed(effect.events)
-                case fx.StartedAnew():
-                    self.programs.break_off()
+                    self.programs.on_changed(effect.events)
+                case fx.StateReplaced():
+                    self.programs.reset_watches()
                 case _:
                     pass
-        if self.node.closed:
+        if self.node.closed_reason:
             self.programs.end_watches()
 
 

@@ -10,14 +10,14 @@ import msgspec
 import pytest
 
 from quorate.base import frames
-from quorate.core.store.events import ManagerKnows
+from quorate.core.store.events import ManagerReport
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
 from quorate.model.sentences import say
 from quorate.model.store import won
-from quorate.model.store.requests import Unavailable, why_not
+from quorate.model.store.requests import Unavailable, unavailable_message
 from quorate.model.words import in_words
-from quorate.store.facts import ANSWER_SECONDS, Follower, holdup, known
+from quorate.store.facts import ANSWER_SECONDS, Follower, peer_state, wait_reason
 
 
 def status(presence: str, device: str = "power", state: str = "success", boot: str = "b2") -> StatusReply:
@@ -53,7 +53,7 @@ def status(presence: str, device: str = "power", state: str = "success", boot: s
 
 
 def is_off(reply: StatusReply) -> bool:
-    return known(reply, "n2", is_power=lambda fence: fence.device in ("power", "manual")).is_off
+    return peer_state(reply, "n2", is_power=lambda fence: fence.device in ("power", "manual")).is_off
 
 
 def test_a_power_switch_and_a_person_are_believed() -> None:
@@ -86,15 +86,15 @@ def test_no_other_state_counts_as_off(reply: StatusReply) -> None:
 def test_who_is_refused_hears_what_the_cluster_waits_for(presence: str, is_maintenance: bool, words: str) -> None:
     sentences = [say("manager.being-fenced", node=name, devices=("power",)) for name in ("n3", "n2")]
     waiting = [protocol.Waiting(code="device", text="", said=said) for said in sentences]
-    because = holdup(
+    because = wait_reason(
         msgspec.structs.replace(status(presence), waiting=tuple(waiting)),
         "n2",
         is_off=False,
         is_maintenance=is_maintenance,
     )
-    said = in_words(why_not(Unavailable("not-off", about="n2", because=because)))
+    said = in_words(unavailable_message(Unavailable("not-off", about="n2", because=because)))
     assert said.startswith("the store waits until n2 is surely off") and words in said
-    assert words not in in_words(why_not(Unavailable("disk", about="n2", because=because)))
+    assert words not in in_words(unavailable_message(Unavailable("disk", about="n2", because=because)))
 
 
 class Asked(Follower):
@@ -128,8 +128,8 @@ class Asked(Follower):
         return protocol.Reply(serial=1, data=data.encode())
 
     def learns(self, reply: StatusReply) -> bool:
-        asyncio.run(self._learn(None, reply))  # type: ignore[arg-type]
-        return known(reply, "n2", is_power=lambda fence: self._power.get(fence.id, False)).is_off
+        asyncio.run(self._classify_fencings(None, reply))  # type: ignore[arg-type]
+        return peer_state(reply, "n2", is_power=lambda fence: self._power.get(fence.id, False)).is_off
 
 
 def fenced(number: str, device: str) -> StatusReply:
@@ -199,7 +199,7 @@ def test_what_cannot_be_known_is_asked_for_once_and_what_can_be_again() -> None:
 
 
 def test_a_manager_that_is_not_in_the_cluster_knows_nothing() -> None:
-    assert known(StatusReply(serial=1), "n2", is_power=lambda _: True) == ManagerKnows()
+    assert peer_state(StatusReply(serial=1), "n2", is_power=lambda _: True) == ManagerReport()
 
 
 def test_the_next_manager_is_asked_at_once(tmp_path: Path) -> None:

@@ -9,11 +9,11 @@ import pytest
 
 from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
-from quorate.model.store.entries import Added, Crew, Image, Manned
+from quorate.model.store.entries import EntryRecord, Image, ReplicaSet, ReplicaSetRecord
 from quorate.store.files import Files, StoreWriter, Writer
 
-IMAGE = Image(cluster=9, crew=Crew(1, ("d1", "d2")))
-NEWER = Image(cluster=9, crew=Crew(7, ("d1",)))
+IMAGE = Image(cluster=9, crew=ReplicaSet(1, ("d1", "d2")))
+NEWER = Image(cluster=9, crew=ReplicaSet(7, ("d1",)))
 
 
 @pytest.fixture
@@ -22,15 +22,17 @@ def directory(tmp_path: Path) -> Path:
     found = tmp_path / "store"
     writer = Writer(found, Files(found).number)
     writer.replace(IMAGE, 1)
-    writer.append([Added(1, b"one"), Manned(Crew(2, ("d1",)))])
-    writer.append([Added(2, b"two")])
+    writer.append([EntryRecord(1, b"one"), ReplicaSetRecord(ReplicaSet(2, ("d1",)))])
+    writer.append([EntryRecord(2, b"two")])
     writer.close()
     return found
 
 
 def test_what_was_written_is_there_again(directory: Path) -> None:
     files = Files(directory)
-    assert files.image.tail == (b"one", b"two") and files.image.crew == Crew(2, ("d1",)) and not files.kept
+    assert (
+        files.image.tail == (b"one", b"two") and files.image.crew == ReplicaSet(2, ("d1",)) and not files.damaged_path
+    )
 
 
 def test_a_torn_last_record_is_cut_off_and_the_journal_goes_on(directory: Path) -> None:
@@ -38,7 +40,7 @@ def test_a_torn_last_record_is_cut_off_and_the_journal_goes_on(directory: Path) 
     journal.write_bytes(journal.read_bytes()[:-2])
     files = Files(directory)
     assert files.image.tail == (b"one",)
-    Writer(directory, files.number).append([Added(2, b"other")])
+    Writer(directory, files.number).append([EntryRecord(2, b"other")])
     assert Files(directory).image.tail == (b"one", b"other")
 
 
@@ -50,7 +52,7 @@ def test_a_damaged_file_makes_it_a_new_disk_and_is_kept(directory: Path, name: s
     (directory / name).write_bytes(data)
     files = Files(directory)
     assert files.image == Image() and files.disk != former
-    assert (Path(files.kept) / "image-1").exists()
+    assert (Path(files.damaged_path) / "image-1").exists()
 
 
 @pytest.mark.parametrize("place", range(4))
@@ -58,7 +60,7 @@ def test_a_damaged_length_does_not_cut_off_the_records_behind_it(directory: Path
     data = bytearray((directory / "journal-1").read_bytes())
     data[place] ^= 0x81
     (directory / "journal-1").write_bytes(data)
-    assert (Path(Files(directory).kept) / "journal-1").read_bytes() == data
+    assert (Path(Files(directory).damaged_path) / "journal-1").read_bytes() == data
 
 
 @pytest.mark.parametrize(("cut", "tail"), [(0, (b"one", b"two")), (2, (b"one",))])
@@ -67,7 +69,7 @@ def test_zeros_at_the_end_of_the_journal_are_a_torn_record(directory: Path, cut:
     data = (directory / "journal-1").read_bytes()
     (directory / "journal-1").write_bytes(data[: len(data) - cut] + bytes(4096))
     files = Files(directory)
-    assert files.image.tail == tail and not files.kept
+    assert files.image.tail == tail and not files.damaged_path
 
 
 def test_a_disk_whose_image_is_missing_is_no_member_any_more(directory: Path) -> None:
@@ -75,13 +77,13 @@ def test_a_disk_whose_image_is_missing_is_no_member_any_more(directory: Path) ->
     former = Files(directory).disk
     (directory / "image-1").unlink()
     files = Files(directory)
-    assert files.disk != former and files.kept
+    assert files.disk != former and files.damaged_path
 
 
 def after_a_late_write(directory: Path) -> Image:
     late = Writer(directory, 1)
     Writer(directory, 0).replace(NEWER, 3)
-    late.append([Manned(Crew(3, ("d1", "d2")))])
+    late.append([ReplicaSetRecord(ReplicaSet(3, ("d1", "d2")))])
     return Files(directory).image
 
 
@@ -107,10 +109,10 @@ def test_after_an_error_nothing_is_appended_until_all_is_written_anew(tmp_path: 
         arrived.release()
 
     disk = StoreWriter(directory, 0, post)
-    disk.write(Save(1, (Added(1, b"one"),)))  # there is no image yet
-    disk.write(Save(2, (Added(2, b"two"),)))
+    disk.write(Save(1, (EntryRecord(1, b"one"),)))  # there is no image yet
+    disk.write(Save(2, (EntryRecord(2, b"two"),)))
     disk.write(Replace(3, IMAGE))
-    disk.write(Save(4, (Added(1, b"one"),)))
+    disk.write(Save(4, (EntryRecord(1, b"one"),)))
     for _ in range(4):
         assert arrived.acquire(timeout=30)
     assert [type(answer) for answer in answers] == [NotSaved, NotSaved, Saved, Saved]

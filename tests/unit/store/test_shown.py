@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from quorate.store.facts import KEPT, ShownKeys, attribute_names
+from quorate.store.facts import INDEX_ATTRIBUTE, PublishedKeys, attribute_names
 
 LEADER = "service-main-leader"
 
@@ -29,8 +29,8 @@ class Manager:
         return True
 
 
-def tell(shown: ShownKeys, manager: Manager) -> dict[str, str]:
-    asyncio.run(shown.tell(manager.get, manager.set))
+def tell(shown: PublishedKeys, manager: Manager) -> dict[str, str]:
+    asyncio.run(shown.publish(manager.get, manager.set))
     return manager.values
 
 
@@ -58,32 +58,32 @@ def test_no_key_becomes_an_order_to_the_cluster() -> None:
 
 def test_nothing_is_deleted_before_it_is_known_what_counts() -> None:
     manager = Manager()
-    manager.values = {LEADER: "1", KEPT: LEADER}
-    assert tell(ShownKeys(), manager) == {LEADER: "1", KEPT: LEADER}
+    manager.values = {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
+    assert tell(PublishedKeys(), manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
 
 
 def test_an_attribute_comes_and_goes_with_its_key() -> None:
-    shown, manager = ShownKeys(), Manager()
-    shown.wanted = frozenset({LEADER})
-    assert tell(shown, manager) == {LEADER: "1", KEPT: LEADER}
-    shown.wanted = frozenset()
+    shown, manager = PublishedKeys(), Manager()
+    shown.desired = frozenset({LEADER})
+    assert tell(shown, manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}
+    shown.desired = frozenset()
     assert tell(shown, manager) == {}
 
 
 def test_the_next_process_deletes_what_has_gone_meanwhile() -> None:
     """Else the address would stay where the primary was."""
     manager = Manager()
-    former = ShownKeys()
-    former.wanted = frozenset({LEADER})
+    former = PublishedKeys()
+    former.desired = frozenset({LEADER})
     tell(former, manager)
-    later = ShownKeys()
-    later.wanted = frozenset()
+    later = PublishedKeys()
+    later.desired = frozenset()
     assert tell(later, manager) == {}
 
 
 def test_what_was_refused_is_tried_again() -> None:
-    shown, manager = ShownKeys(), Manager()
-    shown.wanted, manager.refused = frozenset({LEADER}), LEADER
-    assert tell(shown, manager) == {KEPT: LEADER}
+    shown, manager = PublishedKeys(), Manager()
+    shown.desired, manager.refused = frozenset({LEADER}), LEADER
+    assert tell(shown, manager) == {INDEX_ATTRIBUTE: LEADER}
     manager.refused = ""
-    assert tell(shown, manager) == {LEADER: "1", KEPT: LEADER}
+    assert tell(shown, manager) == {LEADER: "1", INDEX_ATTRIBUTE: LEADER}

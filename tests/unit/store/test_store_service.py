@@ -56,15 +56,15 @@ def test_the_two_meet_anew_when_a_message_was_lost_without_a_new_view(
 def test_a_node_whose_disk_is_in_trouble_has_not_left_the_store() -> None:
     """It takes part again when the disk recovers."""
     service = made()
-    service._store = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
+    service._store = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
     service._store.is_released = True
-    assert service._part() == rq.Unavailable("disk-full")
+    assert service._leave_store() == rq.Unavailable("disk-full")
 
 
 def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its loop does not tick for 50 s. It exits 3 s after the last entry."""
     service, now = made(), [0]
-    service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", Image(), None, fresh=1, now=0), 0
+    service._store, service._ticked_at = Store("n1", "n2", "b1", "d1", Image(), None, seed=1, now=0), 0
 
     def sleep(seconds: float) -> None:
         now[0] += int(seconds * 1e9)
@@ -75,5 +75,5 @@ def test_a_process_that_applies_a_long_journal_is_not_taken_for_stalled(monkeypa
     monkeypatch.setattr(module.os, "_exit", sys.exit)
     monkeypatch.setattr(module.time, "process_time", lambda: 0.0)
     with pytest.raises(SystemExit):
-        service._watch()
+        service._exit_on_stall()
     assert now[0] == 53 * 10**9

@@ -177,7 +177,7 @@ def test_many_users_together_take_nothing_from_root() -> None:
 def test_the_gateway_counts_silent_connections_by_user(monkeypatch: pytest.MonkeyPatch, crowd: tuple[int, ...]) -> None:
     uids = iter((0, *crowd, BERT, 0))
     monkeypatch.setattr(entrance, "_LIMIT", Limit(root=2, each=2, others=2))
-    monkeypatch.setattr(entrance, "user_at", lambda *_: next(uids))
+    monkeypatch.setattr(entrance, "socket_owner", lambda *_: next(uids))
     with entrance.UserEntrance(bound("127.0.0.1", 0), {ANNA, BERT}) as listener:
         listener.setblocking(True)
         pairs = [(socket.create_connection(listener.getsockname()), listener.accept()[0]) for _ in range(6)]

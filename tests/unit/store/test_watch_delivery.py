@@ -29,7 +29,7 @@ def rig(monkeypatch: pytest.MonkeyPatch) -> Rig:
 def commit(rig: Rig, request: requests.Do) -> int:
     """Apply a change without a turn of the event loop, and return its revision."""
     rig.wait()
-    rig.store.happens(ev.Asked(0, request))
+    rig.store.happens(ev.ClientRequest(0, request))
     return rig.store.node.log.table.revision
 
 

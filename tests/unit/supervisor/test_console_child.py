@@ -10,12 +10,12 @@ import pytest
 
 from quorate.host.disk import coming
 from quorate.host.disk.service import arbiter_of
-from quorate.host.kept_settings import keep
+from quorate.host.kept_settings import store_agreed
 from quorate.host.log import Log
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.supervisor.children import Renewal, children_of
+from quorate.supervisor.children import SettingsWatcher, children_of
 from quorate.supervisor.engine_switch import EngineSwitch
 from quorate.supervisor.notify import Notifier
 from tests import build
@@ -37,7 +37,7 @@ def test_only_the_table_starts_it_and_a_change_counts_at_once(config: Path) -> N
     log = Log("n1", "supervisor", str(config.with_name("log")))
     former = {child.name: child for child in children_of(chosen, config)}
     assert "console" not in former
-    renewal = Renewal(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
+    renewal = SettingsWatcher(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
     assert renewal() is None
 
     def rewritten(text: str) -> dict[str, object] | None:
@@ -67,16 +67,16 @@ def test_a_quorum_disk_does_not_mind(tmp_path: Path) -> None:
 def test_a_quorum_disk_that_is_to_come_is_served_until_the_settings_hold(config: Path) -> None:
     chosen = Settings.parse(config.read_text(), str(config))
     log = Log("n1", "supervisor", str(config.with_name("log")))
-    renewal = Renewal(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
+    renewal = SettingsWatcher(chosen, config, log, EngineSwitch(chosen, config, log), Notifier(None))
     new = Arbiter(name=f"d{COMING}", kind="disk", options={"device": "/dev/null"})
     coming.note(config.parent, new)
     children = {child.name: child for child in renewal() or ()}
     assert f"disk-{new.name}" in children and renewal() is None
     assert arbiter_of(chosen, new.name) == new
     agreed = msgspec.structs.replace(
-        Agreed.of(chosen), identity="a", epoch=1, arbiters=(msgspec.structs.replace(new, name="d"),)
+        Agreed.from_settings(chosen), identity="a", epoch=1, arbiters=(msgspec.structs.replace(new, name="d"),)
     )
-    keep(config.parent, agreed)
+    store_agreed(config.parent, agreed)
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]
     coming.note(config.parent, new)  # by a question that was still open
     assert [child.name for child in renewal() or () if child.name.startswith("disk-")] == ["disk-d"]

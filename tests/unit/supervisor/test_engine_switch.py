@@ -6,7 +6,7 @@ import pytest
 
 from quorate.host.log import Log
 from quorate.host.places import load_settings, make_places, places
-from quorate.host.wanted_engine import Wanted, want
+from quorate.host.wanted_engine import EngineRequest, request_engine
 from quorate.supervisor.engine_switch import UNAGREED_NS, EngineSwitch
 from tests import build
 
@@ -32,18 +32,18 @@ def switch_of(config: Path) -> EngineSwitch:
 
 def test_the_next_engine_is_ready_before_its_time(config: Path) -> None:
     run = places(load_settings(config)).run
-    want(run, Wanted("corosync", 5))
+    request_engine(run, EngineRequest("corosync", 5))
     switch = switch_of(config)
     assert not switch.is_due(10), "a word of a former run"
-    want(run, Wanted("corosync", 100))
+    request_engine(run, EngineRequest("corosync", 100))
     assert (switch.is_due(50), switch.next_engine, switch.next_at(50)) == (False, "corosync", 100)
-    assert "quorate.host.engine.corosync" in switch.spare()
+    assert "quorate.host.engine.corosync" in switch.standby_program()
     assert switch.is_due(100)
 
 
 def test_an_engine_that_nobody_agrees_on_does_not_stay(config: Path) -> None:
     switch = switch_of(config)
-    want(places(load_settings(config)).run, Wanted("corosync", 100))
+    request_engine(places(load_settings(config)).run, EngineRequest("corosync", 100))
     assert switch.is_due(100)
     switch.engine = "corosync"
     assert (switch.is_due(200), switch.next_engine) == (False, "heartbeat")
@@ -55,25 +55,25 @@ def test_an_engine_that_nobody_agrees_on_does_not_stay(config: Path) -> None:
 def test_an_engine_stays_as_long_as_the_manager_says_so(config: Path) -> None:
     switch = switch_of(config)
     run = places(load_settings(config)).run
-    want(run, Wanted("corosync", 100))
+    request_engine(run, EngineRequest("corosync", 100))
     assert switch.is_due(100)
     switch.engine = "corosync"
-    want(run, Wanted("corosync", UNAGREED_NS))
+    request_engine(run, EngineRequest("corosync", UNAGREED_NS))
     assert not switch.is_due(200 + UNAGREED_NS)
     assert switch.is_due(2 * UNAGREED_NS)
 
 
 def test_a_change_ends_with_the_manager_that_knows_of_it(config: Path) -> None:
     switch = switch_of(config)
-    want(places(load_settings(config)).run, Wanted("corosync", 100))
+    request_engine(places(load_settings(config)).run, EngineRequest("corosync", 100))
     assert not switch.is_due(50)
-    switch.manager_ended(60)
+    switch.on_manager_exited(60)
     assert not switch.is_due(100) and switch.next_engine == ""
 
 
 def test_an_engine_that_is_agreed_on_stays(config: Path) -> None:
     switch = switch_of(config)
-    want(places(load_settings(config)).run, Wanted("corosync", 100))
+    request_engine(places(load_settings(config)).run, EngineRequest("corosync", 100))
     assert switch.is_due(100)
     switch.engine = "corosync"
     config.write_text('engine = "corosync"\n' + config.read_text())

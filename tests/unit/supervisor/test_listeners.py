@@ -87,7 +87,7 @@ def test_the_port_of_heartbeats_is_kept_for_the_next_engine(listeners: Listeners
     first = engine()
     with pytest.raises(LinkError, match="in use by another program"):
         engine()  # two engines would each hear a part
-    listeners.guard({("127.0.0.5", port)})
+    listeners.reserve_heartbeat_ports({("127.0.0.5", port)})
     with socket.socket(type=socket.SOCK_DGRAM) as peer:
         peer.bind(("127.0.0.6", port))
         peer.connect(("127.0.0.5", port))
@@ -102,6 +102,6 @@ def test_the_port_of_heartbeats_is_kept_for_the_next_engine(listeners: Listeners
     with socket.socket(type=socket.SOCK_DGRAM) as other, pytest.raises(OSError, match="in use"):
         other.bind(("127.0.0.5", port))
     engine().close()
-    listeners.guard(())
+    listeners.reserve_heartbeat_ports(())
     with socket.socket(type=socket.SOCK_DGRAM) as other:
         other.bind(("127.0.0.5", port))

@@ -32,13 +32,13 @@ def heard(systemd: socket.socket) -> list[str]:
 def test_a_node_is_ready_when_it_has_a_view(systemd: socket.socket, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NOTIFY_SOCKET", systemd.getsockname())
     notifier = Notifier.from_environment(["n1", "n2", "n3"])
-    notifier.sees(0)
+    notifier.report_members(0)
     assert heard(systemd) == ["STATUS=Looks for the other nodes"]
-    notifier.sees(0b101)
-    notifier.sees(0b101)
+    notifier.report_members(0b101)
+    notifier.report_members(0b101)
     assert heard(systemd) == ["READY=1\nSTATUS=In the cluster: n1 n3 (2 of 3 nodes)"]
-    notifier.sees(0b111)
-    notifier.stops("Leaves")
+    notifier.report_members(0b111)
+    notifier.report_stopping("Leaves")
     assert heard(systemd) == ["STATUS=In the cluster: n1 n2 n3 (3 of 3 nodes)", "STOPPING=1\nSTATUS=Leaves"]
 
 
@@ -50,9 +50,9 @@ def test_no_child_inherits_the_socket(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_what_was_not_heard_is_said_again(tmp_path: Path) -> None:
     notifier = Notifier(str(tmp_path / "later"), ["n1"])
-    notifier.sees(1)
+    notifier.report_members(1)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as late:
         late.bind(str(tmp_path / "later"))
         late.setblocking(False)
-        notifier.sees(1)
+        notifier.report_members(1)
         assert heard(late) == ["READY=1\nSTATUS=In the cluster: n1 (1 of 1 nodes)"]

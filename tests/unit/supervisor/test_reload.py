@@ -49,7 +49,7 @@ def config(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     storage.save_state(1, Position(1, 1), CIB)
     storage.close()
     (where.run / "supervisor.lock").write_text(f"{os.getpid()}\n")
-    reloading.Reloads(where.run).begin()
+    reloading.Reloads(where.run).write_initial_status()
     return path
 
 
@@ -90,7 +90,7 @@ def test_a_part_of_the_installation_that_is_missing_is_named(config: Path, monke
 
 def test_a_supervisor_that_hands_over_something_else_is_not_replaced(config: Path) -> None:
     reloads = reloading.Reloads(config.parent / "run")
-    reloads.tell(reloading.SupervisorStatus(os.getpid(), format=99))
+    reloads.update_status(reloading.SupervisorStatus(os.getpid(), format=99))
     assert "what they hand over differs (format 99, here 1). Use maintenance" in said(config)
 
 
@@ -215,7 +215,7 @@ def test_an_engine_that_does_not_start_leaves_the_former_one_alone(tmp_path: Pat
 
         def is_past() -> bool:
             house.reap()
-            house.replacement.turn(clock.now())
+            house.replacement.advance(clock.now())
             return house.replacement.step == "manager"
 
         until(is_past)
@@ -240,14 +240,14 @@ def test_an_engine_ends_only_when_the_next_one_is_ready(tmp_path: Path) -> None:
                 assert (
                     following is not None and Path(f"/proc/{following.process}/comm").read_text() == "quorate-ready\n"
                 )
-                assert house.replacement.is_between
-            house.replacement.turn(clock.now())
+                assert house.replacement.is_between_engines
+            house.replacement.advance(clock.now())
             return house.children["engine"].process not in (0, former)
 
         until(is_replaced, pause=0.002)
         engine = house.children["engine"]
         assert isinstance(engine.program, list) and "--wait" not in engine.program
-        assert not house.replacement.is_between and house.replacement.problems == []
+        assert not house.replacement.is_between_engines and house.replacement.problems == []
         until(lambda: Path(f"/proc/{engine.process}/comm").read_text() != "quorate-ready\n")
         assert house.processes[0].wait(PATIENCE_SECONDS) == -signal.SIGTERM
     finally:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from tests import build
 from tests.build import primitive
@@ -30,5 +30,5 @@ A, AB, ABC = primitive("a"), primitive("a") + primitive("b"), primitive("a") + p
 
 
 def verify(text: str, *args: str) -> tuple[int, str]:
-    call, _, err = captured("crm_verify", "-p", *args, stdin=text.encode())
+    call, _, err = capturing_invocation("crm_verify", "-p", *args, stdin=text.encode())
     return execute(call), err.getvalue()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" have-quorum="1" dc-uuid="1">
 <configuration><crm_config/><nodes><node id="1" uname="node1"/><node id="2" uname="node2"/></nodes>
@@ -31,7 +31,7 @@ class Shell:
         self.environ: dict[str, str] = {}
 
     def run(self, name: str, *args: str, stdin: bytes = b"") -> tuple[int, str, str]:
-        call, out, err = captured(
+        call, out, err = capturing_invocation(
             name,
             *args,
             environ={"CIB_file": str(self.path), "TZ": "UTC", **self.environ},

@@ -19,10 +19,10 @@ from quorate.cli.main import SUBCOMMANDS, quorate
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import COMMANDS
 from quorate.tools.shell import levels
-from quorate.tools.shell.agents import AgentBook
+from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.language.parse import keyword_of, parse
 from quorate.tools.shell.language.sets import Context
-from quorate.tools.shell.main import parse_line
+from quorate.tools.shell.main import parse_command_line
 from quorate.tools.shell.navigator import BUILTIN
 from tests import REPO_ROOT
 
@@ -68,7 +68,7 @@ NAMED = {
     "quorate init": "answers with an example",
     "quorate init --engine corosync": "answers with an example",
 }
-CONTEXT = Context(find=lambda name: None, agent=AgentBook({}).resolve)
+CONTEXT = Context(find=lambda name: None, agent=AgentRegistry({}).resolve)
 
 
 class Printed(msgspec.Struct, frozen=True):
@@ -153,7 +153,7 @@ def parse_command(text: str) -> None:
     if program == "crm":
         _parse_crm(words)
     elif program in COMMANDS:
-        module = pacemaker_commands.module_of(program)
+        module = pacemaker_commands.command_module(program)
         if hasattr(module, "TABLE"):
             module.TABLE.parse(words)
     elif program == "quorate":
@@ -174,7 +174,7 @@ def _parse_click(command: click.Command, words: list[str]) -> None:
 
 
 def _parse_crm(arguments: list[str]) -> None:
-    words = parse_line(arguments).words
+    words = parse_command_line(arguments).words
     level = levels.level(levels.ROOT)
     while words:
         word = words.pop(0)

@@ -13,7 +13,7 @@ from lxml import etree
 
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="3" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="o-acl" name="enable-acl" value="true"/></cluster_property_set></crm_config>
@@ -30,7 +30,9 @@ class File:
         path.write_text(CIB)
 
     def run(self, *args: str, stdin: bytes = b"", **environ: str) -> tuple[int, str, str]:
-        call, out, err = captured(*args, environ={"CIB_file": str(self.path), "USER": "ann"} | environ, stdin=stdin)
+        call, out, err = capturing_invocation(
+            *args, environ={"CIB_file": str(self.path), "USER": "ann"} | environ, stdin=stdin
+        )
         return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
@@ -107,7 +109,7 @@ class Asked:
 
 def test_the_groups_of_the_user_that_root_names_go_with_the_request() -> None:
     other = next(each for each in pwd.getpwall() if each.pw_name not in ("root", "hacluster"))
-    call, _, _ = captured("cibadmin", "-Q", environ={"CIB_user": other.pw_name})
+    call, _, _ = capturing_invocation("cibadmin", "-Q", environ={"CIB_user": other.pw_name})
     call.wire = wire = Asked()
     assert pacemaker_commands.execute(call) == 0
     assert grp.getgrgid(other.pw_gid).gr_name in wire.requests[0].groups

@@ -13,7 +13,7 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 from .fake_manager import FakeManager
 
@@ -50,7 +50,7 @@ def with_operations(manager: FakeManager, operations: str) -> None:
 
 
 def ask(manager: FakeManager, *words: str) -> str:
-    call, out, err = captured(*words, environ={"QUORATE_RUN": manager.directory})
+    call, out, err = capturing_invocation(*words, environ={"QUORATE_RUN": manager.directory})
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     return out.getvalue()
 
@@ -74,7 +74,7 @@ def test_the_configuration_may_come_through_a_pipe_without_a_schema() -> None:
     with open(writer, "w") as pipe:
         pipe.write(CLUSTER.format(operations=PROMOTED).replace("pacemaker-3.9", "none"))
     try:
-        call, out, err = captured("crm_mon", "-1X", environ={"CIB_file": f"/dev/fd/{reader}"})
+        call, out, err = capturing_invocation("crm_mon", "-1X", environ={"CIB_file": f"/dev/fd/{reader}"})
         assert pacemaker_commands.execute(call) == 0, err.getvalue()
     finally:
         os.close(reader)
@@ -156,6 +156,8 @@ def test_members_and_attributes_as_words(manager: FakeManager) -> None:
 
 def test_without_a_cluster_the_message_says_not_connected(tmp_path: Path) -> None:
     """The agents of Xen and libvirt leave utilization alone then."""
-    call, _, err = captured("crm_resource", "-Q", "-r", "vm", "-z", "-g", "cpu", environ={"QUORATE_RUN": str(tmp_path)})
+    call, _, err = capturing_invocation(
+        "crm_resource", "-Q", "-r", "vm", "-z", "-g", "cpu", environ={"QUORATE_RUN": str(tmp_path)}
+    )
     assert pacemaker_commands.execute(call) == 102
     assert search(err.getvalue(), 'grep -e "not connected"')[0] == 0

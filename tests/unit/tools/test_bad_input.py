@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.scheduler import schedule
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from tests.build import primitive
 
@@ -185,7 +185,7 @@ def test_what_is_right_or_may_become_so_is_valid() -> None:
 def test_nothing_is_simulated_on_what_does_not_validate(tmp_path: Path) -> None:
     file = tmp_path / "cib.xml"
     file.write_text(two_nodes(A + '<nonsense id="x"/>'))
-    call, out, err = captured("crm_simulate", "-x", str(file), "-R")
+    call, out, err = capturing_invocation("crm_simulate", "-x", str(file), "-R")
     assert execute(call) == 78 and out.getvalue() == ""
     assert "does not validate:\n  <nonsense id='x'>, line 1" in err.getvalue()
 

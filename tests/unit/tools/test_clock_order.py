@@ -43,30 +43,30 @@ def values(nodes: Nodes) -> list[str | None]:
 def test_a_change_follows_a_version_that_only_another_node_has(
     nodes: Nodes, words: tuple[str, ...], value: str | None
 ) -> None:
-    nodes.stores["n2"].keep([OLD])
+    nodes.stores["n2"].merge([OLD])
     assert nodes.run(*words)[0] == 0
     assert values(nodes) == [value] * 3
 
 
 def test_a_node_that_returns_does_not_bring_the_old_value_back(nodes: Nodes) -> None:
     for store in nodes.stores.values():
-        store.keep([OLD])
+        store.merge([OLD])
     nodes.down.add("n3")
     assert nodes.run("set", "f", "passwd", "new")[0] == 0
-    nodes.stores["n1"].keep(nodes.stores["n3"].all())
-    nodes.stores["n3"].keep(nodes.stores["n1"].all())
+    nodes.stores["n1"].merge(nodes.stores["n3"].all())
+    nodes.stores["n3"].merge(nodes.stores["n1"].all())
     assert values(nodes) == ["new"] * 3
 
 
 def test_sync_replaces_a_value_from_the_future(nodes: Nodes) -> None:
-    nodes.stores["n1"].keep([Secret(resource="f", parameter="passwd", value="mine", changed_at=1)])
-    nodes.stores["n2"].keep([OLD])
+    nodes.stores["n1"].merge([Secret(resource="f", parameter="passwd", value="mine", changed_at=1)])
+    nodes.stores["n2"].merge([OLD])
     assert nodes.run("sync")[0] == 0
     assert values(nodes) == ["mine"] * 3
 
 
 def test_a_damaged_value_from_the_future_can_be_set_again(nodes: Nodes) -> None:
-    nodes.stores["n2"].keep([OLD])
+    nodes.stores["n2"].merge([OLD])
     (nodes.stores["n2"].directory / "f" / "passwd.sign").unlink()
     assert nodes.run("set", "f", "passwd", "new")[0] == 0
     assert values(nodes) == ["new"] * 3
@@ -75,7 +75,7 @@ def test_a_damaged_value_from_the_future_can_be_set_again(nodes: Nodes) -> None:
 def test_a_change_that_is_overtaken_fails(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
     def overtake(environ: dict[str, str], work: courier.Work, names: tuple[str, ...] | None) -> courier.PeerAnswers:
         if isinstance(work, courier.KeepSecrets):
-            nodes.stores["n2"].keep([OLD])
+            nodes.stores["n2"].merge([OLD])
         return nodes.errand(environ, work, names)
 
     monkeypatch.setattr(cibsecret, "ask_peers", overtake)
@@ -86,33 +86,33 @@ def test_a_change_that_is_overtaken_fails(nodes: Nodes, monkeypatch: pytest.Monk
 def test_a_token_from_the_future_is_revoked(nodes: Nodes) -> None:
     token = Token(name="ci", user="root", scope="read", sha256="0" * 64, created_at=1, ends_at=2**40)
     for store in nodes.stores.values():
-        store.keep([token.secret(FUTURE_NS)])
+        store.merge([token.secret(FUTURE_NS)])
     CliRunner().invoke(token_command.token, ["revoke", "ci"], catch_exceptions=False)
     assert values(nodes) == [None] * 3
 
 
 def test_closing_follows_a_closing_from_the_future(nodes: Nodes) -> None:
-    nodes.stores["n2"].keep([Closed(user="anna", at=FUTURE_NS // 10**9).secret(FUTURE_NS)])
+    nodes.stores["n2"].merge([Closed(user="anna", at=FUTURE_NS // 10**9).secret(FUTURE_NS)])
     CliRunner().invoke(access.console, ["close", "anna"], catch_exceptions=False)
     assert [book_of(store.all()).closed for store in nodes.stores.values()] == [{"anna": FUTURE_NS // 10**9 + 1}] * 3
 
 
 def test_overwriting_follows_what_is_stored(tmp_path: Path) -> None:
     store = SecretStore(tmp_path / "secrets")
-    store.keep([OLD])
+    store.merge([OLD])
     (stored,) = store.overwrite([Secret(resource="f", parameter="passwd", value="new", changed_at=1)])
     assert store.all() == [stored] and stored.value == "new" and stored.changed_at > FUTURE_NS
 
 
 def test_the_check_that_comes_later_counts() -> None:
     first, second = (DrillRecord(checks=(ServiceCheck(service="web", at=at, nodes=()),)) for at in (2000, 1000))
-    assert first.with_news(second) == second
+    assert first.with_updates(second) == second
 
 
 @pytest.mark.parametrize(("first", "second"), [("fenced", "fencing-failed"), ("fencing-failed", "fenced")])
 def test_the_fencing_that_comes_later_counts(tmp_path: Path, first: str, second: str) -> None:
     record = FencingRecord(tmp_path)
     for code, wall in ((first, 2000), (second, 1000)):
-        record.heard(code, {"target": "n2", "action": "off", "device": "bmc"}, wall)
+        record.on_report(code, {"target": "n2", "action": "off", "device": "bmc"}, wall)
     tried = (fencings.parse((tmp_path / fencings.NAME).read_bytes()) or {})["n2"]
     assert (tried.failed_at > tried.worked_at) == (second == "fencing-failed")

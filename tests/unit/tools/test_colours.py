@@ -18,10 +18,10 @@ from quorate.cli import status as status_command
 from quorate.model.messages import protocol
 from quorate.tools import overview, pacemaker_commands
 from quorate.tools.doctor.text import COLOURS as DOCTOR
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor import options
 from quorate.tools.monitor.options import ShownParts
-from quorate.tools.monitor.screen import fitting
+from quorate.tools.monitor.screen import truncate_to_screen
 from quorate.tools.pacemaker_commands import crm_mon
 from quorate.tools.pacemaker_commands.crm_mon import _COLOUR_RULES
 from quorate.tools.terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint
@@ -86,10 +86,10 @@ def test_status_links_and_doctor_have_colours_of_their_own() -> None:
         links=(protocol.LinkState(peer="n2", link="lan", kind="udp", address="192.0.2.2", up=False),),
     )
     painted = dict(
-        filter(None, (styled(line, status_command.COLOURS) for line in overview.describe(reply).splitlines()))
+        filter(None, (styled(line, status_command.COLOURS) for line in overview.format_status(reply).splitlines()))
     )
     assert painted == {"NO, 1 of 3 votes": ALARM, "none": ALARM, "0 of 1 up": RED}
-    assert styled(overview.describe_links(reply.links).splitlines()[1], status_command.COLOURS) == ("DOWN", ALARM)
+    assert styled(overview.format_links(reply.links).splitlines()[1], status_command.COLOURS) == ("DOWN", ALARM)
     assert styled("UNSAFE  no-fencing  [quorate.toml]", DOCTOR) == ("UNSAFE", ALARM)
     assert styled("    crm configure primitive f stonith:fence_x", DOCTOR) == (
         "crm configure primitive f stonith:fence_x",
@@ -113,7 +113,7 @@ def test_only_a_terminal_gets_colours(
     command: tuple[str, ...], environ: dict[str, str], at_terminal: bool, coloured: bool, tmp_path: Path
 ) -> None:
     with FakeManager(str(tmp_path)):
-        call, out, _ = captured(*command, environ={"QUORATE_RUN": str(tmp_path), **environ})
+        call, out, _ = capturing_invocation(*command, environ={"QUORATE_RUN": str(tmp_path), **environ})
         call.out_is_tty = at_terminal
         assert pacemaker_commands.execute(call) == 0
     assert ("\033" in out.getvalue()) is coloured
@@ -131,7 +131,7 @@ def test_only_a_terminal_gets_colours(
 )
 def test_what_programs_read_has_no_colours(words: tuple[str, ...], tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        call, out, _ = captured(
+        call, out, _ = capturing_invocation(
             "crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}, cwd=str(tmp_path)
         )
         call.out_is_tty = True
@@ -142,7 +142,9 @@ def test_what_programs_read_has_no_colours(words: tuple[str, ...], tmp_path: Pat
 
 def test_crm_can_be_told_to_be_plain(tmp_path: Path) -> None:
     with FakeManager(str(tmp_path)):
-        call, out, _ = captured("crm", "-D", "plain", "status", environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"})
+        call, out, _ = capturing_invocation(
+            "crm", "-D", "plain", "status", environ={"QUORATE_RUN": str(tmp_path), "TERM": "xterm"}
+        )
         call.out_is_tty = True
         assert pacemaker_commands.execute(call) == 0 and "Node List" in out.getvalue() and "\033" not in out.getvalue()
 
@@ -151,27 +153,31 @@ def test_each_key_switches_its_part_and_back() -> None:
     for key in options.KEYS:
         shown = ShownParts()
         first = key.is_on(shown), set(shown.sections), shown.fence_level
-        assert options.press(shown, key.letter)
+        assert options.on_key(shown, key.letter)
         assert (key.is_on(shown), set(shown.sections), shown.fence_level) != first
         for _ in range(1 if key.letter != "m" else 3):
-            options.press(shown, key.letter)
+            options.on_key(shown, key.letter)
         if key.letter not in "tm":  # these bring sections that stay
             assert (key.is_on(shown), shown.sections) == first[:2]
-    assert not options.press(ShownParts(), "x")
+    assert not options.on_key(ShownParts(), "x")
 
 
 def test_times_come_with_the_operations_and_go_with_them() -> None:
     shown = ShownParts()
-    options.press(shown, "t")
+    options.on_key(shown, "t")
     assert shown.timing and shown.has("operations")
-    options.press(shown, "o")
+    options.on_key(shown, "o")
     assert not shown.timing and not shown.has("operations")
 
 
 def test_what_has_no_room_is_counted() -> None:
-    assert fitting(["a", "b", "c"], 80, 3) == ["a", "b", "c"]
-    assert fitting(["a", "b" * 100, "c", "d"], 80, 4) == ["a", "b" * 100, "... 2 more lines: `crm_mon -1` shows all"]
-    assert fitting([f"\033[31m{'a' * 80}\033[0m"], 80, 1) == [f"\033[31m{'a' * 80}\033[0m"]
+    assert truncate_to_screen(["a", "b", "c"], 80, 3) == ["a", "b", "c"]
+    assert truncate_to_screen(["a", "b" * 100, "c", "d"], 80, 4) == [
+        "a",
+        "b" * 100,
+        "... 2 more lines: `crm_mon -1` shows all",
+    ]
+    assert truncate_to_screen([f"\033[31m{'a' * 80}\033[0m"], 80, 1) == [f"\033[31m{'a' * 80}\033[0m"]
 
 
 class Terminal:

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import COMMANDS, captured
+from quorate.tools.invocation import COMMANDS, capturing_invocation
 
 from .commands_helpers import CIB, Shell
 
@@ -337,7 +337,7 @@ def test_crm_shadow_exits_with_the_code_of_each_step(shell: Shell, tmp_path: Pat
         (["-C", "s1", "-f"], 105),
         (["-c", "../evil"], 64),
     ):
-        call, _, err = captured("crm_shadow", *args, environ=environ)
+        call, _, err = capturing_invocation("crm_shadow", *args, environ=environ)
         assert pacemaker_commands.execute(call) == code, err.getvalue()
 
 

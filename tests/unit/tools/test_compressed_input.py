@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 from .fake_manager import CIB
 
@@ -21,7 +21,7 @@ def saved(tmp_path: Path) -> Path:
 
 
 def run(path: Path, *words: str) -> tuple[int, str, str]:
-    call, out, err = captured(words[0], *words[1:], environ={"CIB_file": str(path)})
+    call, out, err = capturing_invocation(words[0], *words[1:], environ={"CIB_file": str(path)})
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 

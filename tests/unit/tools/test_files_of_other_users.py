@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from quorate.analysis.drill.trial import ProbingClient
-from quorate.host.update.packages import TaskFailed, UpdatePrograms, manager_of
+from quorate.host.update.packages import TaskFailed, UpdatePrograms, detect_package_manager
 from quorate.tools.commands import agent_actions
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import write_private
-from quorate.tools.shell.agents import AgentBook
+from quorate.tools.shell.agents import AgentRegistry
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 
@@ -31,7 +31,7 @@ def script(tmp_path: Path) -> Path:
 @pytest.mark.parametrize("before", [(), ("/bin/sh",), ("timeout", "5")])
 def test_an_update_does_not_run_the_script_of_a_user(script: Path, tmp_path: Path, before: tuple[str, ...]) -> None:
     programs, words = UpdatePrograms(tmp_path / "log", 60), (*before, str(script))
-    for step in (manager_of(programs, words).survey, lambda: programs.run(words)):
+    for step in (detect_package_manager(programs, words).survey, lambda: programs.run(words)):
         with pytest.raises(TaskFailed, match=f"belongs to the user {USER}"):
             step()
     assert not (tmp_path / "ran").exists()
@@ -51,7 +51,7 @@ def test_an_interpreter_that_env_finds_is_examined(
 
 
 def test_a_drill_does_not_measure_with_the_script_of_a_user(script: Path, tmp_path: Path) -> None:
-    assert not ProbingClient((), (), str(script))._is_answered()
+    assert not ProbingClient((), (), str(script))._probe()
     assert not (tmp_path / "ran").exists()
 
 
@@ -88,9 +88,9 @@ def ocf_environ(script: Path, tmp_path: Path) -> dict[str, str]:
 
 
 def test_the_shell_says_why_it_did_not_ask_the_agent_of_a_user(ocf_environ: dict[str, str]) -> None:
-    book = AgentBook(ocf_environ)
+    book = AgentRegistry(ocf_environ)
     assert book.metadata("ocf:vendor:App") is None
-    assert f"App belongs to the user {USER}" in book.missing("ocf:vendor:App")
+    assert f"App belongs to the user {USER}" in book.explain_missing_metadata("ocf:vendor:App")
 
 
 def test_a_validation_does_not_run_the_agent_of_a_user(ocf_environ: dict[str, str], tmp_path: Path) -> None:

@@ -12,7 +12,7 @@ from quorate.model.cib import Cib
 from quorate.model.zones import UTC, LocalTime
 from quorate.tools.monitor.headlines import headlines
 from quorate.tools.monitor.status import build
-from quorate.tools.monitor.text import simple
+from quorate.tools.monitor.text import format_simple_status
 from tests.unit.core.doctor.states import AT, NOW
 from tests.unit.core.doctor.verdict_helpers import MATRIX
 from tests.unit.tools.monitor.monitor_helpers import run
@@ -76,7 +76,7 @@ def test_monitoring_is_warned_of_what_is_down_and_not_of_a_node_in_standby() -> 
     ):
         state, more, _ = MATRIX[name]
         status = build(state.cib.root, LocalTime(NOW, UTC), reply=state.reply(**more))
-        assert status.headlines and simple(status).startswith(line)
+        assert status.headlines and format_simple_status(status).startswith(line)
 
 
 def test_both_commands_begin_with_it(tmp_path: Path) -> None:

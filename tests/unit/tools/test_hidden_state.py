@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from quorate.cli.explain_resource import explain
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.monitor.monitor_helpers import run as crm_mon
 
 from .fake_manager import FakeManager
@@ -37,12 +37,12 @@ def place(manager: FakeManager) -> Path:
     "args", [("--locate", "-r", "web"), ("--list",), ("--why", "-r", "web"), ("--restart", "-r", "web")]
 )
 def test_crm_resource_does_not_answer(place: Path, args: tuple[str, ...]) -> None:
-    call, out, err = captured("crm_resource", *args, environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
+    call, out, err = capturing_invocation("crm_resource", *args, environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
     assert pacemaker_commands.execute(call) == 4 and out.getvalue() == "" and TOLD in err.getvalue()
 
 
 def test_parameters_can_be_read_all_the_same(place: Path) -> None:
-    call, out, err = captured(
+    call, out, err = capturing_invocation(
         "crm_resource", "-r", "web", "--query-xml", environ={"QUORATE_RUN": str(place), "TZ": "UTC"}
     )
     assert pacemaker_commands.execute(call) == 0 and 'id="web"' in out.getvalue(), err.getvalue()
@@ -62,6 +62,6 @@ def test_explain_does_not_say_that_it_is_stopped(place: Path) -> None:
 def test_a_node_that_has_not_joined_yet_hides_nothing(manager: FakeManager, place: Path) -> None:
     """A script asks right after the start, as root."""
     manager.is_joined = False
-    call, out, err = captured("crm_resource", "--list", environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
+    call, out, err = capturing_invocation("crm_resource", "--list", environ={"QUORATE_RUN": str(place), "TZ": "UTC"})
     assert pacemaker_commands.execute(call) == 0 and "web" in out.getvalue() and TOLD not in err.getvalue()
     assert TOLD not in CliRunner(env={"QUORATE_RUN": str(place)}).invoke(explain, ["web"]).output

@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.core.scheduler import unpack
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.build import primitive
 
 NAMES = {"web": "vip srv shared tpl bare", "c1": "p1", "c2": "p2", "cg": "m1 m2", "b": "bp"}
@@ -49,7 +49,7 @@ def cib(tmp_path: Path) -> Path:
 
 
 def run(cib: Path, name: str, *args: str) -> tuple[int, str, str]:
-    call, out, err = captured(name, *args, environ={"CIB_file": str(cib)})
+    call, out, err = capturing_invocation(name, *args, environ={"CIB_file": str(cib)})
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 

@@ -25,9 +25,9 @@ def test_no_more_is_read_than_the_bound(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(invocation, "INPUT_BYTES_MAX", 1000)
     file = Counted(bytes(5000))
     with pytest.raises(OSError, match="x is larger than"):
-        invocation.bounded(file, "x")
+        invocation.read_bounded(file, "x")
     assert file.taken == 1001
-    assert invocation.bounded(Counted(bytes(1000)), "x") == bytes(1000)
+    assert invocation.read_bounded(Counted(bytes(1000)), "x") == bytes(1000)
 
 
 def test_a_configuration_file_has_the_same_bound(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.shell.shells import CIB
 
 
@@ -29,12 +29,12 @@ def test_what_is_saved_is_utf8_in_every_locale(words: tuple[str, ...], tmp_path:
 
 def test_a_refused_command_names_what_nobody_can_see(tmp_path: Path):
     (tmp_path / "cib.xml").write_text(CIB)
-    call, _, err = captured(
+    call, _, err = capturing_invocation(
         "crm_resource", "--resource\u00a0a", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
     assert pacemaker_commands.execute(call) != 0
     assert "nobody can see no-break space (U+00A0) in the arguments" in err.getvalue()
-    call, _, err = captured(
+    call, _, err = capturing_invocation(
         "crm_resource", "--resource", "ü", "--locate", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
     assert pacemaker_commands.execute(call) != 0 and "nobody can see" not in err.getvalue()
@@ -45,10 +45,10 @@ def test_xml_with_invisible_characters_is_named(tmp_path: Path):
     (tmp_path / "cib.xml").write_text(
         CIB.replace("</configuration>", f"<rsc_defaults>{pair}</rsc_defaults></configuration>")
     )
-    call, _, err = captured("crm_verify", "-V", "--xml-file", "cib.xml", cwd=str(tmp_path))
+    call, _, err = capturing_invocation("crm_verify", "-V", "--xml-file", "cib.xml", cwd=str(tmp_path))
     pacemaker_commands.execute(call)
     assert "r1: nobody can see zero width space (U+200B) in the value of is-managed" in err.getvalue()
-    call, _, err = captured(
+    call, _, err = capturing_invocation(
         "cibadmin", "-M", "-X", "<nvpair\u00a0id='r1'/>", environ={"CIB_file": str(tmp_path / "cib.xml")}
     )
     assert pacemaker_commands.execute(call) == 78 and "nobody can see no-break space (U+00A0) in it" in err.getvalue()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.masks import CHARACTERS_MAX, typed
+from quorate.tools.masks import CHARACTERS_MAX, mask_command_line
 
 
 @pytest.mark.parametrize(
@@ -29,10 +29,10 @@ from quorate.tools.masks import CHARACTERS_MAX, typed
 )
 def test_it_says_what_was_done_and_no_secret(words: str, kept: str | None) -> None:
     name, *args = words.split("|")
-    text = typed(name, args)
+    text = mask_command_line(name, args)
     assert "hush" not in text
     assert kept is None or text == kept
 
 
 def test_a_long_command_line_is_cut() -> None:
-    assert len(typed("crm", ["x" * 10_000])) == CHARACTERS_MAX
+    assert len(mask_command_line("crm", ["x" * 10_000])) == CHARACTERS_MAX

@@ -11,11 +11,11 @@ from quorate.model import entries
 from quorate.model.settings import Settings, effect
 from quorate.model.settings.agreed import Agreed
 from quorate.model.words import in_words
-from quorate.tools.apply.settings import following
+from quorate.tools.apply.settings import next_settings
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import book
 from quorate.tools.history.incidents import entries as incident_entries
-from quorate.tools.masks import Masks, typed
+from quorate.tools.masks import Masks, mask_command_line
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_a_secret_in_a_url_is_masked(form: str, secret: str) -> None:
     assert shown.replace("&", "&amp;").encode() in Masks().xml(
         f'<recipient value="{url.replace("&", "&amp;")}"/>'.encode()
     )
-    assert secret not in typed("crm", ["configure", "alert", "a", "/bin/true", "to", url])
+    assert secret not in mask_command_line("crm", ["configure", "alert", "a", "/bin/true", "to", url])
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
     change = entries.Change(
         request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger")
     )
-    entry = book._authored(entries.encode_change(change), entries.Position(1, 1), 1)
+    entry = book._change_entry(entries.encode_change(change), entries.Position(1, 1), 1)
     assert entry.command == command.format("******")
 
 
@@ -69,17 +69,20 @@ def test_an_incident_masks_a_command_that_an_earlier_release_recorded() -> None:
     change = entries.Change(
         request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"<a/>", command=command.format("tiger")
     )
-    assert [fact.why for fact in incident_entries._of_change(1, change, {})] == [command.format("******")]
+    assert [fact.why for fact in incident_entries._change_facts(1, change, {})] == [command.format("******")]
 
 
 def test_an_incident_masks_the_url_in_an_attribute() -> None:
-    told = incident_entries._told("source", "https://anna:tiger@example.org/")
+    told = incident_entries._format_attribute("source", "https://anna:tiger@example.org/")
     assert "https://anna:******@example.org/" in told
 
 
 @pytest.mark.parametrize("password", ["mysecret=1x", "password1=", "tiger-token=="])
 def test_a_recorded_command_has_no_part_of_a_password_with_an_equals_sign(password: str) -> None:
-    assert typed("crm", ["to", f"https://anna:{password}@example.org/"]) == "crm to https://anna:******@example.org/"
+    assert (
+        mask_command_line("crm", ["to", f"https://anna:{password}@example.org/"])
+        == "crm to https://anna:******@example.org/"
+    )
 
 
 def test_the_log_has_no_password_of_a_url(tmp_path: Path) -> None:
@@ -101,13 +104,15 @@ def settings_with(url: str) -> Settings:
 
 
 def test_the_masked_url_of_an_arbiter_keeps_its_secret_or_is_refused() -> None:
-    present = Agreed.of(settings_with("https://anna:tiger@example.org"))
-    assert following(present, settings_with("https://anna:******@example.org"), ()) is None
+    present = Agreed.from_settings(settings_with("https://anna:tiger@example.org"))
+    assert next_settings(present, settings_with("https://anna:******@example.org"), ()) is None
     with pytest.raises(CommandFailed, match="give the whole URL"):
-        following(present, settings_with("https://anna:******@example.net"), ())
+        next_settings(present, settings_with("https://anna:******@example.net"), ())
 
 
 def test_the_plan_of_an_arbiter_has_no_password() -> None:
-    before, after = (Agreed.of(settings_with(f"https://anna:tiger@{host}")) for host in ("example.org", "example.net"))
-    plan = " ".join(map(in_words, effect._arbiters(before, after)))
+    before, after = (
+        Agreed.from_settings(settings_with(f"https://anna:tiger@{host}")) for host in ("example.org", "example.net")
+    )
+    plan = " ".join(map(in_words, effect._describe_arbiters(before, after)))
     assert "https://anna:******@example.net" in plan and "tiger" not in plan

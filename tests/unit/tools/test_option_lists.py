@@ -6,7 +6,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 LISTS = (
     ("crm_attribute", "cluster", "cluster-options", "stonith-enabled"),
@@ -16,7 +16,7 @@ LISTS = (
 
 
 def listed(command: str, *args: str) -> str:
-    call, out, err = captured(command, *args)
+    call, out, err = capturing_invocation(command, *args)
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     return out.getvalue()
 
@@ -65,7 +65,7 @@ def test_advanced_options_are_told_when_asked_for() -> None:
 
 @pytest.mark.parametrize(("command", "allowed"), [("crm_attribute", "cluster"), ("crm_resource", "primitive, fencing")])
 def test_another_list_is_refused(command: str, allowed: str) -> None:
-    call, out, err = captured(command, "--list-options=nodes")
+    call, out, err = capturing_invocation(command, "--list-options=nodes")
     assert pacemaker_commands.execute(call) == 64
     assert f"Allowed values: {allowed}" in err.getvalue()
     assert not out.getvalue()

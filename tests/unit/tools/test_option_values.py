@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.model.cib import Cib, options_at
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.pacemaker_commands.crm_verify import findings
 
@@ -16,7 +16,7 @@ from .fake_manager import FakeManager
 
 
 def attribute(path: Path, name: str, value: str) -> tuple[int, str]:
-    call, _, err = captured(
+    call, _, err = capturing_invocation(
         "crm_attribute", "-t", "crm_config", "-n", name, "-v", value, environ={"CIB_file": str(path)}
     )
     return execute(call), err.getvalue()
@@ -72,7 +72,7 @@ def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
     resources = a_with("is-managed", "ture")
     with FakeManager(str(tmp_path)) as manager:
         manager.cib = Cib.parse(two_nodes(resources, options=option("no-quorum-policy", "frezee")).encode())
-        call, out, _ = captured("crm_mon", "-1", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
+        call, out, _ = capturing_invocation("crm_mon", "-1", environ={"QUORATE_RUN": str(tmp_path), "TZ": "UTC"})
         assert execute(call) == 0
     shown = [
         line for line in out.getvalue().splitlines() if "NOT A VALID VALUE" in line
@@ -91,13 +91,17 @@ def test_crm_mon_says_it_on_top(tmp_path: Path) -> None:
     ],
 )
 def test_the_shell_prints_an_option_with_its_default(path: Path, words: str, told: str) -> None:
-    call, out, _ = captured("crm", "configure", "get-property", *words.split(), environ={"CIB_file": str(path)})
+    call, out, _ = capturing_invocation(
+        "crm", "configure", "get-property", *words.split(), environ={"CIB_file": str(path)}
+    )
     assert execute(call) == 0 and out.getvalue() == f"{told}\n"
 
 
 def test_the_shell_refuses_a_misspelt_option(path: Path) -> None:
     before = path.read_bytes()
-    call, _, err = captured("crm", "configure", "property", "no-quorum-policy=frezee", environ={"CIB_file": str(path)})
+    call, _, err = capturing_invocation(
+        "crm", "configure", "property", "no-quorum-policy=frezee", environ={"CIB_file": str(path)}
+    )
     assert execute(call) == 1 and "no-quorum-policy='frezee': must be one of stop" in err.getvalue()
     assert path.read_bytes() == before
 
@@ -106,10 +110,14 @@ def test_a_misspelt_meta_attribute_is_set_and_told(path: Path) -> None:
     """As Pacemaker's commands take it; what it counts as is said at once."""
     told = "resource a: is-managed='ture': must be true or false; it counts as false"
     environ = {"CIB_file": str(path)}
-    call, _, err = captured("crm_resource", "-r", "a", "--meta", "-p", "is-managed", "-v", "ture", environ=environ)
+    call, _, err = capturing_invocation(
+        "crm_resource", "-r", "a", "--meta", "-p", "is-managed", "-v", "ture", environ=environ
+    )
     assert execute(call) == 0 and told in err.getvalue()
     assert told in findings(path.read_bytes(), 0)[1]
-    call, out, err = captured("crm", "configure", "clone", "c", "a", "meta", "interleave=yse", environ=environ)
+    call, out, err = capturing_invocation(
+        "crm", "configure", "clone", "c", "a", "meta", "interleave=yse", environ=environ
+    )
     execute(call)
     assert "resource c: interleave='yse': must be true or false; it counts as false" in out.getvalue() + err.getvalue()
 
@@ -142,6 +150,6 @@ def test_a_misspelt_option_gets_a_suggestion(path: Path) -> None:
     ],
 )
 def test_what_counts_otherwise_than_it_looks_is_told_by_each_command(path: Path, words: str, told: str) -> None:
-    call, _, err = captured(*words.split(), environ={"CIB_file": str(path)})
+    call, _, err = capturing_invocation(*words.split(), environ={"CIB_file": str(path)})
     assert execute(call) == 0 and told in err.getvalue()
     assert bool(err.getvalue()) == bool(told)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">
 <configuration><crm_config/><nodes><node id="1" uname="node1"/><node id="2" uname="node2"/></nodes>
@@ -19,7 +19,7 @@ def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path:
     path.write_text(CIB % "")
     with open(path) as reader:
         for word in ("a-long-value-that-is-cut-off-again", "b"):
-            call, out, err = captured(
+            call, out, err = capturing_invocation(
                 "crm_attribute",
                 "-n",
                 "cluster-name",
@@ -39,7 +39,7 @@ def test_a_file_is_changed_in_place_so_that_an_open_descriptor_sees_it(tmp_path:
 def test_a_configuration_alone_does_not_make_nodes_unclean(tmp_path: Path) -> None:
     """crmsh checks what it is about to commit without the status."""
     for status, code, said in (("", 0, ""), ("<status/>", 78, "node1 is unclean")):
-        call, out, err = captured(
+        call, out, err = capturing_invocation(
             "crm_verify", "--verbose", "-p", environ={"TZ": "UTC"}, stdin=(CIB % status).encode(), cwd=str(tmp_path)
         )
         assert pacemaker_commands.execute(call) == code, (out.getvalue(), err.getvalue())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from quorate.core.access.visible import reduced
+from quorate.core.access.visible import filter_status
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import CibChange, NodePromise, StatusQuery, StatusReply
 from quorate.model.promises import Promise
@@ -53,9 +53,9 @@ def test_a_watchdog_that_is_a_fence_device_resets_an_idle_node_too() -> None:
 
 def test_quorate_status_shows_them_as_text_and_json() -> None:
     reply = StatusReply(serial=1, promises=entries(AUTOMATIC, AUTOMATIC), renewal_gap_ms=2_000)
-    assert f"\nPromise:  each node {RESET}" in overview.describe(reply)
-    assert "Promise" not in overview.describe(StatusReply(serial=1))
-    data = json.loads(overview.as_json(reply))
+    assert f"\nPromise:  each node {RESET}" in overview.format_status(reply)
+    assert "Promise" not in overview.format_status(StatusReply(serial=1))
+    data = json.loads(overview.format_json(reply))
     assert (data["promises"][0]["promise"]["off_ms"], data["renewal_gap_ms"], len(data["self_fencing"])) == (
         7_000,
         2_000,
@@ -78,7 +78,7 @@ def test_crm_mon_adds_one_line_and_leaves_its_xml_alone(tmp_path: Path) -> None:
 
 def test_a_restricted_user_learns_no_hidden_node_from_the_promises() -> None:
     reply = StatusReply(serial=1, promises=entries(AUTOMATIC))
-    assert reduced(reply, Cib.empty(), frozenset(), with_document=False).promises == ()
+    assert filter_status(reply, Cib.empty(), frozenset(), with_document=False).promises == ()
 
 
 def test_the_banner_says_whether_a_promise_replaces_fencing() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.tools.commands.retired import retired
-from quorate.tools.invocation import captured
+from quorate.tools.commands.retired import find_obsolete_settings
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from tests import build
 from tests.build import meta, op, operations, primitive
@@ -49,7 +49,7 @@ def option(name: str, value: str) -> str:
     ],
 )
 def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:
-    call, _, err = captured("crm_verify", "-V", "--xml-text", text)
+    call, _, err = capturing_invocation("crm_verify", "-V", "--xml-text", text)
     assert execute(call) == 78 and said in err.getvalue()
 
 
@@ -65,11 +65,11 @@ def test_it_is_told_with_the_peers_code(text: str, said: str) -> None:
     ],
 )
 def test_what_is_right_or_was_so_then_is_not(text: str) -> None:
-    assert list(retired(etree.fromstring(text))) == []
+    assert list(find_obsolete_settings(etree.fromstring(text))) == []
 
 
 def test_a_promotable_clone_may_be_told_to_promote() -> None:
     told = meta("a", target_role="Promoted")
     clone = f'<clone id="c">{meta("c", promotable="true")}{primitive("a", told)}</clone>'
     text = one_node().replace(primitive("a"), clone, 1)
-    assert "Promoted" in text and list(retired(etree.fromstring(text))) == []
+    assert "Promoted" in text and list(find_obsolete_settings(etree.fromstring(text))) == []

@@ -7,7 +7,7 @@ import threading
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.backends.searching import limited
+from quorate.tools.backends.searching import run_with_timeout
 from quorate.tools.failure import CommandFailed
 
 
@@ -28,9 +28,9 @@ def test_the_tool_server_gives_them_a_process(args: list[str], is_long: bool) ->
 def test_a_search_ends_with_its_time() -> None:
     done = threading.Event()
     with pytest.raises(CommandFailed) as failure:
-        limited(done.wait, 0.05)
+        run_with_timeout(done.wait, 0.05)
     done.set()
     assert failure.value.code == 124 and "within 0.05 s" in failure.value.message
-    assert limited(lambda: 3) == 3
+    assert run_with_timeout(lambda: 3) == 3
     with pytest.raises(ZeroDivisionError):
-        limited(lambda: 1 // 0)
+        run_with_timeout(lambda: 1 // 0)

@@ -430,7 +430,7 @@ def server_with_aside(tmp_path: Path) -> Iterator[Server]:
     instance = Server(
         str(tmp_path), run_call, lambda call: False, allowed=lambda uid: True, long=lambda call: "--long" in call.args
     )
-    instance.use_pool(WorkerPool.begin(instance.answer_aside))
+    instance.use_pool(WorkerPool.start(instance.answer_in_worker))
     instance.listen()
     thread = threading.Thread(target=instance.serve, daemon=True)
     thread.start()

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 STATUS = """<status><node_state id="1" uname="node1" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="1">
 <lrm_resources><lrm_resource id="r1" type="Dummy" class="ocf" provider="test"><lrm_rsc_op id="r1_last_0" operation_key="r1_start_0"
@@ -56,7 +56,7 @@ class Place:
             "QUORATE_CONFIG": str(self.path / "quorate.toml"),
             "PATH": os.environ["PATH"],
         }
-        call, out, err = captured("crm", *words, environ=environ, stdin=stdin, cwd=str(self.path))
+        call, out, err = capturing_invocation("crm", *words, environ=environ, stdin=stdin, cwd=str(self.path))
         return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 

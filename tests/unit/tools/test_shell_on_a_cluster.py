@@ -9,7 +9,7 @@ import pytest
 
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.shell.configuration import StagedCib
 from tests.unit.tools.shell.shells import install_agents
 
@@ -34,7 +34,7 @@ def crm(manager: FakeManager, *words: str, stdin: bytes = b"", at_terminal: bool
     if not agents.exists():
         install_agents(agents)
     environ = {"QUORATE_RUN": manager.directory, "OCF_ROOT": str(agents)}
-    call, out, err = captured("crm", *words, environ=environ, stdin=stdin)
+    call, out, err = capturing_invocation("crm", *words, environ=environ, stdin=stdin)
     call.interactive = call.stdin_is_tty = at_terminal
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.shell.levels import cluster
 
 from .fake_manager import FakeManager
@@ -40,7 +40,7 @@ def typed(monkeypatch: pytest.MonkeyPatch) -> list[list[str]]:
 
 
 def crm(manager: FakeManager, line: str, *, command: str = "crm") -> tuple[int, str, str]:
-    call, out, err = captured(command, *line.split(), environ={"QUORATE_RUN": manager.directory})
+    call, out, err = capturing_invocation(command, *line.split(), environ={"QUORATE_RUN": manager.directory})
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 

@@ -14,7 +14,7 @@ from quorate.cli.stop import stop
 from quorate.model.messages import protocol
 from quorate.model.store.won import Won
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.core.doctor.clusters import SETTINGS
 from tests.unit.host.arbiters.answering import Service
 
@@ -60,7 +60,7 @@ def manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Manager
 
 def run(manager: Manager, *words: str, answer: str | None = None) -> tuple[int, str, str]:
     environ = {"QUORATE_RUN": manager.directory, "QUORATE_CONFIG": f"{manager.directory}/quorate.toml"}
-    call, out, err = captured(words[0], *words[1:], environ=environ)
+    call, out, err = capturing_invocation(words[0], *words[1:], environ=environ)
     call.interactive = call.stdin_is_tty = answer is not None
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 

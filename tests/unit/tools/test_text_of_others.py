@@ -17,13 +17,13 @@ from lxml import etree
 
 from quorate.cli.arbiters import describe
 from quorate.cli.wrapper import carry_out
-from quorate.model.harmless import UNSEEN, at_terminal, harmless, in_xml, one_line
+from quorate.model.harmless import UNSEEN, escape_for_terminal, escape_lines, escape_xml, one_line
 from quorate.model.messages import protocol
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text
 from quorate.tools.history.book import Entry
-from quorate.tools.invocation import Terminal, captured
+from quorate.tools.invocation import Terminal, capturing_invocation
 from tests.unit.tools.monitor.monitor_helpers import history, lrm, state, two_nodes
 
 from .fake_manager import FakeManager
@@ -105,7 +105,7 @@ def file(tmp_path: Path) -> Path:
 
 def shown(file: Path, command: str, *, at_a_terminal: bool = False) -> tuple[str, str]:
     name, *args = shlex.split(command.format(file=file))
-    call, out, err = captured(name, *args, environ={"CIB_file": str(file), "USER": "root"})
+    call, out, err = capturing_invocation(name, *args, environ={"CIB_file": str(file), "USER": "root"})
     if at_a_terminal:
         call.out_is_tty, call.out = True, Terminal(out)
     pacemaker_commands.execute(call)
@@ -211,7 +211,7 @@ def test_what_a_manager_tells_forges_nothing(tmp_path: Path) -> None:
             "crm cluster health",
         ):
             name, *args = command.split()
-            call, out, err = captured(name, *args, environ={"QUORATE_RUN": str(tmp_path), "USER": "root"})
+            call, out, err = capturing_invocation(name, *args, environ={"QUORATE_RUN": str(tmp_path), "USER": "root"})
             pacemaker_commands.execute(call)
             assert "x\\n" in out.getvalue(), command
             assert not forges(out.getvalue())
@@ -251,12 +251,12 @@ def test_what_an_arbiter_says_is_one_line() -> None:
 
 def test_a_report_in_the_log_is_one_line() -> None:
     for code in ("agent-failed", "unknown-code"):
-        assert not forges(sentence(code, {"resource": "web", "reason": HOSTILE, "error": HOSTILE}))
+        assert not forges(format_report(code, {"resource": "web", "reason": HOSTILE, "error": HOSTILE}))
 
 
 def test_the_history_shows_who_changed_what_in_one_line() -> None:
     entry = Entry(number="1", at=0, node="n1", user=HOSTILE, command=HOSTILE)
-    assert one_line(history_text.head(entry)).count("\n") == 0
+    assert one_line(history_text.format_heading(entry)).count("\n") == 0
 
 
 def streams() -> Iterator[tuple[bool, io.TextIOWrapper]]:
@@ -285,6 +285,6 @@ def test_every_subcommand_of_quorate_writes_to_a_stream_that_looks(monkeypatch: 
 def test_what_is_written_out() -> None:
     assert one_line("Grüße, 東京, שלום\tü") == "Grüße, 東京, שלום\tü"
     assert one_line("a\nb\rc\x1b[2J\x9b\u202e") == r"a\nb\rc\x1b[2J\x9b\u202e"
-    assert harmless("a\n\x00b") == "a\n\\x00b"
-    assert at_terminal("\x1b[1;31mred\x1b[0m \x1b[2J\x1b[8m") == "\x1b[1;31mred\x1b[0m \\x1b[2J\\x1b[8m"
-    assert in_xml('<a b="\x85\u202e"/>') == '<a b="&#x85;&#x202E;"/>'
+    assert escape_lines("a\n\x00b") == "a\n\\x00b"
+    assert escape_for_terminal("\x1b[1;31mred\x1b[0m \x1b[2J\x1b[8m") == "\x1b[1;31mred\x1b[0m \\x1b[2J\\x1b[8m"
+    assert escape_xml('<a b="\x85\u202e"/>') == '<a b="&#x85;&#x202E;"/>'

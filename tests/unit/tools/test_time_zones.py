@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import Invocation, captured
+from quorate.tools.invocation import Invocation, capturing_invocation
 from quorate.tools.server import Server
 from quorate.tools.workers import WorkerPool
 from tests import REPO_ROOT
@@ -34,7 +34,7 @@ def directory(tmp_path: Path) -> Path:
 
 
 def run(file: Path, zone: str, *words: str) -> tuple[int, str]:
-    call, out, err = captured(*words, environ={"TZ": zone, "CIB_file": str(file)}, cwd=str(file.parent))
+    call, out, err = capturing_invocation(*words, environ={"TZ": zone, "CIB_file": str(file)}, cwd=str(file.parent))
     return pacemaker_commands.execute(call), out.getvalue() + err.getvalue()
 
 
@@ -88,7 +88,7 @@ def test_the_tool_server_shows_times_in_the_callers_zone(tmp_path: Path) -> None
         return 0
 
     server = Server(str(tmp_path), show, lambda call: False, allowed=lambda uid: True)
-    server.use_pool(WorkerPool.begin(server.answer_aside))
+    server.use_pool(WorkerPool.start(server.answer_in_worker))
     server.listen()
     thread = threading.Thread(target=server.serve, daemon=True)
     thread.start()

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 STATUS = """<cib admin_epoch="0" epoch="1" num_updates="0"><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes><resources>
 <primitive id="web" class="ocf" provider="heartbeat" type="Dummy"/></resources><constraints/></configuration><status>
@@ -40,6 +40,6 @@ COMMANDS = (
 def test_a_time_beyond_the_calendar_is_shown_as_its_end(tmp_path: Path, command: str, number: str) -> None:
     file = tmp_path / "cib.xml"
     file.write_text(STATUS.format(number))
-    call, out, err = captured(*command.split(), environ={"CIB_file": str(file), "USER": "root"})
+    call, out, err = capturing_invocation(*command.split(), environ={"CIB_file": str(file), "USER": "root"})
     code = pacemaker_commands.execute(call)
     assert (code, err.getvalue()) == (0, "") and out.getvalue()

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from quorate.core.readiness import lacks, questions
+from quorate.core.readiness import find_problems, follow_up_questions
 from quorate.model.cib import Cib
 from quorate.model.messages.courier import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
@@ -21,19 +21,19 @@ from quorate.model.words import in_words
 from quorate.tools import drills
 from quorate.tools.peer_requests import ask_peers
 
-from .services import DrilledService, services
+from .services import DrilledService, find_services
 
-LOOK_SECONDS = 300.0
-AGAIN_SECONDS = 60.0
+INSPECT_TIMEOUT_S = 300.0
+FOLLOW_UP_TIMEOUT_S = 60.0
 KEPT_MAX = 50  # problems that are stored per service
-ON_ANOTHER = "drill.on-other-node"
+ON_OTHER_NODE = "drill.on-other-node"
 
 
 def _now() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-class Checked(msgspec.Struct, frozen=True, kw_only=True):
+class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a readiness check."""
 
     services: tuple[DrilledService, ...]
@@ -45,43 +45,47 @@ class Checked(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()  # what can never be compared, because it is on a disk that another node has
     ports: tuple[int, ...] = ()  # the TCP ports on which the services listen
 
-    def of(self, service: DrilledService, node: str | None = None) -> tuple[Lack, ...]:
+    def problems_of(self, service: DrilledService, node: str | None = None) -> tuple[Lack, ...]:
         """Return the problems that affect a service, optionally only on one node."""
         parts = {*service.parts}
-        return tuple(each for each in self.lacks if parts & {*each.services} and (node is None or each.node == node))
+        return tuple(lack for lack in self.lacks if parts & {*lack.services} and (node is None or lack.node == node))
 
 
-def check(environ: Mapping[str, str], status: StatusReply, cib: Cib, wanted: tuple[str, ...] = ()) -> Checked:
+def check(
+    environ: Mapping[str, str], status: StatusReply, cib: Cib, service_names: tuple[str, ...] = ()
+) -> CheckResult:
     """Ask the nodes whether they could start the services. Raises CommandFailed."""
-    began, now = _now(), int(time.time())
-    found = services(cib, now, wanted)
-    up = [node for node in status.nodes if node.manager and node.synced]
-    unseen = [f"{node.name}: its release is too old to answer; upgrade it" for node in up if not node.knows_drills]
-    unseen += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in up]
-    nodes = tuple(node.name for node in up if node.knows_drills)
-    parts = tuple(dict.fromkeys(part for service in found for part in service.parts))
+    started_at, now = _now(), int(time.time())
+    selected = find_services(cib, now, service_names)
+    online = [node for node in status.nodes if node.manager and node.synced]
+    unseen = [f"{node.name}: its release is too old to answer; upgrade it" for node in online if not node.knows_drills]
+    unseen += [f"{node.name}: it is not in the cluster" for node in status.nodes if node not in online]
+    nodes = tuple(node.name for node in online if node.knows_drills)
+    parts = tuple(dict.fromkeys(part for service in selected for part in service.parts))
     salt = os.urandom(32)
     answers = (
-        _asked(environ, {node: CouldStart(services=parts, salt=salt) for node in nodes}, LOOK_SECONDS, unseen)
+        _ask_nodes(environ, {node: CouldStart(services=parts, salt=salt) for node in nodes}, INSPECT_TIMEOUT_S, unseen)
         if parts
         else {}
     )
-    answers = {node: _only(answer, found) for node, answer in answers.items()}
-    again = {node: CouldStart(services=(), salt=salt, also=paths) for node, paths in questions(answers).items()}
-    details = _asked(environ, again, AGAIN_SECONDS, unseen)
+    answers = {node: _without_banned(answer, selected) for node, answer in answers.items()}
+    follow_ups = {
+        node: CouldStart(services=(), salt=salt, also=paths) for node, paths in follow_up_questions(answers).items()
+    }
+    details = _ask_nodes(environ, follow_ups, FOLLOW_UP_TIMEOUT_S, unseen)
     notes: list[str] = []
     for node, answer in answers.items():
-        for said in dict.fromkeys(said for told in answer.services.values() for said in told.unseen):
-            names = ", ".join(name for name, told in answer.services.items() if said in told.unseen)
-            is_elsewhere = isinstance(said, Sentence) and said.code == ON_ANOTHER
-            (notes if is_elsewhere else unseen).append(f"{node}, {names}: {in_words(said)}")
-    return Checked(
-        services=found,
+        for message in dict.fromkeys(message for report in answer.services.values() for message in report.unseen):
+            names = ", ".join(name for name, report in answer.services.items() if message in report.unseen)
+            is_elsewhere = isinstance(message, Sentence) and message.code == ON_OTHER_NODE
+            (notes if is_elsewhere else unseen).append(f"{node}, {names}: {in_words(message)}")
+    return CheckResult(
+        services=selected,
         nodes=tuple(answers),
-        lacks=lacks(answers, details, now),
+        lacks=find_problems(answers, details, now),
         unseen=tuple(unseen),
         at=now,
-        took_s=_now() - began,
+        took_s=_now() - started_at,
         ports=tuple(dict.fromkeys(_ports(answers))),
         notes=tuple(notes),
     )
@@ -89,80 +93,80 @@ def check(environ: Mapping[str, str], status: StatusReply, cib: Cib, wanted: tup
 
 def _ports(answers: Mapping[str, Readiness]) -> Iterator[int]:
     for answer in answers.values():
-        for told in answer.services.values():
-            for fact in told.facts if told.is_active else ():
+        for report in answer.services.values():
+            for fact in report.facts if report.is_active else ():
                 protocol, _, port = fact.name.partition(" ")
                 if fact.kind == "serves" and protocol == "tcp" and not port.startswith(("127.", "::1 ")):
                     yield int(port.rpartition(" ")[2])
 
 
-def _only(answer: Readiness, found: tuple[DrilledService, ...]) -> Readiness:
+def _without_banned(answer: Readiness, selected: tuple[DrilledService, ...]) -> Readiness:
     """Return a node's reply without the services that may not run on that node."""
-    allowed = {part for service in found if answer.node in service.nodes for part in service.parts}
+    allowed = {part for service in selected if answer.node in service.nodes for part in service.parts}
     return msgspec.structs.replace(
-        answer, services={name: told for name, told in answer.services.items() if name in allowed}
+        answer, services={name: report for name, report in answer.services.items() if name in allowed}
     )
 
 
-def _asked(
-    environ: Mapping[str, str], works: Mapping[str, CouldStart], seconds: float, unseen: list[str]
+def _ask_nodes(
+    environ: Mapping[str, str], requests: Mapping[str, CouldStart], seconds: float, unseen: list[str]
 ) -> dict[str, Readiness]:
     """Send each node its request and return the replies. Identical requests are sent only once. Failures are appended
     to `unseen`.
     """
-    found: dict[str, Readiness] = {}
+    replies: dict[str, Readiness] = {}
     groups: list[tuple[CouldStart, list[str]]] = []
-    for node, work in works.items():
-        same = next((names for other, names in groups if other == work), None)
+    for node, request in requests.items():
+        same = next((names for other, names in groups if other == request), None)
         if same is None:
-            groups.append((work, [node]))
+            groups.append((request, [node]))
         else:
             same.append(node)
-    for work, names in groups:
-        outcome = ask_peers(environ, work, tuple(names), seconds=seconds)
+    for request, names in groups:
+        outcome = ask_peers(environ, request, tuple(names), seconds=seconds)
         for node, answer in outcome.answers.items():
             if answer.problem:
                 unseen.append(f"{node}: {answer.problem}")
                 continue
             try:
-                found[node] = decode_readiness(answer.data)
+                replies[node] = decode_readiness(answer.data)
             except msgspec.MsgspecError:
                 unseen.append(f"{node}: its answer is of another release")
-    return found
+    return replies
 
 
-def remember(environ: Mapping[str, str], checked: Checked) -> tuple[str, ...]:
+def store_result(environ: Mapping[str, str], result: CheckResult) -> tuple[str, ...]:
     """Store the result of a check on all nodes, for `quorate doctor`. Return the nodes that could not store it."""
     checks = tuple(
         ServiceCheck(
             service=part,
-            at=checked.at,
-            nodes=checked.nodes,
+            at=result.at,
+            nodes=result.nodes,
             lacks=tuple(
                 msgspec.structs.replace(lack, services=(part,))
-                for lack in checked.lacks
+                for lack in result.lacks
                 if part in lack.services and lack.severity == "error"
             )[:KEPT_MAX],
         )
-        for service in checked.services
+        for service in result.services
         for part in service.parts
     )
-    forgetful: dict[str, None] = {}
-    for piece in pieces(checks):
-        forgetful |= dict.fromkeys(drills.tell(environ, DrillRecord(checks=piece), checked.nodes))
-    return tuple(forgetful)
+    failed_nodes: dict[str, None] = {}
+    for piece in split_checks(checks):
+        failed_nodes |= dict.fromkeys(drills.broadcast_update(environ, DrillRecord(checks=piece), result.nodes))
+    return tuple(failed_nodes)
 
 
-def pieces(checks: tuple[ServiceCheck, ...]) -> Iterator[tuple[ServiceCheck, ...]]:
+def split_checks(checks: tuple[ServiceCheck, ...]) -> Iterator[tuple[ServiceCheck, ...]]:
     """Split the checks into batches that each fit into one group message."""
     piece: list[ServiceCheck] = []
     size = 0
     for check in checks:
-        more = len(msgspec.msgpack.encode(check))
-        if piece and size + more > PIECE_BYTES:
+        check_size = len(msgspec.msgpack.encode(check))
+        if piece and size + check_size > PIECE_BYTES:
             yield tuple(piece)
             piece, size = [], 0
         piece.append(check)
-        size += more
+        size += check_size
     if piece:
         yield tuple(piece)

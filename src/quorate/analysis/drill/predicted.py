@@ -10,9 +10,9 @@ from lxml import etree
 
 from quorate.analysis.proof.cases import Case
 from quorate.analysis.proof.inputs import Inputs
-from quorate.analysis.proof.proof import formed
+from quorate.analysis.proof.proof import form_cluster
 from quorate.analysis.proof.proved_cluster import ProvedCluster
-from quorate.analysis.proof.runs import play
+from quorate.analysis.proof.runs import simulate_case
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 
@@ -29,21 +29,23 @@ def predicted_ms(
 
     Return -1 if the scenario cannot be simulated, or `DOWN` if a primitive stays down.
     """
-    found = []
+    outages_ms = []
     for seed in SEEDS:
-        cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
+        cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
         if not is_formed:
             return -1
-        run = play(cluster, Case(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed)
+        run = simulate_case(
+            cluster, Case(said=say("proving.nothing-fails"), kind="planned", begin=begin, hits=hits), seed
+        )
         if run.problem:
             return -1
         if set(run.down) & set(service.parts):
             return DOWN
-        found.append(max((run.away_ms.get(part, 0) for part in service.parts), default=0))
-    return max(found)
+        outages_ms.append(max((run.away_ms.get(part, 0) for part in service.parts), default=0))
+    return max(outages_ms)
 
 
-def by_move(service: DrilledService, home: str, target: str) -> Callable[[ProvedCluster], None]:
+def move_step(service: DrilledService, home: str, target: str) -> Callable[[ProvedCluster], None]:
     """Return the simulator step that moves a service: a client on `home` adds a location constraint for `target`."""
     constraint = etree.Element("rsc_location", id="drill", rsc=service.id, node=target, score="INFINITY")
     if service.is_promotable:
@@ -60,12 +62,12 @@ def by_move(service: DrilledService, home: str, target: str) -> Callable[[Proved
     return begin
 
 
-def by_power(home: str, asker: str) -> Callable[[ProvedCluster], None]:
+def power_cut_step(home: str, requester: str) -> Callable[[ProvedCluster], None]:
     """Return the simulator step in which `requester` has the fence device cut the power of `home`."""
 
     def begin(cluster: ProvedCluster) -> None:
         cluster.watch.begin()
         serial, request = cluster.new_request("drill")
-        cluster.ask(asker, protocol.FenceAsked(serial=serial, request=request, target=home, action="reboot"))
+        cluster.ask(requester, protocol.FenceAsked(serial=serial, request=request, target=home, action="reboot"))
 
     return begin

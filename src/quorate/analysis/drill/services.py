@@ -15,7 +15,7 @@ from lxml import etree
 
 from quorate.core.doctor import cost_of_leaving
 from quorate.core.doctor.fencing import TEST_DAYS_MAX
-from quorate.core.doctor.next_loss import constrained
+from quorate.core.doctor.next_loss import constrained_working_set
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.working_set import Resource, Role
@@ -25,13 +25,13 @@ from quorate.model.cib.detour import detour
 from quorate.model.cib.status import find_history
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import Settings
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.values import INFINITY
 from quorate.model.words import in_words
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.setup.check import faulty_arbiters
 
-BY_HAND = "cli-"
+MANUAL_CONSTRAINT_PREFIX = "cli-"
 
 
 class DrilledService(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,54 +45,54 @@ class DrilledService(msgspec.Struct, frozen=True, kw_only=True):
     is_promotable: bool = False
 
 
-def services(cib: Cib, now: int, wanted: tuple[str, ...] = ()) -> tuple[DrilledService, ...]:
+def find_services(cib: Cib, now: int, names: tuple[str, ...] = ()) -> tuple[DrilledService, ...]:
     """Return the services of the configuration.
 
     `names` selects services by the id of a group, a clone or one of their members. If it is empty, all are returned.
     Raises CommandFailed for an unknown name.
     """
-    ws = constrained(cib, now)
+    ws = constrained_working_set(cib, now)
     tops = [
         top for top in ws.resources if not top.removed and not top.is_fencing_device and not top.is_remote_connection
     ]
-    found = []
-    known: dict[str, str] = {}
+    candidates = []
+    top_ids: dict[str, str] = {}
     for top in tops:
         parts = tuple(dict.fromkeys(part.history_id for part in primitives(top) if part.agent_class != "stonith"))
-        known |= {name: top.id for name in (top.id, *parts, *(child.id for child in top.children))}
+        top_ids |= {name: top.id for name in (top.id, *parts, *(child.id for child in top.children))}
         if parts:
-            found.append((top, parts))
-    for name in wanted:
-        if name not in known:
-            there = ", ".join(top.id for top, _ in found) or "none"
-            raise CommandFailed(Exit.NOSUCH, f"There is no service {name}; there are: {there}")
-    chosen = {known[name] for name in wanted}
+            candidates.append((top, parts))
+    for name in names:
+        if name not in top_ids:
+            available = ", ".join(top.id for top, _ in candidates) or "none"
+            raise CommandFailed(Exit.NOSUCH, f"There is no service {name}; there are: {available}")
+    selected = {top_ids[name] for name in names}
     return tuple(
         DrilledService(
             id=top.id,
             parts=parts,
-            nodes=tuple(_allowed(ws, top)),
-            active=_active(top),
+            nodes=tuple(_allowed_nodes(ws, top)),
+            active=_active_nodes(top),
             is_clone=top.clone is not None,
             is_promotable=top.promotable,
         )
-        for top, parts in found
-        if not chosen or top.id in chosen
+        for top, parts in candidates
+        if not selected or top.id in selected
     )
 
 
-def _active(top: Resource) -> tuple[str, ...]:
+def _active_nodes(top: Resource) -> tuple[str, ...]:
     """Return the nodes on which a resource runs. For a promotable clone, return those on which it is promoted."""
     parts = [part for part in primitives(top) if not top.promotable or part.role is Role.PROMOTED]
     return tuple(dict.fromkeys(node.name for part in parts for node in part.running_on))
 
 
-def place_of(cib: Cib, now: int, service: DrilledService) -> str | None:
+def current_node(cib: Cib, now: int, service: DrilledService) -> str | None:
     """Return the one node on which the whole service runs with no pending or failed action, or None if there is no such
     node now.
     """
     ws = unpack(cib.root, now)
-    top = next((each for each in ws.resources if each.id == service.id), None)
+    top = next((resource for resource in ws.resources if resource.id == service.id), None)
     parts = list(primitives(top)) if top is not None else []
     if top is not None and top.promotable:
         parts = [part for part in parts if part.role is Role.PROMOTED]
@@ -103,18 +103,18 @@ def place_of(cib: Cib, now: int, service: DrilledService) -> str | None:
     return names[0] if len(names) == 1 else None
 
 
-def passed_by(before: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
+def intermediate_node(before: Cib, cib: Cib, service: DrilledService, home: str) -> str | None:
     """Return the node that took over the whole service since the CIB `before` and has already given it back, or None.
 
     This happens if the home node reboots quickly. The history keeps only the last action, so a primitive that was
     stopped without a failure must have run on that node.
     """
-    ran = {"promote", "demote"} if service.is_promotable else {"start", "stop"}
+    operations = {"promote", "demote"} if service.is_promotable else {"start", "stop"}
     for node in (name for name in service.nodes if name != home):
-        new = [_entries(cib, node, part) - _entries(before, node, part) for part in service.parts]
-        if new and all(
-            {operation for _, operation, rc in part if rc == "0"} & ran and {rc for *_, rc in part} == {"0"}
-            for part in new
+        new_entries = [_entries(cib, node, part) - _entries(before, node, part) for part in service.parts]
+        if new_entries and all(
+            {operation for _, operation, rc in part if rc == "0"} & operations and {rc for *_, rc in part} == {"0"}
+            for part in new_entries
         ):
             return node
     return None
@@ -130,24 +130,24 @@ def _entries(cib: Cib, node: str, part: str) -> set[tuple[str, str, str]]:
     }
 
 
-def _allowed(ws: WorkingSet, top: Resource) -> Iterator[str]:
+def _allowed_nodes(ws: WorkingSet, top: Resource) -> Iterator[str]:
     """Yield the online nodes on which the configuration allows a resource to run, ignoring failures and manual bans."""
     for node in ws.ordered_nodes:
         if (
             node.online
             and not node.is_remote_or_guest
-            and not any(_is_barred(part, node.index) for part in primitives(top))
+            and not any(_is_banned(part, node.index) for part in primitives(top))
         ):
             yield node.name
 
 
-def _is_barred(part: Resource, node: int) -> bool:
-    found = (
+def _is_banned(part: Resource, node: int) -> bool:
+    bans = (
         reason
         for reason in part.reasons
         if reason.node == node and reason.score <= -INFINITY and reason.cause is Cause.LOCATION
     )
-    return any(not str(reason.subject).startswith(BY_HAND) for reason in found)
+    return any(not str(reason.subject).startswith(MANUAL_CONSTRAINT_PREFIX) for reason in bans)
 
 
 # Preconditions. A drill must never leave a service without a second node to run on, or start while something else is in
@@ -176,42 +176,51 @@ def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int)
     elif not set(service.nodes) - set(service.active):
         yield f"no other node may run {service.id}; `quorate explain {service.id}` says why"
     constraints = cib.section("constraints")
-    for each in constraints.iterchildren("rsc_location") if constraints is not None else ():
-        if each.get("id", "").startswith("cli-") and each.get("rsc") == service.id:
-            yield f"{service.id} was moved by hand, or another drill of it is going on ({each.get('id')}): crm resource clear {service.id}"
+    for location in constraints.iterchildren("rsc_location") if constraints is not None else ():
+        if location.get("id", "").startswith("cli-") and location.get("rsc") == service.id:
+            yield f"{service.id} was moved by hand, or another drill of it is going on ({location.get('id')}): crm resource clear {service.id}"
 
 
-def against_power_cut(home: str, own: str, tried: Mapping[str, Tried], now: int) -> Iterator[str]:
+def power_cut_objections(
+    home: str, local_node: str, fencings: Mapping[str, FencingAttempts], now: int
+) -> Iterator[str]:
     """Yield the reasons not to cut the power of `home`. `local_node` is the node on which the command runs."""
-    if home == own:
+    if home == local_node:
         yield f"--hard would cut the power of this node, and nobody would be left to measure: run it on another node than {home}"
-    known = tried.get(home, Tried())
-    if not known.worked_at or known.failed_at > known.worked_at:
+    attempts = fencings.get(home, FencingAttempts())
+    if not attempts.worked_at or attempts.failed_at > attempts.worked_at:
         yield f"nobody has seen {home} being fenced, so --hard could leave the service down; test it first: stonith_admin --reboot {home}"
-    elif now - known.worked_at > TEST_DAYS_MAX * _DAY:
+    elif now - attempts.worked_at > TEST_DAYS_MAX * _DAY:
         yield f"{home} was last fenced more than {TEST_DAYS_MAX} days ago; test it first: stonith_admin --reboot {home}"
 
 
 # Ask the scheduler whether the service would really fail over, taking standby, failures, bans and quorum into account.
 
 
-_SECONDS = 600  # how long the simulated location preference lasts
+_PREFERENCE_SECONDS = 600  # how long the simulated location preference lasts
 
 
-def able(service: DrilledService, home: str, cib: Cib, now: int) -> tuple[str, ...]:
+def possible_targets(service: DrilledService, home: str, cib: Cib, now: int) -> tuple[str, ...]:
     """Return the nodes to which the whole service would move if a constraint preferred them."""
-    return tuple(node for node in service.nodes if node != home and _goes_to(service, home, node, cib, now))
+    return tuple(node for node in service.nodes if node != home and _would_move_to(service, home, node, cib, now))
 
 
-def _goes_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) -> bool:
+def _would_move_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) -> bool:
     after = deepcopy(cib.root)
     constraints = after.find("configuration/constraints")
     if constraints is None:
         return False
-    way = detour(service.id, home, node, turn=now + _SECONDS, end=now + 2 * _SECONDS, promoted=service.is_promotable)
-    constraints.append(etree.fromstring(way))
+    constraint = detour(
+        service.id,
+        home,
+        node,
+        turn=now + _PREFERENCE_SECONDS,
+        end=now + 2 * _PREFERENCE_SECONDS,
+        promoted=service.is_promotable,
+    )
+    constraints.append(etree.fromstring(constraint))
     ws = schedule(after, now).working_set
-    top = next((each for each in ws.resources if each.id == service.id), None) if ws is not None else None
+    top = next((resource for resource in ws.resources if resource.id == service.id), None) if ws is not None else None
     parts = [part for part in primitives(top) if part.target_role is not Role.STOPPED] if top is not None else []
     if service.is_promotable:
         parts = [part for part in parts if part.next_role is Role.PROMOTED]
@@ -220,21 +229,21 @@ def _goes_to(service: DrilledService, home: str, node: str, cib: Cib, now: int) 
     )
 
 
-def hindrances(
+def move_objections(
     service: DrilledService, home: str, status: StatusReply, cib: Cib, now: int, settings: Settings | None
 ) -> Iterator[str]:
     """Yield the reasons why a drill could not move the service, or would harm the cluster.
 
     Pass `settings` for a power cut, which affects everything that runs on `home`. Pass None for a plain move.
     """
-    top = next((each for each in unpack(cib.root, now).resources if each.id == service.id), None)
+    top = next((resource for resource in unpack(cib.root, now).resources if resource.id == service.id), None)
     if top is not None and not all(part.managed for part in primitives(top)):
         yield f"{service.id} is not managed, so the cluster does not move it: crm resource manage {service.id}"
-    elif not able(service, home, cib, now):
+    elif not possible_targets(service, home, cib, now):
         yield f"no other node can run {service.id} at present; `quorate explain {service.id}` says why"
     elif settings is not None:
         cost = cost_of_leaving(cib, status, settings, (home,), now)
         if cost.arbiters:
             cost = cost_of_leaving(cib, status, settings, (home,), now, silent=faulty_arbiters(settings))
         if not cost.is_harmless:
-            yield f"--hard would cut the power of {home}, and {in_words(cost.said)}"
+            yield f"--hard would cut the power of {home}, and {in_words(cost.message)}"

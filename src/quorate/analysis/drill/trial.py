@@ -27,7 +27,7 @@ from quorate.tools.backends import Backend
 from quorate.tools.commands import fencing
 from quorate.tools.failure import CommandFailed
 
-from .services import DrilledService, passed_by, place_of
+from .services import DrilledService, current_node, intermediate_node
 
 # A client that measures the service's outage during a drill. It connects to the service's addresses as a real client
 # does. A refused connection can count as an answer, because it shows that the address is up. For a deeper check, the
@@ -55,12 +55,12 @@ class ProbingClient:
         self._needs_port = True
         self._lock = threading.Lock()
         self._end = threading.Event()
-        self._answered = 0.0  # when the last answer arrived
+        self._answered_at = 0.0  # when the last answer arrived
         self._is_served = False  # the last probe succeeded
         self._asked_at: float | None = None  # when the probe in flight started
-        self._usual = 0.0  # the normal duration of a probe
+        self._usual_seconds = 0.0  # the normal duration of a probe
         self._longest = 0.0
-        self._thread = threading.Thread(target=self._ask_always, daemon=True, name="client")
+        self._thread = threading.Thread(target=self._probe_loop, daemon=True, name="client")
 
     @property
     def name(self) -> str:
@@ -69,23 +69,23 @@ class ProbingClient:
             return shlex.join(self._program)
         return " ".join(f"{address}:{port}" if self._needs_port else address for address, port in self._targets)
 
-    def begin(self) -> bool:
+    def start(self) -> bool:
         """Start probing. Return False if there is nothing to probe, or if the service does not answer even now."""
         self._targets = [
-            (address, port) for address in self._addresses for port in self._ports if self._connects(address, port)
+            (address, port) for address in self._addresses for port in self._ports if self._can_connect(address, port)
         ]
         if not self._targets:
             self._needs_port = False
             self._targets = [(address, _CLOSED_PORT) for address in self._addresses]
-        began = _now()
-        if not (self._program or self._targets) or not self._is_answered():
+        started_at = _now()
+        if not (self._program or self._targets) or not self._probe():
             return False
-        self._answered, self._is_served = _now(), True
-        self._usual = self._answered - began
+        self._answered_at, self._is_served = _now(), True
+        self._usual_seconds = self._answered_at - started_at
         self._thread.start()
         return True
 
-    def mark(self) -> None:
+    def reset_longest(self) -> None:
         """Start the measurement for the next step."""
         with self._lock:
             self._longest = 0.0
@@ -99,32 +99,32 @@ class ProbingClient:
     def is_served(self, since: float = 0.0) -> bool:
         """Return whether the service answers. Answers that arrived before `since` do not count."""
         with self._lock:
-            is_late = self._asked_at is not None and _now() - self._asked_at > self._usual + ANSWER_SECONDS
-            return self._is_served and self._answered >= since and not is_late
+            is_late = self._asked_at is not None and _now() - self._asked_at > self._usual_seconds + ANSWER_SECONDS
+            return self._is_served and self._answered_at >= since and not is_late
 
     def close(self) -> None:
         self._end.set()
         if self._thread.is_alive():
             self._thread.join(PROGRAM_SECONDS + ANSWER_SECONDS)
 
-    def _ask_always(self) -> None:
+    def _probe_loop(self) -> None:
         while not self._end.wait(INTERVAL_SECONDS):
             with self._lock:
                 self._asked_at = _now()
-            is_served = self._is_answered()
+            is_served = self._probe()
             with self._lock:
                 now = _now()
                 if is_served:
                     self._longest = max(self._longest, self._silence(now))
-                    self._answered = now
+                    self._answered_at = now
                 self._is_served, self._asked_at = is_served, None
 
     def _silence(self, now: float) -> float:
         """Return the seconds since the last answer, minus the normal duration of a probe."""
         asked_at = now if self._asked_at is None else self._asked_at
-        return max(asked_at - self._answered, now - self._answered - self._usual)
+        return max(asked_at - self._answered_at, now - self._answered_at - self._usual_seconds)
 
-    def _is_answered(self) -> bool:
+    def _probe(self) -> bool:
         if self._program:
             try:
                 return (
@@ -136,9 +136,9 @@ class ProbingClient:
             except NotChecked:
                 # the command already rejects such a program with a reason, so it must have changed since
                 return False
-        return all(self._connects(address, port) for address, port in self._targets)
+        return all(self._can_connect(address, port) for address, port in self._targets)
 
-    def _connects(self, address: str, port: int) -> bool:
+    def _can_connect(self, address: str, port: int) -> bool:
         try:
             with socket.create_connection((address, port), timeout=ANSWER_SECONDS):
                 return True
@@ -148,11 +148,11 @@ class ProbingClient:
             return False
 
 
-LOOK_SECONDS = 0.5
+POLL_SECONDS = 0.5
 SETTLED_SECONDS = 2.0  # how long to wait, once the client gets answers, before moving back
 SILENT_SECONDS = 30.0  # how long the service may run without answering the client
 HOME_SECONDS = 86_400  # how long the service prefers its home afterwards, because a machine may boot late
-BY_HAND = "stopped by hand"
+STOPPED_BY_USER = "stopped by hand"
 DOWN = -2  # the predicted outage of a service that stays down
 
 
@@ -178,13 +178,13 @@ class Trial:
     """
 
     def __init__(
-        self, plan: DrillPlan, backend: Backend, client: ProbingClient | None, say: Callable[[str], None]
+        self, plan: DrillPlan, backend: Backend, client: ProbingClient | None, report: Callable[[str], None]
     ) -> None:
         self._plan = plan
         self._backend = backend
         self._client = client
-        self._say = say
-        self._at = ""  # the node that has taken over the service
+        self._report = report
+        self._failover_node = ""  # the node that has taken over the service
         self._mark = ""  # the name of a node attribute that is set on the home node until its power is cut
 
     def run(self, drill: Drill) -> Drill:
@@ -197,51 +197,53 @@ class Trial:
         steps: list[DrillStep] = []
         self._mark = f"{RULES}{drill.id}" if plan.is_hard else ""
         try:
-            self._begin()
-            outcome = self._carried_out(self._there, steps)
+            self._commit_constraint()
+            outcome = self._run_move(self._fail_over, steps)
             if outcome == "done":
-                outcome = self._settled()
+                outcome = self._verify_service()
         except KeyboardInterrupt:  # the constraint may have been committed anyway
-            outcome = BY_HAND
+            outcome = STOPPED_BY_USER
         if outcome != "done":
-            self._say(f"Stopped: {outcome}. {plan.service.id} goes back to {plan.home}")
-        returned = self._carried_out(self._back, steps)
-        if returned != "done":
-            self._say(f"{returned}. {self._prospect()}")
-        return msgspec.structs.replace(drill, steps=tuple(steps), outcome=returned if outcome == "done" else outcome)
+            self._report(f"Stopped: {outcome}. {plan.service.id} goes back to {plan.home}")
+        return_outcome = self._run_move(self._move_back, steps)
+        if return_outcome != "done":
+            self._report(f"{return_outcome}. {self._format_outlook()}")
+        return msgspec.structs.replace(
+            drill, steps=tuple(steps), outcome=return_outcome if outcome == "done" else outcome
+        )
 
-    def _prospect(self) -> str:
+    def _format_outlook(self) -> str:
         """Return a message about what the cluster will do after this program exits."""
         name, home = self._plan.service.id, self._plan.home
         try:
-            is_on_way = self._backend.cib().find_id(PREFERENCE + name) is not None
+            has_constraint = self._backend.cib().find_id(PREFERENCE + name) is not None
         except CommandFailed:
             return f"Whether {name} still goes back to {home} is not known; `crm status` shows where it runs"
-        if is_on_way:
+        if has_constraint:
             return f"The cluster brings {name} to {home} by itself as soon as that can run it, within a day"
         return f"The way back was deleted, so {name} stays where the cluster wants it; `crm resource move {name} {home}` moves it"
 
-    def _carried_out(self, go: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
+    def _run_move(self, move: Callable[[], DrillStep], steps: list[DrillStep]) -> str:
         """Make one move and append it to `steps`, unless the service never left home. Return "done", or the reason for
         the failure.
         """
         try:
-            step = go()
+            step = move()
             if step.origin != step.target:
                 steps.append(step)
         except KeyboardInterrupt:
-            return BY_HAND
+            return STOPPED_BY_USER
         except (StoppedError, CommandFailed) as error:
             return str(error)
         return "done"
 
-    def _begin(self) -> None:
+    def _commit_constraint(self) -> None:
         """Commit the constraint, including the return, before anything moves. A second concurrent drill is refused."""
         plan, now = self._plan, int(time.time())
         if self._mark:
             self._backend.set_attribute(self._mark, plan.service.id, node=plan.home)
         try:
-            self._backend.change("create", section="constraints", xml=self._way(plan.target, now + plan.limit_s))
+            self._backend.change("create", section="constraints", xml=self._constraint(plan.target, now + plan.limit_s))
         except CommandFailed:
             self._unmark()
             raise
@@ -251,11 +253,11 @@ class Trial:
 
         A leftover marker has no effect without its rule, and disappears at the next boot.
         """
-        if self._mark and not self._at:
+        if self._mark and not self._failover_node:
             with suppress(CommandFailed):
                 self._backend.set_attribute(self._mark, None, node=self._plan.home)
 
-    def _way(self, target: str | None, turn: int) -> bytes:
+    def _constraint(self, target: str | None, turn: int) -> bytes:
         """Return the XML of the constraint that prefers `target` until the time `turn`, and the home node after that."""
         plan = self._plan
         return detour(
@@ -268,57 +270,57 @@ class Trial:
             mark=self._mark,
         )
 
-    def _there(self) -> DrillStep:
-        plan, began = self._plan, _now()
+    def _fail_over(self) -> DrillStep:
+        plan, started_at = self._plan, _now()
         before = self._backend.cib()
         if plan.is_hard:
-            self._say(f"The fence device cuts the power of {plan.home}")
+            self._report(f"The fence device cuts the power of {plan.home}")
             fencing.fence(self._backend, plan.home, "reboot", timeout_ms=plan.limit_s * 1000)
         else:
-            self._say(f"{plan.service.id} moves from {plan.home} to {plan.target}")
-        place = self._wait(
-            lambda place: place is not None and place != plan.home,
+            self._report(f"{plan.service.id} moves from {plan.home} to {plan.target}")
+        node = self._wait_for_node(
+            lambda node: node is not None and node != plan.home,
             f"no other node has taken over {plan.service.id}",
             before,
         )
-        self._at = place
-        return self._measured("take-over", plan.home, place, plan.there_ms, began)
+        self._failover_node = node
+        return self._measure_step("take-over", plan.home, node, plan.there_ms, started_at)
 
-    def _settled(self) -> str:
+    def _verify_service(self) -> str:
         """Check that the service answers after the move. Return "done" if it does, or else a message that failover
         alone is not enough.
         """
         if self._client is not None:
             if not self._client.is_served():
-                return f"{self._plan.service.id} runs on {self._at}, and a client gets no answer there"
+                return f"{self._plan.service.id} runs on {self._failover_node}, and a client gets no answer there"
             time.sleep(SETTLED_SECONDS)
-            self._client.mark()
+            self._client.reset_longest()
         return "done"
 
-    def _back(self) -> DrillStep:
-        plan, began = self._plan, _now()
-        way = self._way(None, int(time.time()) - 1)
-        self._backend.change("replace", section="constraints", xml=way)
+    def _move_back(self) -> DrillStep:
+        plan, started_at = self._plan, _now()
+        constraint = self._constraint(None, int(time.time()) - 1)
+        self._backend.change("replace", section="constraints", xml=constraint)
         self._unmark()
-        origin = self._at or self._place() or plan.target
+        origin = self._failover_node or self._current_node() or plan.target
         if plan.is_hard:
-            self._say(f"Waiting until {plan.home} is back; {plan.service.id} then moves there")
+            self._report(f"Waiting until {plan.home} is back; {plan.service.id} then moves there")
         else:
-            self._say(f"{plan.service.id} moves back to {plan.home}")
-        self._wait(lambda place: place == plan.home, f"{plan.home} has not taken {plan.service.id} back")
-        step = self._measured("return", origin, plan.home, plan.back_ms, began)
-        self._backend.change("delete", section="constraints", xml=way)
+            self._report(f"{plan.service.id} moves back to {plan.home}")
+        self._wait_for_node(lambda node: node == plan.home, f"{plan.home} has not taken {plan.service.id} back")
+        step = self._measure_step("return", origin, plan.home, plan.back_ms, started_at)
+        self._backend.change("delete", section="constraints", xml=constraint)
         return step
 
-    def _measured(self, what: str, origin: str, target: str, predicted_ms: int, began: float) -> DrillStep:
-        took_ms = int((_now() - began) * 1000)
+    def _measure_step(self, kind: str, origin: str, target: str, predicted_ms: int, started_at: float) -> DrillStep:
+        took_ms = int((_now() - started_at) * 1000)
         if self._client is not None:
-            arrived = _now()  # a probe may still be in flight; its answer ends the outage
-            while not self._client.is_served(since=arrived) and _now() < arrived + SILENT_SECONDS:
-                time.sleep(LOOK_SECONDS / 5)
+            arrived_at = _now()  # a probe may still be in flight; its answer ends the outage
+            while not self._client.is_served(since=arrived_at) and _now() < arrived_at + SILENT_SECONDS:
+                time.sleep(POLL_SECONDS / 5)
         measured_ms = self._client.longest_ms() if self._client is not None else -1
         return DrillStep(
-            what=what,  # type: ignore[arg-type]
+            what=kind,  # type: ignore[arg-type]
             origin=origin,
             target=target,
             predicted_ms=predicted_ms,
@@ -326,37 +328,39 @@ class Trial:
             took_ms=took_ms,
         )
 
-    def _place(self) -> str | None:
+    def _current_node(self) -> str | None:
         cib: Cib = self._backend.cib()
-        return place_of(cib, int(time.time()), self._plan.service)
+        return current_node(cib, int(time.time()), self._plan.service)
 
-    def _wait(self, is_right: Callable[[str | None], bool], late: str, before: Cib | None = None) -> str:
+    def _wait_for_node(
+        self, is_expected: Callable[[str | None], bool], timeout_message: str, before: Cib | None = None
+    ) -> str:
         """Wait until the service runs on a node that satisfies `is_expected`, and return that node.
 
         Raises StoppedError after the time limit, or if the service is home again without having run anywhere else since
         the CIB `before`.
         """
         plan = self._plan
-        until, has_left = _now() + plan.limit_s, False
+        deadline, has_left = _now() + plan.limit_s, False
         while True:
             cib = self._backend.cib()
-            place = place_of(cib, int(time.time()), plan.service)
-            if place is not None and is_right(place):
-                return place
+            node = current_node(cib, int(time.time()), plan.service)
+            if node is not None and is_expected(node):
+                return node
             if (
                 before is not None
-                and place == plan.home
-                and (between := passed_by(before, cib, plan.service, plan.home))
+                and node == plan.home
+                and (intermediate := intermediate_node(before, cib, plan.service, plan.home))
             ):
-                return between
-            if has_left and place == plan.home:
+                return intermediate
+            if has_left and node == plan.home:
                 raise StoppedError(
-                    f"{late}, and the cluster has started it again on {place}; `quorate explain --incident` says why"
+                    f"{timeout_message}, and the cluster has started it again on {node}; `quorate explain --incident` says why"
                 )
-            has_left = has_left or place is None
-            if _now() > until:
-                raise StoppedError(f"{late} within {plan.limit_s} s")
-            time.sleep(LOOK_SECONDS)
+            has_left = has_left or node is None
+            if _now() > deadline:
+                raise StoppedError(f"{timeout_message} within {plan.limit_s} s")
+            time.sleep(POLL_SECONDS)
 
 
 def _now() -> float:

@@ -13,16 +13,16 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.analysis.incidents.link_faults import MtuHistory
-from quorate.analysis.replay.sources import Film, moments_of
+from quorate.analysis.replay.sources import RecordingSegment, timed_events
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore
 from quorate.core.replication.outbox import Envelopes
-from quorate.core.replication.refuted import RAN_ON, ends_at_once
+from quorate.core.replication.refuted import RAN_ON, stops_node_immediately
 from quorate.core.replication.state import ReplicatedState
-from quorate.core.replication.stored import carry_out
+from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, CibVersion
@@ -31,10 +31,10 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.state import link_faults
-from quorate.tools.history.incidents.entries import CHANGES as CHANGES
+from quorate.tools.history.incidents.entries import STATE_CHANGING_OPERATIONS as STATE_CHANGING_OPERATIONS
 from quorate.tools.history.incidents.entries import EntryKind as EntryKind
 from quorate.tools.history.incidents.entries import Fact as Fact
-from quorate.tools.history.incidents.entries import configured, facts_of, plain
+from quorate.tools.history.incidents.entries import facts_of, primitive_name, summarize_configuration
 
 STATE_BYTES_MAX = 64 * 1024 * 1024  # a recording may come from an untrusted source
 SOON_NS = 5 * SECOND  # if a link fails this shortly before its node is lost, that dates the loss
@@ -53,50 +53,50 @@ class FactReader:
         # For each peer: when it fell silent, and whether its machine still answered.
         self._silent: dict[int, tuple[int, bool]] = {}
         self._token_ns = 0
-        self._own = ""
-        self._heard_at = 0
+        self._local_node = ""
+        self._last_event_at = 0
         self._cib: Cib | None = None
-        self._courier = Envelopes()
+        self._envelopes = Envelopes()
         self._mtu = MtuHistory()
         # (node, boot id) that a device has confirmed as fenced -> the id of the fencing
         self._fenced: dict[tuple[str, str], str] = {}
         # fencings whose node came back without a reboot; used only for membership tests
         self._refuted: set[str] = set()
-        self.begins_whole = True  # everything that should run was running at the start of the first segment
+        self.starts_healthy = True  # everything that should run was running at the start of the first segment
 
-    def of_all(self, films: Iterable[Film]) -> list[Fact]:
+    def read_all(self, segments: Iterable[RecordingSegment]) -> list[Fact]:
         """Return the facts of all segments, corrected in hindsight: a fencing after which the node kept running gets
         the reason `RAN_ON`.
         """
-        found = [fact for film in films for fact in self.facts(film)]
+        facts = [fact for segment in segments for fact in self.facts(segment)]
         return [
             replace(fact, why=RAN_ON) if fact.kind is EntryKind.FENCED and fact.key in self._refuted else fact
-            for fact in found
+            for fact in facts
         ]
 
-    def facts(self, film: Film) -> Iterator[Fact]:
-        self._own = film.opening.node
+    def facts(self, segment: RecordingSegment) -> Iterator[Fact]:
+        self._local_node = segment.opening.node
         try:
-            manager = restore(film.opening.checkpoint)
+            manager = restore(segment.opening.checkpoint)
         except CheckpointError:  # from another release; the nodes identify themselves when they meet
             manager = None
         if manager is not None:
-            yield from self._begin(manager, film.opening.wall_ns)
-        for at, moment in moments_of(film):
+            yield from self._on_checkpoint(manager, segment.opening.wall_ns)
+        for at, moment in timed_events(segment):
             if moment.kind in (moments.kind_of(ev.FromEngine), moments.kind_of(ev.Started)):
                 try:
                     event = moments.event_of(moment)
                 except moments.MomentError:
                     return
                 if isinstance(event, ev.FromEngine):
-                    yield from self._heard(at, event.event)
+                    yield from self._on_engine_event(at, event.event)
                 elif isinstance(event, ev.Started):
-                    yield from self._started(at, event.boot_id)
+                    yield from self._on_manager_started(at, event.boot_id)
             # A wall-clock event belongs to the next event, which may be the start after a boot.
             if moment.kind != moments.kind_of(ev.WallClock):
-                self._heard_at = at
+                self._last_event_at = at
 
-    def _begin(self, manager: Manager, at: int) -> Iterator[Fact]:
+    def _on_checkpoint(self, manager: Manager, at: int) -> Iterator[Fact]:
         self._names |= {number: name for name, number, _ in manager.configuration.nodes}
         self._token_ns = manager.configuration.token_ms * MILLISECOND
         view = manager.situation.view
@@ -105,38 +105,40 @@ class FactReader:
             self._boots |= {name: record.boot_id for name, record in manager.state.nodes.items() if record.boot_id}
             for name in manager.state.nodes:
                 self._mtu.on_attribute(name, known_attribute(manager.state.cib, name, link_faults.ATTRIBUTE))
-            yield self._configured(manager.state.cib, at, with_places=self._cib is None)
+            yield self._configuration_fact(manager.state.cib, at, with_places=self._cib is None)
 
-    def _configured(self, cib: Cib, at: int, *, with_places: bool) -> Fact:
-        known = configured(unpack(cib.root, at // SECOND), with_places=with_places)
-        if self._cib is None and known.runs is not None:
-            self.begins_whole = self.begins_whole and known.wanted <= {plain(place.resource) for place in known.runs}
+    def _configuration_fact(self, cib: Cib, at: int, *, with_places: bool) -> Fact:
+        configuration = summarize_configuration(unpack(cib.root, at // SECOND), with_placements=with_places)
+        if self._cib is None and configuration.runs is not None:
+            self.starts_healthy = self.starts_healthy and configuration.wanted <= {
+                primitive_name(placement.resource) for placement in configuration.runs
+            }
         self._cib = cib
-        return Fact(at=at, kind=EntryKind.CONFIGURED, configured=known)
+        return Fact(at=at, kind=EntryKind.CONFIGURED, configured=configuration)
 
-    def _started(self, at: int, boot_id: str) -> Iterator[Fact]:
+    def _on_manager_started(self, at: int, boot_id: str) -> Iterator[Fact]:
         """Handle a start of this node's manager. After a reboot, nothing is known about what happened in between."""
-        known = self._boots.get(self._own)
-        if known is not None and known != boot_id:
+        previous_boot = self._boots.get(self._local_node)
+        if previous_boot is not None and previous_boot != boot_id:
             self._cib = None
             self._members = ()
-            if self._own not in self._leaving:
-                others = ", ".join(name for name in sorted(self._names.values()) if name != self._own)
+            if self._local_node not in self._leaving:
+                others = ", ".join(name for name in sorted(self._names.values()) if name != self._local_node)
                 yield Fact(
                     at=at,
                     kind=EntryKind.UNRECORDED,
-                    node=self._own,
-                    took=at - self._heard_at,
+                    node=self._local_node,
+                    took=at - self._last_event_at,
                     by=others,
-                    well_at=self._heard_at,
+                    well_at=self._last_event_at,
                 )
-        self._leaving.discard(self._own)
-        self._boots[self._own] = boot_id
+        self._leaving.discard(self._local_node)
+        self._boots[self._local_node] = boot_id
 
     def _name(self, number: int) -> str:
         return self._names.get(number, f"node {number}")
 
-    def _heard(self, at: int, event: group.EngineEvent) -> Iterator[Fact]:
+    def _on_engine_event(self, at: int, event: group.EngineEvent) -> Iterator[Fact]:
         match event:
             case group.LinkChanged(up=False):
                 self._silent[event.peer] = at, event.cause in group.ENGINE_ENDED
@@ -146,15 +148,15 @@ class FactReader:
             case group.Diagnosis() if event.peer is not None:
                 self._mtu.on_diagnosis(at, event, self._name(event.peer))
             case group.ViewChanged():
-                yield from self._view(at, event.view)
+                yield from self._on_view_changed(at, event.view)
             case group.Delivered():
-                message = self._courier.receive(event, event.view).message
+                message = self._envelopes.receive(event, event.view).message
                 if message is not None:
-                    yield from self._delivered(at, message)
+                    yield from self._on_message(at, message)
             case _:
                 return
 
-    def _view(self, at: int, view: group.View) -> Iterator[Fact]:
+    def _on_view_changed(self, at: int, view: group.View) -> Iterator[Fact]:
         for number in self._members:
             name = self._name(number)
             if number not in view.members and name not in self._leaving:
@@ -163,7 +165,7 @@ class FactReader:
                 is_alive = number in view.nodes or (is_recent and has_ended)
                 well_at = at if is_alive else (silent_at if is_recent else at) - self._token_ns
                 self._lost_at[name] = at
-                paths = self._mtu.on_node_lost(at, name, self._own)
+                paths = self._mtu.on_node_lost(at, name, self._local_node)
                 yield Fact(at=at, kind=EntryKind.LOST, node=name, well_at=well_at, is_alive=is_alive, why=paths)
         for number in view.members:
             if self._members and number not in self._members:
@@ -171,12 +173,12 @@ class FactReader:
                 self._returned[self._name(number)] = at
         self._members = view.members
 
-    def _delivered(self, at: int, message: entries.Message) -> Iterator[Fact]:
+    def _on_message(self, at: int, message: entries.Message) -> Iterator[Fact]:
         if isinstance(message, entries.Hello):
-            yield from self._hello(at, message)
+            yield from self._on_hello(at, message)
         elif isinstance(message, entries.Snapshot):
             if self._cib is None:
-                yield from self._snapshot(at, message)
+                yield from self._on_snapshot(at, message)
         else:
             if isinstance(message, entries.AttributeUpdate) and message.name == link_faults.ATTRIBUTE:
                 self._mtu.on_attribute(message.node, message.value)
@@ -188,15 +190,15 @@ class FactReader:
                 and not message.void
                 and message.action != "on"
             ):
-                if self._cib is None or ends_at_once(self._cib, message.device):
+                if self._cib is None or stops_node_immediately(self._cib, message.device):
                     self._fenced[message.target, message.boot_id] = message.id
             if isinstance(message, entries.Change) and not message.is_of_status:
-                yield from self._changed(at, message)
+                yield from self._on_change(at, message)
             yield from facts_of(at, message, {str(number): name for number, name in self._names.items()})
 
-    def _hello(self, at: int, message: entries.Hello) -> Iterator[Fact]:
+    def _on_hello(self, at: int, message: entries.Hello) -> Iterator[Fact]:
         self._names[message.node_id] = message.node
-        known = self._boots.get(message.node)
+        previous_boot = self._boots.get(message.node)
         self._boots[message.node] = message.boot_id
         if (fencing := self._fenced.pop((message.node, message.boot_id), None)) is not None:
             self._refuted.add(fencing)
@@ -206,20 +208,20 @@ class FactReader:
                 at=at,
                 kind=EntryKind.BACK,
                 node=message.node,
-                is_booted=known not in (None, message.boot_id),
+                is_booted=previous_boot not in (None, message.boot_id),
                 well_at=lost_at,
             )
 
-    def _snapshot(self, at: int, message: entries.Snapshot) -> Iterator[Fact]:
+    def _on_snapshot(self, at: int, message: entries.Snapshot) -> Iterator[Fact]:
         """Yield the configuration and the running resources at the time when this node joins."""
         try:
             data = zlib.decompressobj().decompress(message.state, STATE_BYTES_MAX)
             state = ReplicatedState.decode(data, message.position)
         except (zlib.error, msgspec.MsgspecError, CibError, ValueError):
             return
-        yield self._configured(state.cib, at, with_places=True)
+        yield self._configuration_fact(state.cib, at, with_places=True)
 
-    def _changed(self, at: int, message: entries.Change) -> Iterator[Fact]:
+    def _on_change(self, at: int, message: entries.Change) -> Iterator[Fact]:
         """Apply a change to the CIB, and yield the new configuration as a fact.
 
         This fact precedes that of the change itself, so that a stop that the change requests does not count as an
@@ -227,13 +229,13 @@ class FactReader:
         """
         if self._cib is None:
             return
-        if message.kind == "patch" and (source := _source(message.xml)) is not None:
+        if message.kind == "patch" and (source := _source_version(message.xml)) is not None:
             self._cib.version = source  # the version also depends on the status, which is not tracked here
-        if not carry_out(self._cib, message):
-            yield self._configured(self._cib, at, with_places=False)
+        if not apply_stored_change(self._cib, message):
+            yield self._configuration_fact(self._cib, at, with_places=False)
 
 
-def _source(patch: bytes | None) -> CibVersion | None:
+def _source_version(patch: bytes | None) -> CibVersion | None:
     """Return the CIB version that a patch set applies to, or None."""
     try:
         source = parse_fragment(patch or b"").find("version/source")

@@ -33,12 +33,14 @@ class MtuHistory:
         elif diagnosis.code == group.MTU_RESTORED:
             self._diagnosed.pop((diagnosis.fields.get("ended", ""), link, peer), None)
 
-    def on_node_lost(self, at: int, node: str, own: str) -> str:
+    def on_node_lost(self, at: int, node: str, local_node: str) -> str:
         """Forget what a lost node has published, and describe the faults of the paths from and to it.
 
         Return "" if there are none. `local_node` is the recording node.
         """
         recent = tuple(fault for seen_at, fault in self._diagnosed.values() if at - seen_at <= _DIAGNOSIS_LIFE_NS)
-        faults = {**self._published, own: (*self._published.get(own, ()), *recent)}
+        faults = {**self._published, local_node: (*self._published.get(local_node, ()), *recent)}
         self._published.pop(node, None)
-        return ". ".join(in_words(problem_and_remedy(said)[0]) for said in link_faults.format_mtu_faults(faults, node))
+        return ". ".join(
+            in_words(problem_and_remedy(message)[0]) for message in link_faults.format_mtu_faults(faults, node)
+        )

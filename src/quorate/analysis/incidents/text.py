@@ -12,20 +12,20 @@ from itertools import takewhile
 
 from msgspec.structs import replace
 
-from quorate.analysis.replay.terminal import clock, day
+from quorate.analysis.replay.terminal import format_date_time, format_time_of_day
 from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.tools.history.incidents.account import Incident, IncidentCause
-from quorate.tools.history.incidents.entries import EntryKind, Fact, is_order, plain
+from quorate.tools.history.incidents.entries import EntryKind, Fact, is_operator_request, primitive_name
 from quorate.tools.history.incidents.serving import Interruption
 
-SAID_LINES = 8
+AGENT_OUTPUT_LINES = 8
 COMMAND_CHARACTERS = 100
 REPEATS_MAX = 3  # more repeats of an attempt are collapsed, with their count
 EXACT_NS = 200 * MILLISECOND  # two estimates of an outage that differ by no more than this are shown as one
-_ENDED = {
+_PAST_TENSE = {
     "start": "started",
     "stop": "stopped",
     "promote": "promoted",
@@ -40,71 +40,75 @@ _EVENTS = {
     "address": "the address {name} was removed on {node}",
     "mount": "{name} was unmounted on {node}",
 }
-_COMES = frozenset({"start", "promote", "migrate_from"})
+_ACTIVATING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 
 
-def lines(incident: Incident, teller: str) -> Iterator[str]:
+def format_account(incident: Incident, recording_node: str) -> Iterator[str]:
     """Yield the lines of the account of an incident. Times are by the clock of `recording_node`."""
     begins = incident.begins
-    yield f"Incident of {day(begins)}, {_state(incident)}, as {teller} has recorded it"
+    yield f"Incident of {format_date_time(begins)}, {_format_state(incident)}, as {recording_node} has recorded it"
     yield ""
     timeline = incident.timeline
     if begins < timeline[0].at and incident.cause is IncidentCause.NODE:
-        yield _line(begins, begins, f"{incident.first.node} was heard for the last time")
-    aimed: set[str] = set()  # nodes that are to be fenced; used only for membership tests
+        yield _format_line(begins, begins, f"{incident.first.node} was heard for the last time")
+    fence_targets: set[str] = set()  # nodes that are to be fenced; used only for membership tests
     last = ""
     for fact, count in _without_repeats(timeline):
         if fact.kind is EntryKind.FENCING:
-            aimed.add(fact.node)
-        step = _step(_as_waited(fact, incident), is_aimed=fact.node in aimed, is_cause=fact is incident.first)
-        step += "" if fact.node in aimed else _format_actions_under_way(fact, timeline)
+            fence_targets.add(fact.node)
+        step = _format_step(
+            _without_unused_delay(fact, incident),
+            is_fence_target=fact.node in fence_targets,
+            is_cause=fact is incident.first,
+        )
+        step += "" if fact.node in fence_targets else _format_pending_actions(fact, timeline)
         if step and step != last:  # one command may change several things
-            yield _line(fact.at, begins, f"{step} ({count} times until now)" if count else step)
-            yield from (f"{'':27}it said: {line}" for line in _said(fact))
+            yield _format_line(fact.at, begins, f"{step} ({count} times until now)" if count else step)
+            yield from (f"{'':27}it said: {line}" for line in _agent_output(fact))
             last = step
     if incident.interruptions:
         yield ""
-        yield "Not served: " + "; ".join(_away(incident.interruptions))
-        reported = {(plain(fact.resource), fact.at) for fact in timeline if fact.kind is EntryKind.REPORTED}
-        vague = [(gap.resource, gap.since) in reported for gap in incident.interruptions if _is_vague(gap)]
+        yield "Not served: " + "; ".join(_format_outages(incident.interruptions))
+        reported = {(primitive_name(fact.resource), fact.at) for fact in timeline if fact.kind is EntryKind.REPORTED}
+        vague = [(gap.resource, gap.since) in reported for gap in incident.interruptions if _has_uncertain_start(gap)]
         if any(vague):
             yield "Two times: the longer one counts from the event, the shorter one from the monitor that failed."
         if not all(vague):
             yield "Two times: the service ended between two runs of its monitor, and nobody knows when."
     yield ""
-    yield "In short: " + ", then ".join(_short(incident))
+    yield "In short: " + ", then ".join(_summary_clauses(incident))
 
 
-def _line(at: int, begins: int, what: str) -> str:
-    return f"  {clock(at)}  {'+' + _seconds(at - begins):>9}  {what}"
+def _format_line(at: int, begins: int, text: str) -> str:
+    return f"  {format_time_of_day(at)}  {'+' + _format_seconds(at - begins):>9}  {text}"
 
 
-def _seconds(ns: int) -> str:
+def _format_seconds(ns: int) -> str:
     return f"{ns / SECOND:.1f} s"
 
 
-def _names(names: Sequence[str]) -> str:
+def _format_subject(names: Sequence[str]) -> str:
     """Return the names followed by "is" or "are"."""
     return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-def _state(incident: Incident) -> str:
+def _format_state(incident: Incident) -> str:
     if incident.cause is IncidentCause.UNRECORDED:
         return f"while {incident.first.node} was off"
     if incident.ends is not None:
-        return f"over after {_seconds(incident.ends - incident.begins)}"
+        return f"over after {_format_seconds(incident.ends - incident.begins)}"
     if incident.is_cut:
         return "whose end is not known"
-    return "NOT OVER: " + "; ".join(_reasons(incident))
+    return "NOT OVER: " + "; ".join(_ongoing_reasons(incident))
 
 
-def _reasons(incident: Incident) -> Iterator[str]:
+def _ongoing_reasons(incident: Incident) -> Iterator[str]:
     down = incident.down
     if down:
-        names = list(dict.fromkeys(_service(each) for each in down))
-        yield f"{_names(names)} down since {clock(min(each.noticed for each in down))}"
+        names = list(dict.fromkeys(_service_label(outage) for outage in down))
+        yield f"{_format_subject(names)} down since {format_time_of_day(min(outage.noticed for outage in down))}"
     if incident.owed:
-        yield f"{_names(incident.owed)} lost and not fenced"
+        yield f"{_format_subject(incident.owed)} lost and not fenced"
     if incident.works and not down:
         yield "the cluster is still at work"
     if not (down or incident.owed or incident.works):
@@ -128,13 +132,13 @@ def _without_repeats(facts: Sequence[Fact]) -> Iterator[tuple[Fact, int]]:
             yield fact, total[attempt]
 
 
-def _as_waited(fact: Fact, incident: Incident) -> Fact:
+def _without_unused_delay(fact: Fact, incident: Incident) -> Fact:
     """Return a fencing fact without its delay if the node was fenced before the delay ended, because that wait explains
     nothing.
     """
     if fact.kind is not EntryKind.FENCING:
         return fact
-    fenced = (each.at for each in incident.facts if each.kind is EntryKind.FENCED and each.node == fact.node)
+    fenced = (other.at for other in incident.facts if other.kind is EntryKind.FENCED and other.node == fact.node)
     return replace(fact, delay=0) if any(fact.at <= at < fact.at + fact.delay for at in fenced) else fact
 
 
@@ -142,24 +146,26 @@ def _attempt(fact: Fact) -> tuple[EntryKind, str, str, str]:
     return fact.kind, fact.node, fact.resource, fact.operation or fact.why
 
 
-def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
+def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     """Return the timeline text for a fact, or "" if it is not worth showing.
 
     `is_fence_target` means that the node is to be fenced, so that its silence is expected.
     """
     match fact.kind:
         case EntryKind.UNHEARD:
-            return "" if is_aimed else f"{fact.node} is not heard on {fact.why}"
+            return "" if is_fence_target else f"{fact.node} is not heard on {fact.why}"
         case EntryKind.LOST if fact.is_alive:
             return f"quorate has ended on {fact.node}, and the machine runs"
         case EntryKind.LOST:
             return (
-                f"{fact.node} is silent" if is_aimed else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
+                f"{fact.node} is silent"
+                if is_fence_target
+                else f"{fact.node} IS LOST" + (f". {fact.why}" if fact.why else "")
             )
         case EntryKind.BACK:
             return f"{fact.node} is a member again" + (", after a boot" if fact.is_booted else "")
         case EntryKind.FAILED:
-            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_seconds(fact.took)}: {fact.why}"
+            return f"{fact.operation} of {fact.resource} on {fact.node} FAILED after {_format_seconds(fact.took)}: {fact.why}"
         case EntryKind.REPORTED if fact.event is not None:
             return _format_event(fact, fact.event) + (
                 "" if fact.event.is_confirmed else "; no monitor ran at once to confirm a failure"
@@ -168,13 +174,13 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return (
                 ""
                 if fact.is_device
-                else f"{fact.resource} {_ENDED[fact.operation]} on {fact.node} (it took {_seconds(fact.took)})"
+                else f"{fact.resource} {_PAST_TENSE[fact.operation]} on {fact.node} (it took {_format_seconds(fact.took)})"
             )
         case EntryKind.TWICE:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
         case EntryKind.FENCING:
-            first = f". {fact.by} waits up to {_seconds(fact.delay)} first, unless it finds {fact.node} off: they must not fence each other"
-            waits = first if fact.delay > 0 else ""
+            delay_text = f". {fact.by} waits up to {_format_seconds(fact.delay)} first, unless it finds {fact.node} off: they must not fence each other"
+            waits = delay_text if fact.delay > 0 else ""
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
         case EntryKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} SAID THAT {fact.node} IS OFF, AND {fact.node} RAN ON"
@@ -189,7 +195,7 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.CONFIRMED:
             return f"a person has confirmed that {fact.node} is off"
         case EntryKind.WORD:
-            return _word(fact)
+            return _format_operator_decision(fact)
         case EntryKind.LAPSED if fact.why == "stonith-disabled":
             return f"{fact.node} is taken for off without proof, because fencing is disabled"
         case EntryKind.LAPSED:
@@ -197,12 +203,12 @@ def _step(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.LEAVES:
             return f"{fact.node} is to be stopped{_format_stopper(fact)}"
         case EntryKind.COMMAND:
-            return f"{fact.by} typed: {_shortened(fact.why)}"
-        case EntryKind.ATTRIBUTE if is_cause or is_order(fact):
-            return _attribute(fact) + (f", by {fact.by}" if fact.by else "")
+            return f"{fact.by} typed: {_shorten(fact.why)}"
+        case EntryKind.ATTRIBUTE if is_cause or is_operator_request(fact):
+            return _format_attribute(fact) + (f", by {fact.by}" if fact.by else "")
         case EntryKind.UNRECORDED:
-            more = f". To see what happened, run this command on {fact.by}" if fact.by else ""
-            return f"{fact.node} has booted. It has no record of the last {_seconds(fact.took)}{more}"
+            hint = f". To see what happened, run this command on {fact.by}" if fact.by else ""
+            return f"{fact.node} has booted. It has no record of the last {_format_seconds(fact.took)}{hint}"
         case _:
             return ""
 
@@ -219,102 +225,108 @@ def _format_stopper(fact: Fact) -> str:
     return f" by a person ({fact.by})" if fact.by else ""
 
 
-def _format_actions_under_way(fact: Fact, timeline: Sequence[Fact]) -> str:
+def _format_pending_actions(fact: Fact, timeline: Sequence[Fact]) -> str:
     """Name the actions that were in flight on a node when it got a signal or was lost. One of them may be the cause."""
     if fact.signal is None and fact.kind is not EntryKind.LOST:
         return ""
-    begun: dict[tuple[str, str], None] = {}
+    pending: dict[tuple[str, str], None] = {}
     for earlier in takewhile(lambda other: other is not fact, timeline):
         if earlier.node != fact.node or earlier.is_device:
             continue
         if earlier.kind is EntryKind.BEGUN:
-            begun[earlier.operation, earlier.resource] = None
+            pending[earlier.operation, earlier.resource] = None
         elif earlier.kind in (EntryKind.DONE, EntryKind.FAILED):
-            begun.pop((earlier.operation, earlier.resource), None)
+            pending.pop((earlier.operation, earlier.resource), None)
         elif earlier.kind in (EntryKind.FENCED, EntryKind.BACK):
-            begun.clear()
-    actions = [f"the {operation} of {resource}" for operation, resource in begun]
+            pending.clear()
+    actions = [f"the {operation} of {resource}" for operation, resource in pending]
     if len(actions) > REPEATS_MAX + 1:
         actions[REPEATS_MAX:] = [f"{len(actions) - REPEATS_MAX} more actions"]
     return f", during {' and '.join(actions)}" if actions else ""
 
 
-def _word(fact: Fact) -> str:
-    said = "allowed the takeover of" if fact.why == "now" else "said no to the takeover of"
-    return f"{fact.by or 'a person'} {said} {fact.node}"
+def _format_operator_decision(fact: Fact) -> str:
+    decision = "allowed the takeover of" if fact.why == "now" else "said no to the takeover of"
+    return f"{fact.by or 'a person'} {decision} {fact.node}"
 
 
-def _attribute(fact: Fact) -> str:
+def _format_attribute(fact: Fact) -> str:
     return f"attribute {fact.why}" + (f" on {fact.node}" if fact.node else "")
 
 
-def _shortened(command: str) -> str:
+def _shorten(command: str) -> str:
     return command if len(command) <= COMMAND_CHARACTERS else f"{command[: COMMAND_CHARACTERS - 3]}..."
 
 
-def _said(fact: Fact) -> list[str]:
+def _agent_output(fact: Fact) -> list[str]:
     """Return the last lines of a failed action's output, which are the most informative."""
     return (
-        [line.strip() for line in fact.said.splitlines() if line.strip()][-SAID_LINES:]
+        [line.strip() for line in fact.said.splitlines() if line.strip()][-AGENT_OUTPUT_LINES:]
         if fact.kind is EntryKind.FAILED
         else []
     )
 
 
-def _service(gone: Interruption) -> str:
-    return f"{gone.resource} (promoted)" if gone.is_promoted else gone.resource
+def _service_label(outage: Interruption) -> str:
+    return f"{outage.resource} (promoted)" if outage.is_promoted else outage.resource
 
 
-def _is_vague(gone: Interruption) -> bool:
-    return gone.noticed - gone.since > EXACT_NS
+def _has_uncertain_start(outage: Interruption) -> bool:
+    return outage.noticed - outage.since > EXACT_NS
 
 
-def _away(interruptions: Sequence[Interruption]) -> Iterator[str]:
+def _format_outages(interruptions: Sequence[Interruption]) -> Iterator[str]:
     """Yield each service once, with the total length of its outages."""
-    for service in dict.fromkeys(map(_service, interruptions)):
-        of_it = [each for each in interruptions if _service(each) == service]
-        ended = [(each.until - each.noticed, each.until - each.since) for each in of_it if each.until is not None]
+    for service in dict.fromkeys(map(_service_label, interruptions)):
+        outages = [outage for outage in interruptions if _service_label(outage) == service]
+        finished = [
+            (outage.until - outage.noticed, outage.until - outage.since)
+            for outage in outages
+            if outage.until is not None
+        ]
         parts = []
-        if ended:
-            least, most = (sum(lengths) for lengths in zip(*ended, strict=True))
+        if finished:
+            least, most = (sum(lengths) for lengths in zip(*finished, strict=True))
             time = (
-                _seconds(most) if most - least <= EXACT_NS * len(ended) else f"{least / SECOND:.1f} to {_seconds(most)}"
+                _format_seconds(most)
+                if most - least <= EXACT_NS * len(finished)
+                else f"{least / SECOND:.1f} to {_format_seconds(most)}"
             )
-            parts.append(f"for {time}" + (f" in {len(ended)} parts" if len(ended) > 1 else ""))
-        parts += [f"since {clock(each.noticed)}" for each in of_it if each.until is None]
+            parts.append(f"for {time}" + (f" in {len(finished)} parts" if len(finished) > 1 else ""))
+        parts += [f"since {format_time_of_day(outage.noticed)}" for outage in outages if outage.until is None]
         yield f"{service} {', and '.join(parts)}"
 
 
-def _short(incident: Incident) -> Iterator[str]:
+def _summary_clauses(incident: Incident) -> Iterator[str]:
     """Yield the chain of causes in brief, without duplicates, and then where the services ended up."""
-    told: dict[str, None] = {}
-    aimed: set[str] = set()  # their loss is a result of the fencing
+    clauses: dict[str, None] = {}
+    fence_targets: set[str] = set()  # their loss is a result of the fencing
     timeline = incident.timeline
     for fact in timeline:
         if fact.kind is EntryKind.FENCING:
-            aimed.add(fact.node)
-        if link := _link(fact, is_aimed=fact.node in aimed, is_cause=fact is incident.first):
-            told[link + _format_actions_under_way(fact, timeline)] = None
-    yield from told
-    places: dict[str, list[str]] = {}
-    for name, node in _ends_on(incident).items():
-        places.setdefault(node, []).append(name)
-    for node, resources in places.items():
+            fence_targets.add(fact.node)
+        if clause := _summary_clause(fact, is_fence_target=fact.node in fence_targets, is_cause=fact is incident.first):
+            clauses[clause + _format_pending_actions(fact, timeline)] = None
+    yield from clauses
+    by_node: dict[str, list[str]] = {}
+    for name, node in _final_locations(incident).items():
+        by_node.setdefault(node, []).append(name)
+    for node, resources in by_node.items():
         if node:
             yield f"{', '.join(resources)} {'runs' if len(resources) == 1 else 'run'} on {node}"
         else:
-            yield f"{_names(resources)} down"
+            yield f"{_format_subject(resources)} down"
 
 
-def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
+def _summary_clause(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
     match fact.kind:
         case EntryKind.COMMAND:
-            return f"{fact.by} typed `{_shortened(fact.why)}`"
+            return f"{fact.by} typed `{_shorten(fact.why)}`"
         case EntryKind.LEAVES:
             return f"{fact.node} was stopped{_format_stopper(fact) if fact.signal else ''}"
-        case EntryKind.ATTRIBUTE if is_cause or is_order(fact):
-            return _attribute(fact)
-        case EntryKind.BACK if not is_aimed:
+        case EntryKind.ATTRIBUTE if is_cause or is_operator_request(fact):
+            return _format_attribute(fact)
+        case EntryKind.BACK if not is_fence_target:
             return f"{fact.node} came back"
         case EntryKind.REPORTED if fact.event is not None and fact.event.is_confirmed:
             return _format_event(fact, fact.event)
@@ -322,7 +334,7 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
             return f"{fact.operation} of {fact.resource} failed on {fact.node}"
         case EntryKind.TWICE:
             return f"{fact.resource} was found running on {fact.why} at once"
-        case EntryKind.LOST if not is_aimed:
+        case EntryKind.LOST if not is_fence_target:
             return f"{fact.node} was lost"
         case EntryKind.FENCED if fact.why == RAN_ON:
             return f"the device {fact.by} said that {fact.node} was off, but it ran on"
@@ -337,26 +349,28 @@ def _link(fact: Fact, *, is_aimed: bool, is_cause: bool) -> str:
         case EntryKind.CONFIRMED:
             return f"a person confirmed that {fact.node} is off"
         case EntryKind.WORD:
-            return _word(fact)
+            return _format_operator_decision(fact)
         case EntryKind.UNRECORDED:
             return f"{fact.node} had booted"
         case _:
             return ""
 
 
-def _ends_on(incident: Incident) -> dict[str, str]:
+def _final_locations(incident: Incident) -> dict[str, str]:
     """Return the node on which each interrupted service now runs, or "" if it is down.
 
     If no service was interrupted, return the locations of the services that were started.
     """
-    found = {each.resource: each.node if each.until is not None else "" for each in incident.interruptions}
-    if found:
+    locations = {outage.resource: outage.node if outage.until is not None else "" for outage in incident.interruptions}
+    if locations:
         return {
-            name: node for name, node in found.items() if node or any(each.resource == name for each in incident.down)
+            name: node
+            for name, node in locations.items()
+            if node or any(outage.resource == name for outage in incident.down)
         }
     started = (
         fact
         for fact in incident.facts
-        if fact.kind is EntryKind.DONE and fact.operation in _COMES and not fact.is_device
+        if fact.kind is EntryKind.DONE and fact.operation in _ACTIVATING_OPERATIONS and not fact.is_device
     )
-    return {plain(fact.resource): fact.node for fact in started}
+    return {primitive_name(fact.resource): fact.node for fact in started}

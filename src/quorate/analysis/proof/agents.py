@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from quorate.core import effects as fx
-from quorate.core.doctor.fencing import CONTROLLERS
+from quorate.core.doctor.fencing import SINGLE_HOST_BMC_AGENTS
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.ground_truth import RunningService
 from quorate.simulation.services import (
@@ -22,10 +22,10 @@ from quorate.simulation.services import (
     AgentKind,
     SimulatedAgents,
     SimulatedResult,
-    plain,
+    primitive_id,
 )
 
-from .configured import Manner, ProvedService
+from .configured import ProvedService, ServingMode
 from .times import Times
 
 FAILS, HANGS = "fails", "times out"
@@ -36,10 +36,10 @@ DEMOTES_DEAD = (
     "pgsqlms",
     "galera",
 )
-CLEARS_NS = SECOND  # the longest stop of a service that has already died; it has nothing to wait for
+CLEANUP_NS = SECOND  # the longest stop of a service that has already died; it has nothing to wait for
 _PLAIN, _PROMOTABLE = AgentKind(), AgentKind(is_promotable=True)
-_ALL = AgentKind(is_promotable=True, migrates=True).metadata("agent")
-_CONTROLLER = b"""<resource-agent name="controller"><parameters><parameter name="ip"><content type="string"/></parameter></parameters>
+_FULL_METADATA = AgentKind(is_promotable=True, migrates=True).metadata("agent")
+_BMC_METADATA = b"""<resource-agent name="controller"><parameters><parameter name="ip"><content type="string"/></parameter></parameters>
 <actions><action name="on" automatic="0"/><action name="off"/><action name="reboot"/><action name="status"/><action name="monitor"/>
 <action name="metadata"/></actions></resource-agent>"""
 
@@ -52,59 +52,59 @@ class ConfiguredAgents(SimulatedAgents):
         self._services = services
         self._times = times
         # Returns whether a host that the service needs is unreachable from the node.
-        self.lacks: Callable[[str, ProvedService], bool] = lambda node, service: False
-        self.troubles: dict[tuple[str, str, str], str] = {}  # (node, primitive, operation) -> FAILS or HANGS
+        self.is_dependency_down: Callable[[str, ProvedService], bool] = lambda node, service: False
+        self.injected_faults: dict[tuple[str, str, str], str] = {}  # (node, primitive, operation) -> FAILS or HANGS
         # The (node, primitive) of each service that died and still needs a stop to clean up. Used only for membership
         # tests.
         self.dead: set[tuple[str, str]] = set()
 
     def kind(self, resource: str, agent: str) -> AgentKind:
-        service = self._services.get(plain(resource))
-        return _PROMOTABLE if service is not None and service.manner is Manner.PROMOTED else _PLAIN
+        service = self._services.get(primitive_id(resource))
+        return _PROMOTABLE if service is not None and service.manner is ServingMode.PROMOTED else _PLAIN
 
     def metadata(self, agent: str) -> bytes:
         agent_class, _, rest = agent.partition(":")
         if agent_class != "stonith":
-            return _ALL
-        return _CONTROLLER if rest.rpartition(":")[2] in CONTROLLERS else METADATA_FENCE
+            return _FULL_METADATA
+        return _BMC_METADATA if rest.rpartition(":")[2] in SINGLE_HOST_BMC_AGENTS else METADATA_FENCE
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
-        resource, operation = plain(effect.resource), effect.operation
-        trouble = self.troubles.get((node, resource, operation)) or self._trouble_outside(
-            node, resource, operation, life
+    def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
+        resource, operation = primitive_id(effect.resource), effect.operation
+        fault = self.injected_faults.get((node, resource, operation)) or self._dependency_fault(
+            node, resource, operation, service
         )
-        if trouble == HANGS:
+        if fault == HANGS:
             return SimulatedResult(OCF_ERROR, effect.timeout_ms * MILLISECOND + SECOND)
         ns = self._times.ns(resource, operation, effect.agent)
-        if trouble == FAILS:
+        if fault == FAILS:
             return SimulatedResult(OCF_ERROR, ns)
         match operation:
             case "monitor":
-                active = OCF_PROMOTED if life is not None and life.is_promoted else OCF_OK
-                return SimulatedResult(OCF_NOT_RUNNING if life is None else active, ns)
+                active = OCF_PROMOTED if service is not None and service.is_promoted else OCF_OK
+                return SimulatedResult(OCF_NOT_RUNNING if service is None else active, ns)
             case "start":
-                return SimulatedResult(OCF_OK, ns if life is None else IDLE_NS)
+                return SimulatedResult(OCF_OK, ns if service is None else IDLE_NS)
             case "stop":
-                if life is not None:
+                if service is not None:
                     return SimulatedResult(OCF_OK, ns)
-                clears = (node, resource) in self.dead
+                needs_cleanup = (node, resource) in self.dead
                 self.dead.discard((node, resource))
-                return SimulatedResult(OCF_OK, min(ns, CLEARS_NS) if clears else IDLE_NS)
+                return SimulatedResult(OCF_OK, min(ns, CLEANUP_NS) if needs_cleanup else IDLE_NS)
             case "notify":
                 return SimulatedResult(OCF_OK, ns)
-        is_content = life is not None or (operation == "demote" and self._agent_of(resource) in DEMOTES_DEAD)
-        return SimulatedResult(OCF_OK if is_content else OCF_NOT_RUNNING, ns)
+        succeeds = service is not None or (operation == "demote" and self._agent_of(resource) in DEMOTES_DEAD)
+        return SimulatedResult(OCF_OK if succeeds else OCF_NOT_RUNNING, ns)
 
     def _agent_of(self, resource: str) -> str:
         service = self._services.get(resource)
         return service.agent if service is not None else ""
 
-    def _trouble_outside(self, node: str, resource: str, operation: str, life: RunningService | None) -> str:
+    def _dependency_fault(self, node: str, resource: str, operation: str, instance: RunningService | None) -> str:
         """Return HANGS if the action hangs because an external host does not answer, or else "".
 
         Without its server, a file system can be neither monitored nor unmounted.
         """
         service = self._services.get(resource)
-        if service is None or not service.needs or not self.lacks(node, service):
+        if service is None or not service.needs or not self.is_dependency_down(node, service):
             return ""
-        return HANGS if operation == "start" or life is not None else ""
+        return HANGS if operation == "start" or instance is not None else ""

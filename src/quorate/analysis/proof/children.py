@@ -25,11 +25,11 @@ class WorkFailed(Exception):
 
 class _Child(msgspec.Struct):
     number: int
-    process: int
+    pid: int
     data: list[bytes]
 
 
-def carried_out(works: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
+def run_forked(works: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]:
     """Run each work item in a child process, `jobs` at a time. Yield (index in `works`, result) as each finishes.
     Raises WorkFailed.
     """
@@ -40,37 +40,37 @@ def carried_out(works: Iterable[Work], jobs: int) -> Iterator[tuple[int, bytes]]
         running: dict[int, _Child] = {}
         try:
             for number, work in waiting:
-                _begin(number, work, selector, running)
+                _fork(number, work, selector, running)
                 while len(running) >= jobs:
-                    yield from _ended(selector, running)
+                    yield from _collect_finished(selector, running)
             while running:
-                yield from _ended(selector, running)
+                yield from _collect_finished(selector, running)
         finally:
             for descriptor, child in running.items():
-                os.kill(child.process, signal.SIGKILL)
-                os.waitpid(child.process, 0)
+                os.kill(child.pid, signal.SIGKILL)
+                os.waitpid(child.pid, 0)
                 os.close(descriptor)
             gc.unfreeze()
 
 
-def _begin(number: int, work: Work, selector: selectors.BaseSelector, running: dict[int, _Child]) -> None:
-    reading, writing = os.pipe()
-    process = os.fork()
-    if process == 0:
-        _answer(work, writing)
-    os.close(writing)
-    running[reading] = _Child(number=number, process=process, data=[])
-    selector.register(reading, selectors.EVENT_READ)
+def _fork(number: int, work: Work, selector: selectors.BaseSelector, running: dict[int, _Child]) -> None:
+    read_fd, write_fd = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        _run_child(work, write_fd)
+    os.close(write_fd)
+    running[read_fd] = _Child(number=number, pid=pid, data=[])
+    selector.register(read_fd, selectors.EVENT_READ)
 
 
-def _answer(work: Work, writing: int) -> None:
+def _run_child(work: Work, write_fd: int) -> None:
     """Do the work in the child process and write the result. This never returns to the parent's code."""
     code = 1
     try:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         data = work()
         while data:
-            data = data[os.write(writing, data) :]
+            data = data[os.write(write_fd, data) :]
         code = 0
     except BaseException:
         traceback.print_exc()
@@ -78,7 +78,7 @@ def _answer(work: Work, writing: int) -> None:
         os._exit(code)
 
 
-def _ended(selector: selectors.BaseSelector, running: dict[int, _Child]) -> Iterator[tuple[int, bytes]]:
+def _collect_finished(selector: selectors.BaseSelector, running: dict[int, _Child]) -> Iterator[tuple[int, bytes]]:
     for key, _ in selector.select():
         descriptor = key.fd
         child = running[descriptor]
@@ -89,7 +89,7 @@ def _ended(selector: selectors.BaseSelector, running: dict[int, _Child]) -> Iter
         selector.unregister(descriptor)
         os.close(descriptor)
         del running[descriptor]
-        _, status = os.waitpid(child.process, 0)
+        _, status = os.waitpid(child.pid, 0)
         if status:
             raise WorkFailed(f"a copy of this process ended with {os.waitstatus_to_exitcode(status)}")
         yield child.number, b"".join(child.data)

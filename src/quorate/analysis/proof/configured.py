@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.core.doctor.fencing import switches_one
+from quorate.core.doctor.fencing import is_single_target
 from quorate.core.doctor.timing import default_timeout_ms, timeout_of
 from quorate.core.quorum.conditions import operations_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.cib.recovery import hears_events
+from quorate.model.cib.recovery import is_monitored_on_event
 from quorate.model.cib.remotes import CONNECTION, GUEST
 from quorate.model.fencing.devices import Device
 from quorate.model.patterns import lazy_pattern
@@ -23,7 +23,7 @@ from quorate.model.values import is_true
 _CLONES = ("clone", "master")
 # Agents whose failure raises no event: they have no process, address or mount of their own, or another daemon starts
 # their processes.
-UNHEARD = frozenset((
+AGENTS_WITHOUT_EVENTS = frozenset((
     "Dummy", "Stateful", "Delay", "ping", "pingd", "SysInfo", "SystemHealth", "HealthCPU", "HealthIOWait", "HealthSMART", "attribute",
     "docker", "VirtualDomain", "LVM", "LVM-activate", "drbd", "mdraid", "Raid1", "makeRAID", "iSCSITarget", "iSCSILogicalUnit", "exportfs",
     "nfsserver", "Route", "MailTo", "symlink",
@@ -31,7 +31,7 @@ UNHEARD = frozenset((
 _SERVER = lazy_pattern(r"//([^/]+)/|([^/:]+):/")  # //server/share, server:/directory
 
 
-class Manner(enum.Enum):
+class ServingMode(enum.Enum):
     """The condition under which a service counts as serving."""
 
     ONE = "one"  # one instance in the cluster
@@ -53,7 +53,7 @@ class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
     id: str
     top: str  # the id of its top-level resource, which may be itself
     agent: str
-    manner: Manner
+    manner: ServingMode
     monitor_ms: int  # the monitor interval of a serving instance; 0: it has no monitor
     promoted_max: int = 1
     needs: tuple[str, ...] = ()  # external hosts without which it cannot work
@@ -61,9 +61,9 @@ class ProvedService(msgspec.Struct, frozen=True, kw_only=True):
     hears_events: bool = True  # its monitor runs at once on an event (`monitor-on-event`)
 
     @property
-    def is_heard(self) -> bool:
+    def is_failure_notified(self) -> bool:
         """Return whether its node learns of its death at once, without waiting for the next monitor."""
-        return self.hears_events and self.agent not in UNHEARD
+        return self.hears_events and self.agent not in AGENTS_WITHOUT_EVENTS
 
 
 def services(cib: Cib) -> tuple[ProvedService, ...]:
@@ -80,45 +80,45 @@ def _services(cib: Cib, resources: Element) -> Iterator[ProvedService]:
         # The connection to a remote node is not a service.
         if (primitive.get("provider"), primitive.get("type")) == CONNECTION[1:]:
             continue
-        holders = [primitive, *(each for each in primitive.iterancestors("group", "bundle", *_CLONES))]
-        clone = next((each for each in holders if each.tag in _CLONES), None)
-        manner = Manner.ONE
+        ancestry = [primitive, *(ancestor for ancestor in primitive.iterancestors("group", "bundle", *_CLONES))]
+        clone = next((element for element in ancestry if element.tag in _CLONES), None)
+        mode = ServingMode.ONE
         if clone is not None:
             is_promotable = clone.tag == "master" or is_true(meta(cib, clone, "promotable"), False)
-            manner = Manner.PROMOTED if is_promotable else Manner.MANY
+            mode = ServingMode.PROMOTED if is_promotable else ServingMode.MANY
         promoted_max = _promoted_max(cib, clone)
-        if holders[-1].tag == "bundle":
-            promoted_max = bundles.promoted_max(holders[-1])
-            manner = (
-                Manner.PROMOTED
+        if ancestry[-1].tag == "bundle":
+            promoted_max = bundles.promoted_max(ancestry[-1])
+            mode = (
+                ServingMode.PROMOTED
                 if promoted_max
-                else Manner.MANY
-                if len(bundles.nodes_of(holders[-1])) > 1
-                else Manner.ONE
+                else ServingMode.MANY
+                if len(bundles.nodes_of(ancestry[-1])) > 1
+                else ServingMode.ONE
             )
         agent = primitive.get("type") or source.get("type") or ""
         yield ProvedService(
             id=primitive.get("id", ""),
-            top=holders[-1].get("id", ""),
+            top=ancestry[-1].get("id", ""),
             agent=agent,
-            manner=manner,
-            monitor_ms=monitor_ms(cib, primitive, is_promoted=manner is Manner.PROMOTED),
-            needs=_needs(cib, primitive, agent),
+            manner=mode,
+            monitor_ms=monitor_ms(cib, primitive, is_promoted=mode is ServingMode.PROMOTED),
+            needs=_required_hosts(cib, primitive, agent),
             promoted_max=promoted_max,
             ping=_ping(cib, primitive, agent),
-            hears_events=hears_events(cib, primitive.get("id", "")),
+            hears_events=is_monitored_on_event(cib, primitive.get("id", "")),
         )
 
 
 def _promoted_max(cib: Cib, clone: Element | None) -> int:
-    given = [meta(cib, clone, name) or "" for name in ("promoted-max", "master-max")] if clone is not None else []
-    return next((int(text) for text in given if text.isdecimal()), 1)
+    texts = [meta(cib, clone, name) or "" for name in ("promoted-max", "master-max")] if clone is not None else []
+    return next((int(text) for text in texts if text.isdecimal()), 1)
 
 
 def template_of(cib: Cib, primitive: Element) -> Element:
     """Return the element that defines the primitive's agent: its template, or else the primitive itself."""
-    found = cib.find_id(primitive.get("template") or "")
-    return primitive if found is None else found
+    template = cib.find_id(primitive.get("template") or "")
+    return primitive if template is None else template
 
 
 def meta(cib: Cib, element: Element, name: str) -> str | None:
@@ -131,15 +131,15 @@ def parameter(cib: Cib, element: Element, name: str) -> str | None:
 
 
 def _value(cib: Cib, element: Element, sets: str, name: str) -> str | None:
-    found = pair_value(ordered_sets(element, sets), name)
-    return found if found is not None else pair_value(ordered_sets(template_of(cib, element), sets), name)
+    value = pair_value(ordered_sets(element, sets), name)
+    return value if value is not None else pair_value(ordered_sets(template_of(cib, element), sets), name)
 
 
 def monitor_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> int:
     """Return the shortest monitor interval of an instance, or 0 if it has no monitor. A promoted instance has its own
     monitors.
     """
-    found = [
+    intervals = [
         parse_interval_ms(operation.get("interval"), 0) or 0
         for operation in operations_of(cib, primitive)
         if operation.get("name") == "monitor"
@@ -147,15 +147,15 @@ def monitor_ms(cib: Cib, primitive: Element, *, is_promoted: bool = False) -> in
         and operation.get("role") != "Stopped"
         and (operation.get("role") in ("Promoted", "Master")) is is_promoted
     ]
-    return min((each for each in found if each > 0), default=0)
+    return min((interval for interval in intervals if interval > 0), default=0)
 
 
-def _needs(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]:
+def _required_hosts(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]:
     """Return the servers of a network file system or network disk."""
     if agent == "Filesystem":
         device = parameter(cib, primitive, "device") or ""
-        found = _SERVER.match(device)
-        return (found[1] or found[2],) if found is not None else ()
+        match = _SERVER.match(device)
+        return (match[1] or match[2],) if match is not None else ()
     portal = parameter(cib, primitive, "portal") if agent == "iscsi" else None
     return (portal.partition(":")[0],) if portal else ()
 
@@ -163,15 +163,15 @@ def _needs(cib: Cib, primitive: Element, agent: str) -> tuple[str, ...]:
 def timeout_ms(cib: Cib, resource: str, operation: str) -> int:
     """Return the timeout of an action: its own, or else the default."""
     primitive = cib.find_id(resource)
-    found = operations_of(cib, primitive) if primitive is not None else ()
-    return timeout_of(next((each for each in found if each.get("name") == operation), None), default_timeout_ms(cib))
+    operations = operations_of(cib, primitive) if primitive is not None else ()
+    return timeout_of(next((op for op in operations if op.get("name") == operation), None), default_timeout_ms(cib))
 
 
 def on_fail(cib: Cib, resource: str, operation: str) -> str:
     """Return the `on-fail` of an operation, or "" if it is not set."""
     primitive = cib.find_id(resource)
-    found = operations_of(cib, primitive) if primitive is not None else ()
-    return next((each.get("on-fail", "") for each in found if each.get("name") == operation), "")
+    operations = operations_of(cib, primitive) if primitive is not None else ()
+    return next((op.get("on-fail", "") for op in operations if op.get("name") == operation), "")
 
 
 def failure_timeout_ms(cib: Cib) -> int:
@@ -194,17 +194,19 @@ def _ping(cib: Cib, primitive: Element, agent: str) -> Ping | None:
     )
 
 
-def machines(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
+def machines_by_device(devices: Iterable[Device], names: Sequence[str]) -> dict[str, str]:
     """Map each fence device that controls a single machine to that machine.
 
     Such a device cuts that machine's power whatever the target is, and whatever its host list says. If nothing
     identifies the machine, one that no other device controls is assumed.
     """
-    single = [device for device in devices if switches_one(device)]
-    found = {device.id: name for device in single if (name := machine_of(device, names))}
-    free = [name for name in names if name not in found.values()]
-    unknown = [device.id for device in single if device.id not in found]
-    return found | {device: free[number % len(free)] if free else names[0] for number, device in enumerate(unknown)}
+    single = [device for device in devices if is_single_target(device)]
+    identified = {device.id: name for device in single if (name := machine_of(device, names))}
+    free = [name for name in names if name not in identified.values()]
+    unknown = [device.id for device in single if device.id not in identified]
+    return identified | {
+        device: free[number % len(free)] if free else names[0] for number, device in enumerate(unknown)
+    }
 
 
 def machine_of(device: Device, names: Sequence[str]) -> str:
@@ -223,16 +225,18 @@ def machine_of(device: Device, names: Sequence[str]) -> str:
 def containers(cib: Cib) -> dict[str, str]:
     """Map each container of a bundle to the service inside it."""
     inside = (
-        (bundle, each) for bundle in bundles.filled(cib.configuration) for each in bundle.iterchildren("primitive")
+        (bundle, primitive)
+        for bundle in bundles.with_primitive(cib.configuration)
+        for primitive in bundle.iterchildren("primitive")
     )
-    return {name: each.get("id", "") for bundle, each in inside for name in bundles.containers_of(bundle)}
+    return {name: primitive.get("id", "") for bundle, primitive in inside for name in bundles.containers_of(bundle)}
 
 
 def guests(cib: Cib) -> dict[str, str]:
     """Map each service that provides a guest node to the guest's name."""
     resources = cib.section("resources")
-    found = {
-        each.get("id") or "": meta(cib, each, GUEST)
-        for each in (resources.iter("primitive") if resources is not None else ())
+    guest_names = {
+        primitive.get("id") or "": meta(cib, primitive, GUEST)
+        for primitive in (resources.iter("primitive") if resources is not None else ())
     }
-    return {service: name for service, name in found.items() if name}
+    return {service: name for service, name in guest_names.items() if name}

@@ -14,15 +14,15 @@ import msgspec
 
 from quorate.base.locations import config_path
 from quorate.core.doctor.facts import planned_promises
-from quorate.core.doctor.next_loss import Crowded, crowded
+from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
 from quorate.model.cib import Cib, CibError, options_at, status, validate
 from quorate.model.cib.document import Element
-from quorate.model.fencing.agents import lack_of_agent, meant_by
+from quorate.model.fencing.agents import lack_of_agent, suggest_agent
 from quorate.model.fencing.devices import Device, is_starting, read_devices, running_on
 from quorate.model.messages import protocol
 from quorate.model.reports import Severity
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import AgreedError, agreed_in
+from quorate.model.settings.agreed import AgreedError, agreed_settings
 from quorate.tools.client import Connection
 from quorate.tools.commands.agents import path_of
 from quorate.tools.doctor.stored import read_configuration
@@ -42,7 +42,7 @@ from .times import Measured, recorded_times
 MARK = "powerless/"  # a prefix that turns the name of an agent into one that does not exist
 
 
-class Powerless(msgspec.Struct, frozen=True, kw_only=True):
+class BrokenDevices(msgspec.Struct, frozen=True, kw_only=True):
     """Fence devices that cannot fence for a common reason, with a message that gives the reason, and the remedy."""
 
     devices: tuple[str, ...]
@@ -50,7 +50,9 @@ class Powerless(msgspec.Struct, frozen=True, kw_only=True):
     remedy: str
 
 
-def without_power(cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool) -> tuple[Cib, tuple[Powerless, ...]]:
+def mark_broken_devices(
+    cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool
+) -> tuple[Cib, tuple[BrokenDevices, ...]]:
     """Return the configuration with its broken fence devices marked, and the list of those devices.
 
     `is_own` means that this machine is a node of the cluster, so that the other nodes have the same agents.
@@ -60,51 +62,51 @@ def without_power(cib: Cib, is_installed: Callable[[str], bool], *, is_own: bool
     for device in read_devices(cib):
         if lack_of_agent(device.agent) is not None or running_on(cib, device.id):
             continue
-        if not is_installed(device.agent) and (is_own or meant_by(device.agent)):
+        if not is_installed(device.agent) and (is_own or suggest_agent(device.agent)):
             absent.setdefault(device.agent, []).append(device.id)
         elif _has_failed(cib, device):
             failed.append(device.id)
-    found = [_absent(agent, devices) for agent, devices in absent.items()]
+    broken = [_missing_agent(agent, devices) for agent, devices in absent.items()]
     if failed:
         name = " ".join(failed)
-        text = f"{name} {_does(failed)}: the start has failed on every node"
+        text = f"{name} {_format_predicate(failed)}: the start has failed on every node"
         remedy = (
             f"find out why it has failed (quorate explain {failed[0]}), and mend it: crm resource cleanup {failed[0]}"
         )
-        found.append(Powerless(devices=tuple(failed), text=text, remedy=remedy))
-    if not found:
+        broken.append(BrokenDevices(devices=tuple(failed), text=text, remedy=remedy))
+    if not broken:
         return cib, ()
     copy = cib.copy()
-    for each in found:
-        for name in each.devices:
-            holder = _holder(copy, name)
-            if not (holder.get("type") or "").startswith(MARK):
-                holder.set("type", f"{MARK}{holder.get('type')}")
+    for group in broken:
+        for name in group.devices:
+            definition = _agent_definition(copy, name)
+            if not (definition.get("type") or "").startswith(MARK):
+                definition.set("type", f"{MARK}{definition.get('type')}")
     copy.touch()
-    return copy, tuple(found)
+    return copy, tuple(broken)
 
 
-def with_power(cib: Cib, devices: Collection[str]) -> Cib:
+def repair_devices(cib: Cib, devices: Collection[str]) -> Cib:
     """Return the CIB as it would be if these fence devices had been repaired."""
     copy = cib.copy()
     for name in devices:
-        holder = _holder(copy, name)
-        agent = (holder.get("type") or "").removeprefix(MARK)
-        holder.set("type", meant_by(agent) or agent)
+        definition = _agent_definition(copy, name)
+        agent = (definition.get("type") or "").removeprefix(MARK)
+        definition.set("type", suggest_agent(agent) or agent)
     copy.touch()
     return copy
 
 
-def _absent(agent: str, devices: list[str]) -> Powerless:
-    name, meant = " ".join(devices), meant_by(agent)
-    text = f"{name} {_does(devices)}: there is no agent {agent} here"
-    if meant:
-        remedy = f"write {meant} in place of {agent} (crm configure edit {name})"
-        return Powerless(devices=tuple(devices), text=f"{text}; did you mean {meant}?", remedy=remedy)
-    return Powerless(devices=tuple(devices), text=text, remedy=f"install the package with {agent} on all nodes")
+def _missing_agent(agent: str, devices: list[str]) -> BrokenDevices:
+    name, suggestion = " ".join(devices), suggest_agent(agent)
+    text = f"{name} {_format_predicate(devices)}: there is no agent {agent} here"
+    if suggestion:
+        remedy = f"write {suggestion} in place of {agent} (crm configure edit {name})"
+        return BrokenDevices(devices=tuple(devices), text=f"{text}; did you mean {suggestion}?", remedy=remedy)
+    return BrokenDevices(devices=tuple(devices), text=text, remedy=f"install the package with {agent} on all nodes")
 
 
-def _holder(cib: Cib, device: str) -> Element:
+def _agent_definition(cib: Cib, device: str) -> Element:
     """Return the element that names the device's agent: the device itself or its template."""
     primitive = cib.find_id(device)
     assert primitive is not None
@@ -116,12 +118,16 @@ def _has_failed(cib: Cib, device: Device) -> bool:
     if is_starting(cib, device.id):
         return False
     members = [state for state in cib.status.iterchildren("node_state") if state.get("crmd") == "online"]
-    tried = [
+    histories = [
         history
         for state in members
         if (history := status.find_history(cib, state.get("uname", ""), device.id)) is not None
     ]
-    failed = [each for each in tried if any(_is_failed_start(record) for record in each.iterchildren("lrm_rsc_op"))]
+    failed = [
+        node_history
+        for node_history in histories
+        if any(_is_failed_start(record) for record in node_history.iterchildren("lrm_rsc_op"))
+    ]
     return bool(failed) and len(failed) + len(device.banned) >= len(members)
 
 
@@ -131,11 +137,11 @@ def _is_failed_start(record: Element) -> bool:
     )
 
 
-def _does(devices: list[str]) -> str:
+def _format_predicate(devices: list[str]) -> str:
     return "fences nobody" if len(devices) == 1 else "fence nobody"
 
 
-MISTAKES_MAX = 5
+ERRORS_MAX = 5
 
 
 class NothingToProve(Exception):
@@ -149,11 +155,11 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
     cib: Cib
     not_simulated: tuple[str, ...] = ()  # the parts of the configuration that are left out
     recorded: Measured = {}  # the measured durations of agent actions
-    powerless: tuple[Powerless, ...] = ()  # fence devices that cannot work
+    powerless: tuple[BrokenDevices, ...] = ()  # fence devices that cannot work
     is_maintained: bool = False  # the cluster is in maintenance mode, and is simulated as it will be afterwards
     is_own: bool = False  # this machine is a node of the cluster
     # nodes that would run out of memory, according to the running cluster's measurements
-    crowded: tuple[Crowded, ...] = ()
+    crowded: tuple[MemoryShortage, ...] = ()
 
     @property
     def promises(self) -> tuple[protocol.NodePromise, ...]:
@@ -161,20 +167,20 @@ class Inputs(msgspec.Struct, frozen=True, kw_only=True):
         return planned_promises(self.settings, self.cib, options_at(self.cib, 0))
 
 
-def read(config: str | None, file: str | None) -> Inputs:
+def read_inputs(config: str | None, file: str | None) -> Inputs:
     """Read the inputs of a proof. Raises SettingsError or NothingToProve."""
     settings = read_settings(config_path(config))
-    cib = _own(settings) if file is None else read_file(file)
+    cib = _local_cib(settings) if file is None else read_file(file)
     source = file or "the configuration"
     if config is not None:
-        return _made(settings, cib, source, is_own=False)
-    found = given(settings, cib, source, is_own=True)
+        return _build_inputs(settings, cib, source, is_own=False)
+    inputs = given(settings, cib, source, is_own=True)
     return msgspec.structs.replace(
-        found, recorded=recorded_times(settings.state_dir, settings.node), crowded=_crowded(settings, cib)
+        inputs, recorded=recorded_times(settings.state_dir, settings.node), crowded=_overcommitted_nodes(settings, cib)
     )
 
 
-def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
+def _overcommitted_nodes(settings: Settings, cib: Cib) -> tuple[MemoryShortage, ...]:
     """Return the nodes that would run out of memory. There are no measurements, and so no result, unless the cluster
     runs here.
     """
@@ -182,12 +188,12 @@ def _crowded(settings: Settings, cib: Cib) -> tuple[Crowded, ...]:
         return ()
     try:
         with Connection(settings.run_dir, client="quorate prove") as connection:
-            told = connection.ask(
+            reply = connection.ask(
                 protocol.StatusQuery(serial=connection.next_serial(), cib=False), protocol.StatusReply
             )
     except CommandFailed:
         return ()
-    return tuple(crowded(cib, from_process("quorate", []).now(), told.usage))
+    return tuple(memory_shortages(cib, from_process("quorate", []).now(), reply.usage))
 
 
 def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) -> Inputs:
@@ -196,33 +202,33 @@ def given(settings: Settings, cib: Cib, source: str, *, is_own: bool = False) ->
     `is_own` means that this machine is such a node. Raises NothingToProve.
     """
     try:
-        agreed = agreed_in(cib)
+        agreed = agreed_settings(cib)
     except AgreedError:
         agreed = None  # from a newer release; the file has the same settings
-    return _made(
-        agreed.over(settings) if agreed is not None and settings.node in agreed.names else settings,
+    return _build_inputs(
+        agreed.apply_to(settings) if agreed is not None and settings.node in agreed.names else settings,
         cib,
         source,
         is_own=is_own,
     )
 
 
-def _made(settings: Settings, cib: Cib, source: str, *, is_own: bool) -> Inputs:
-    playable, left_out = _playable(settings, cib, source)
-    playable, powerless = without_power(playable, _is_installed, is_own=is_own)
-    is_maintained = options_at(playable, 0).maintenance_mode
+def _build_inputs(settings: Settings, cib: Cib, source: str, *, is_own: bool) -> Inputs:
+    simulated, left_out = _prepare_cib(settings, cib, source)
+    simulated, broken_devices = mark_broken_devices(simulated, _is_installed, is_own=is_own)
+    is_maintained = options_at(simulated, 0).maintenance_mode
     if is_maintained:
-        playable = after_maintenance(playable)
+        simulated = after_maintenance(simulated)
     # the store can elect a primary that is not a cluster resource
-    if not services(playable) and not settings.store.nodes:
+    if not services(simulated) and not settings.store.nodes:
         raise NothingToProve(
             f"{source} has no services that can be played, so there is nothing to prove; add them with `crm configure`"
         )
     return Inputs(
         settings=settings,
-        cib=playable,
+        cib=simulated,
         not_simulated=left_out,
-        powerless=powerless,
+        powerless=broken_devices,
         is_maintained=is_maintained,
         is_own=is_own,
     )
@@ -234,19 +240,19 @@ def _is_installed(agent: str) -> bool:
 
 def read_other(inputs: Inputs, file: str) -> Inputs:
     """Return the inputs for the same cluster with the configuration in this file. Raises NothingToProve."""
-    cib, left_out = _playable(inputs.settings, read_file(file), file)
-    cib, powerless = without_power(cib, _is_installed, is_own=inputs.is_own)
+    cib, left_out = _prepare_cib(inputs.settings, read_file(file), file)
+    cib, broken_devices = mark_broken_devices(cib, _is_installed, is_own=inputs.is_own)
     is_maintained = options_at(cib, 0).maintenance_mode
     cib = after_maintenance(cib) if is_maintained else cib
     return msgspec.structs.replace(
-        inputs, cib=cib, not_simulated=left_out, powerless=powerless, is_maintained=is_maintained
+        inputs, cib=cib, not_simulated=left_out, powerless=broken_devices, is_maintained=is_maintained
     )
 
 
-def _playable(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
+def _prepare_cib(settings: Settings, cib: Cib, source: str) -> tuple[Cib, tuple[str, ...]]:
     """Return the CIB prepared for simulation at the current time, and what was left out of it. Raises NothingToProve."""
     _check(settings, cib, source)
-    return without(shifted_status.at(cib, from_process("quorate", []).now()))
+    return without_unsupported(shifted_status.freeze_at(cib, from_process("quorate", []).now()))
 
 
 def read_file(file: str) -> Cib:
@@ -259,13 +265,13 @@ def read_file(file: str) -> Cib:
         raise NothingToProve(f"{file}: {error}") from None
 
 
-def _own(settings: Settings) -> Cib:
+def _local_cib(settings: Settings) -> Cib:
     """Return the CIB of the running cluster, or else the one that is stored on this node."""
     try:
         if is_running(settings):
             with Connection(settings.run_dir, client="quorate prove") as connection:
-                asked = protocol.StatusQuery(serial=connection.next_serial())
-                return Cib.parse(connection.ask(asked, protocol.StatusReply).cib or b"")
+                query = protocol.StatusQuery(serial=connection.next_serial())
+                return Cib.parse(connection.ask(query, protocol.StatusReply).cib or b"")
         stored = read_configuration(Path(settings.state_dir) / "cib")
     except CommandFailed as failure:
         raise NothingToProve(f"the running cluster: {failure.message}") from None
@@ -280,19 +286,19 @@ def _own(settings: Settings) -> Cib:
 
 
 def _check(settings: Settings, cib: Cib, source: str) -> None:
-    wrong = [str(report) for report in validate(cib) if report.severity is Severity.ERROR]
-    if wrong:
-        more = [f"... and {len(wrong) - MISTAKES_MAX} more"] if len(wrong) > MISTAKES_MAX else []
-        raise NothingToProve(*(f"{source}: {each}" for each in wrong[:MISTAKES_MAX]), *more)
+    errors = [str(report) for report in validate(cib) if report.severity is Severity.ERROR]
+    if errors:
+        more = [f"... and {len(errors) - ERRORS_MAX} more"] if len(errors) > ERRORS_MAX else []
+        raise NothingToProve(*(f"{source}: {error}" for error in errors[:ERRORS_MAX]), *more)
     nodes = cib.section("nodes")
-    named = [
+    cib_nodes = [
         node.get("uname")
         for node in (nodes if nodes is not None else ())
         if node.get("type", "member") in ("member", "normal")
     ]
     ours = [node.name for node in settings.nodes]
-    if named and not set(named) & set(ours):
-        theirs = ", ".join(str(name) for name in named)
+    if cib_nodes and not set(cib_nodes) & set(ours):
+        theirs = ", ".join(str(name) for name in cib_nodes)
         raise NothingToProve(
             f"{source} is of another cluster: it has the nodes {theirs}, and quorate.toml has {', '.join(ours)}"
         )
@@ -301,31 +307,31 @@ def _check(settings: Settings, cib: Cib, source: str) -> None:
 _REFERENCES = ("rsc", "with-rsc", "first", "then", "node")
 
 
-def without(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
+def without_unsupported(cib: Cib) -> tuple[Cib, tuple[str, ...]]:
     """Return the configuration without the bundles that cannot be simulated, and a short description of each one that
     was removed.
     """
     copy = cib.copy()
-    told: dict[str, str] = {}  # id -> description
+    removed: dict[str, str] = {}  # id -> description
     for element in [
-        each
-        for each in copy.configuration.iter("bundle")
-        if each.find("primitive") is None or each.find("rkt") is not None
+        bundle
+        for bundle in copy.configuration.iter("bundle")
+        if bundle.find("primitive") is None or bundle.find("rkt") is not None
     ]:
         name = element.get("id") or ""
-        told |= {name: f"bundle {name}"} | {
-            each.get("id") or "": f"bundle {name}" for each in element.iter("primitive")
+        removed |= {name: f"bundle {name}"} | {
+            primitive.get("id") or "": f"bundle {name}" for primitive in element.iter("primitive")
         }
         _drop(element)
     constraints = copy.section("constraints")
-    for element in list(constraints.iter()) if constraints is not None and told else ():
+    for element in list(constraints.iter()) if constraints is not None and removed else ():
         names = {element.get(name) for name in _REFERENCES} | (
             {element.get("id")} if element.tag == "resource_ref" else set()
         )
-        if names & set(told):
+        if names & set(removed):
             _drop(element)
     copy.touch()
-    return copy, tuple(dict.fromkeys(told.values()))
+    return copy, tuple(dict.fromkeys(removed.values()))
 
 
 def after_maintenance(cib: Cib) -> Cib:
@@ -336,7 +342,9 @@ def after_maintenance(cib: Cib) -> Cib:
     """
     copy = cib.copy()
     for pair in [
-        each for each in copy.configuration.iterfind("crm_config//nvpair") if each.get("name") == "maintenance-mode"
+        nvpair
+        for nvpair in copy.configuration.iterfind("crm_config//nvpair")
+        if nvpair.get("name") == "maintenance-mode"
     ]:
         pair.set("value", "false")
     copy.touch()

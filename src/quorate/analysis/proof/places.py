@@ -22,7 +22,7 @@ ELSEWHERE = "elsewhere"  # the name of an unknown network
 _ADDRESS_PARAMETERS = ("ip", "ipaddr", "ipaddress", "hostname", "host", "url")
 
 
-class NetworkPlace(msgspec.Struct, kw_only=True):
+class NetworkSegment(msgspec.Struct, kw_only=True):
     """One network, with the names of everything in it."""
 
     name: str
@@ -32,38 +32,42 @@ class NetworkPlace(msgspec.Struct, kw_only=True):
     hosts: list[str] = msgspec.field(default_factory=list)
 
 
-def places(settings: Settings, devices: Sequence[Device], hosts: Iterable[str] = ()) -> tuple[NetworkPlace, ...]:
+def network_segments(
+    settings: Settings, devices: Sequence[Device], hosts: Iterable[str] = ()
+) -> tuple[NetworkSegment, ...]:
     """Return the networks. Those with heartbeat links come first, in the order of quorate.toml."""
-    found: dict[str, NetworkPlace] = {}
+    segments: dict[str, NetworkSegment] = {}
 
-    def at(address: str) -> NetworkPlace:
+    def segment_of(address: str) -> NetworkSegment:
         name = network_of(address)
-        return found.setdefault(name, NetworkPlace(name=name))
+        return segments.setdefault(name, NetworkSegment(name=name))
 
     for link in settings.links:
         if isinstance(link, SerialLink):
-            found[link.name] = NetworkPlace(name=link.name, links=[link.name])
+            segments[link.name] = NetworkSegment(name=link.name, links=[link.name])
             continue
         addresses = list(link.addresses.values())
-        place = (
-            at(addresses[0])
+        segment = (
+            segment_of(addresses[0])
             if not _is_on_this_machine(addresses[0])
-            else found.setdefault(link.name, NetworkPlace(name=link.name))
+            else segments.setdefault(link.name, NetworkSegment(name=link.name))
         )
-        place.links.append(link.name)
+        segment.links.append(link.name)
     for arbiter in settings.arbiters:
         for address in hosts_of(arbiter):
-            if not _is_on_this_machine(address) and arbiter.name not in at(address).arbiters:
-                at(address).arbiters.append(arbiter.name)
+            if not _is_on_this_machine(address) and arbiter.name not in segment_of(address).arbiters:
+                segment_of(address).arbiters.append(arbiter.name)
     for device in devices:
         address = next((device.parameters[name] for name in _ADDRESS_PARAMETERS if device.parameters.get(name)), "")
         host = _host(address)
         if not _is_on_this_machine(host):
-            (at(host) if host else found.setdefault(ELSEWHERE, NetworkPlace(name=ELSEWHERE))).devices.append(device.id)
+            (
+                segment_of(host) if host else segments.setdefault(ELSEWHERE, NetworkSegment(name=ELSEWHERE))
+            ).devices.append(device.id)
     for host in hosts:
-        if host not in at(host).hosts:
-            at(host).hosts.append(host)
-    return tuple(found.values())
+        if host not in segment_of(host).hosts:
+            segment_of(host).hosts.append(host)
+    return tuple(segments.values())
 
 
 def hosts_of(arbiter: Arbiter) -> tuple[str, ...]:

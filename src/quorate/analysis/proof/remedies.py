@@ -25,14 +25,14 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands import crm
 
-from .candidates import LONG_MONITOR_MS, Candidate, against, command_of, is_harmless, watchdog_candidate
-from .cases import MANY
-from .children import carried_out
-from .inputs import Inputs, with_power
+from .candidates import LONG_MONITOR_MS, Candidate, candidates_for, command_of, is_safe_to_type, watchdog_candidate
+from .cases import MANY_SERVICES
+from .children import run_forked
+from .inputs import Inputs, repair_devices
 from .proof import NO_FAULT, Proof, prove
-from .proved_cluster import staged
+from .proved_cluster import initial_cib
 from .shifted_status import drop, failures
-from .verdicts import Verdict, Word
+from .verdicts import FaultOutcome, Verdict
 
 TRIALS_MAX = 24  # the total number of configurations to simulate
 AT_ONCE_MAX = 32  # the number of similar faults against which a candidate is tested
@@ -45,7 +45,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
 class Cost(msgspec.Struct, frozen=True, order=True):
     """The severity of a fault's outcome, for comparison."""
 
-    word: Word
+    word: FaultOutcome
     fenced: int
     services: int
     times: int  # the most outages of any one service
@@ -57,112 +57,114 @@ _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(dict[str, Cost])
 
 
-def remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
+def find_remedies(inputs: Inputs, proof: Proof, jobs: int = 0) -> dict[str, Remedy]:
     """Return a remedy for each bad verdict that has one, by the verdict's id.
 
     Faults with the same symptoms are grouped. Each candidate is tried on one of them, and a candidate that helps is
     then tried on all.
     """
-    found = _by_watchdog(inputs, proof, jobs)
+    result = _watchdog_remedies(inputs, proof, jobs)
     helpful: dict[tuple[str, ...], Candidate] = {}
-    left = TRIALS_MAX if len(proof.services) <= MANY else TRIALS_MAX // 2
-    alike: dict[object, list[Verdict]] = {}
-    for each in proof.verdicts:
-        if is_avoidable(each, proof):
-            alike.setdefault(_symptoms(each, proof), []).append(each)
-    for group in sorted(alike.values(), key=lambda group: (group[0].count, -group[0].word)):
+    trials_left = TRIALS_MAX if len(proof.services) <= MANY_SERVICES else TRIALS_MAX // 2
+    by_symptoms: dict[object, list[Verdict]] = {}
+    for verdict in proof.verdicts:
+        if is_avoidable(verdict, proof):
+            by_symptoms.setdefault(_symptoms(verdict, proof), []).append(verdict)
+    for group in sorted(by_symptoms.values(), key=lambda group: (group[0].count, -group[0].word)):
         tried: set[tuple[str, ...]] = set()
-        helped = dict.fromkeys(each.lines for each in found.values() if each.lines in helpful)
-        for candidate in itertools.chain((helpful[lines] for lines in helped), against(group[0], inputs, proof)):
-            if candidate.lines in tried or not is_harmless(candidate):
+        reusable = dict.fromkeys(remedy.lines for remedy in result.values() if remedy.lines in helpful)
+        for candidate in itertools.chain(
+            (helpful[lines] for lines in reusable), candidates_for(group[0], inputs, proof)
+        ):
+            if candidate.lines in tried or not is_safe_to_type(candidate):
                 continue
-            if not left:
-                return found
-            left -= 1
+            if not trials_left:
+                return result
+            trials_left -= 1
             tried.add(candidate.lines)
-            costs = _played(inputs, candidate, {group[0].key}, jobs)
+            costs = _simulate(inputs, candidate, {group[0].key}, jobs)
             if not _helps(group[0], costs, proof):
                 if group[0].text != NO_FAULT or not costs or costs[NO_FAULT] >= cost_of(group[0]):
                     continue
                 # a step towards a cluster in which all services run
-                found[group[0].id] = Remedy(lines=candidate.lines)
+                result[group[0].id] = Remedy(lines=candidate.lines)
                 break
-            keys = {each.key for each in group[:AT_ONCE_MAX]} | {
-                each.key for each in proof.verdicts if each.kind == "node"
+            keys = {verdict.key for verdict in group[:AT_ONCE_MAX]} | {
+                verdict.key for verdict in proof.verdicts if verdict.kind == "node"
             }
-            costs = _played(inputs, candidate, keys, jobs)
-            cured = [each for each in group if _helps(each, costs, proof)]
-            found |= {each.id: Remedy(lines=candidate.lines) for each in cured}
+            costs = _simulate(inputs, candidate, keys, jobs)
+            cured = [verdict for verdict in group if _helps(verdict, costs, proof)]
+            result |= {verdict.id: Remedy(lines=candidate.lines) for verdict in cured}
             helpful[candidate.lines] = candidate
             if group[0] in cured:
                 break
-    return found
+    return result
 
 
-def _by_watchdog(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
+def _watchdog_remedies(inputs: Inputs, proof: Proof, jobs: int) -> dict[str, Remedy]:
     """Return the remedy for nodes that are lost together with their fence device, if watchdogs would let their services fail over."""
     stuck = [
-        each
-        for each in proof.verdicts
-        if each.word is Word.STAYS_DOWN and each.worst.awaited and not is_avoidable(each, proof)
+        verdict
+        for verdict in proof.verdicts
+        if verdict.word is FaultOutcome.STAYS_DOWN and verdict.worst.awaited and not is_avoidable(verdict, proof)
     ]
     candidate = watchdog_candidate(inputs)
     if not stuck or candidate is None:
         return {}
-    costs = _played(inputs, candidate, {each.key for each in stuck[:AT_ONCE_MAX]}, jobs)
-    return {each.id: Remedy(lines=candidate.lines) for each in stuck if _helps(each, costs, proof)}
+    costs = _simulate(inputs, candidate, {verdict.key for verdict in stuck[:AT_ONCE_MAX]}, jobs)
+    return {verdict.id: Remedy(lines=candidate.lines) for verdict in stuck if _helps(verdict, costs, proof)}
 
 
-def _symptoms(each: Verdict, proof: Proof) -> object:
-    run = each.worst
-    if is_unseen(each, proof):
-        return each.count, each.word, "unseen"
-    own = each.service if not run.awaited and each.word < Word.ALL_DOWN else ""
+def _symptoms(verdict: Verdict, proof: Proof) -> object:
+    run = verdict.worst
+    if is_unmonitored(verdict, proof):
+        return verdict.count, verdict.word, "unseen"
+    failed_service = verdict.service if not run.awaited and verdict.word < FaultOutcome.ALL_DOWN else ""
     return (
-        each.count,
-        each.word,
+        verdict.count,
+        verdict.word,
         run.was_dark,
         run.awaited,
-        own,
-        tuple((cause.kind, cause.subject) for cause in each.because[:3]),
+        failed_service,
+        tuple((cause.kind, cause.subject) for cause in verdict.because[:3]),
     )
 
 
-def is_unseen(each: Verdict, proof: Proof) -> bool:
+def is_unmonitored(verdict: Verdict, proof: Proof) -> bool:
     """Return whether a service stays down because it has no monitor."""
     return (
-        bool(each.service)
-        and not proof.monitors.get(each.service)
-        and not each.worst.awaited
-        and each.word is Word.STAYS_DOWN
+        bool(verdict.service)
+        and not proof.monitors.get(verdict.service)
+        and not verdict.worst.awaited
+        and verdict.word is FaultOutcome.STAYS_DOWN
     )
 
 
-def is_avoidable(each: Verdict, proof: Proof) -> bool:
+def is_avoidable(verdict: Verdict, proof: Proof) -> bool:
     """Return whether another configuration could avoid a verdict.
 
     No configuration avoids an outage as such. Nor does one help if a node is lost together with its fence device: only
     a watchdog does.
     """
-    if each.word is Word.AT_RISK:
+    if verdict.word is FaultOutcome.AT_RISK:
         return True
-    if each.is_grave:
-        return each.count == 1 or (
-            each.kind in ("service", "network") and (each.worst.was_dark or not each.worst.awaited)
+    if verdict.is_grave:
+        return verdict.count == 1 or (
+            verdict.kind in ("service", "network") and (verdict.worst.was_dark or not verdict.worst.awaited)
         )
-    if each.word is not Word.OUTAGE or each.kind == "device" or _is_of_a_failure(each.said):
+    if verdict.word is not FaultOutcome.OUTAGE or verdict.kind == "device" or _is_inherent_failure(verdict.said):
         return False
-    is_whole = any(name in proof.clones for name in each.services)
-    is_unseen = proof.monitors.get(each.service, 0) >= LONG_MONITOR_MS
-    returns = each.kind == "node" and max(each.worst.times.values(), default=0) > 1
+    affects_clone = any(name in proof.clones for name in verdict.services)
+    has_slow_monitor = proof.monitors.get(verdict.service, 0) >= LONG_MONITOR_MS
+    fails_back = verdict.kind == "node" and max(verdict.worst.times.values(), default=0) > 1
     # a node was fenced merely because a service died
-    is_shot = bool(each.worst.fenced) and each.kind == "service"
+    is_fenced_for_service = bool(verdict.worst.fenced) and verdict.kind == "service"
     return (
-        is_shot
-        or bool(each.worst.fenced and proof.late)
-        or (is_whole and each.kind != "network")
-        or is_unseen
-        or returns
+        is_fenced_for_service
+        or bool(verdict.worst.fenced and proof.late)
+        or (affects_clone and verdict.kind != "network")
+        or has_slow_monitor
+        or fails_back
     )
 
 
@@ -179,73 +181,76 @@ _FAILURES = frozenset(
 )
 
 
-def _is_of_a_failure(fault: Sentence) -> bool:
+def _is_inherent_failure(fault: Sentence) -> bool:
     """Return whether the fault is the failure of an action, or of something that the cluster needs. No configuration
     shortens that outage.
     """
     second = fault.fields.get("second")
-    return _is_of_a_failure(second) if isinstance(second, Sentence) else fault.code in _FAILURES
+    return _is_inherent_failure(second) if isinstance(second, Sentence) else fault.code in _FAILURES
 
 
-def cost_of(each: Verdict) -> Cost:
-    times = max(each.worst.times.values(), default=0)
-    causes = len({(cause.kind, cause.subject) for cause in each.because}) if each.text == NO_FAULT else 0
-    return Cost(each.word, len(each.worst.fenced), len(each.services), times, int(each.seconds) // 60, causes)
-
-
-def _helps(each: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
-    """Return whether the fault is cured, and no other simulated fault has become worse."""
-    after = costs.get(each.key)
-    if after is None or after >= cost_of(each) or after.word >= Word.AT_RISK:
-        return False
-    before = {one.key: one.word for one in proof.verdicts}
-    return all(
-        cost.word <= before.get(key, Word.SURVIVES) or cost.word < Word.STAYS_DOWN for key, cost in costs.items()
+def cost_of(verdict: Verdict) -> Cost:
+    times = max(verdict.worst.times.values(), default=0)
+    causes = len({(cause.kind, cause.subject) for cause in verdict.because}) if verdict.text == NO_FAULT else 0
+    return Cost(
+        verdict.word, len(verdict.worst.fenced), len(verdict.services), times, int(verdict.seconds) // 60, causes
     )
 
 
-def _played(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
+def _helps(verdict: Verdict, costs: dict[str, Cost], proof: Proof) -> bool:
+    """Return whether the fault is cured, and no other simulated fault has become worse."""
+    after = costs.get(verdict.key)
+    if after is None or after >= cost_of(verdict) or after.word >= FaultOutcome.AT_RISK:
+        return False
+    before = {other.key: other.word for other in proof.verdicts}
+    return all(
+        cost.word <= before.get(key, FaultOutcome.SURVIVES) or cost.word < FaultOutcome.STAYS_DOWN
+        for key, cost in costs.items()
+    )
+
+
+def _simulate(inputs: Inputs, candidate: Candidate, keys: Collection[str], jobs: int) -> dict[str, Cost]:
     """Return the costs of the faults with a candidate applied, by their keys.
 
     The result is empty if its commands fail, or if some of the faults cannot be simulated.
     """
 
     def work() -> bytes:
-        changed = carried_out_on(inputs, candidate)
+        changed = apply_candidate(inputs, candidate)
         if changed is None:
             return _encoder.encode({})
 
-        again = prove(
-            changed.settings, changed.cib, jobs=jobs, chosen=lambda fault: fault.key in keys, recorded=inputs.recorded
+        proof = prove(
+            changed.settings, changed.cib, jobs=jobs, select=lambda fault: fault.key in keys, recorded=inputs.recorded
         )
-        if not all(each.is_played for each in again.verdicts):
+        if not all(verdict.is_simulated for verdict in proof.verdicts):
             return _encoder.encode({})
-        costs = {each.key: cost_of(each) for each in again.verdicts}
-        return _encoder.encode({NO_FAULT: Cost(Word.SURVIVES, 0, 0, 0, 0)} | costs)
+        costs = {verdict.key: cost_of(verdict) for verdict in proof.verdicts}
+        return _encoder.encode({NO_FAULT: Cost(FaultOutcome.SURVIVES, 0, 0, 0, 0)} | costs)
 
-    return next(decoded(_decoder, data) for _, data in carried_out([work], 1))
+    return next(decoded(_decoder, data) for _, data in run_forked([work], 1))
 
 
-def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
+def apply_candidate(inputs: Inputs, candidate: Candidate) -> Inputs | None:
     """Return the inputs with the candidate applied, or None if the shell rejects one of its commands."""
-    given = candidate.played or tuple(command for line in candidate.lines if (command := command_of(line)))
-    commands = [shlex.split(command, comments=True) for command in given]
+    command_lines = candidate.played or tuple(command for line in candidate.lines if (command := command_of(line)))
+    commands = [shlex.split(command, comments=True) for command in command_lines]
     settings = candidate.settings or inputs.settings
     if candidate.mended:
-        inputs = msgspec.structs.replace(inputs, cib=with_power(inputs.cib, candidate.mended))
+        inputs = msgspec.structs.replace(inputs, cib=repair_devices(inputs.cib, candidate.mended))
     if not commands:
         return msgspec.structs.replace(inputs, settings=settings)
     with tempfile.TemporaryDirectory(prefix="quorate-prove-") as directory:
         path = os.path.join(directory, "cib.xml")
         with open(path, "wb") as file:
             file.write(_with_nodes(inputs))
-        for words in commands:
-            said = io.StringIO()
+        for argv in commands:
+            output = io.StringIO()
             call = Invocation(
                 name="crm",
-                args=["-F", *words],
-                out=said,
-                err=said,
+                args=["-F", *argv],
+                out=output,
+                err=output,
                 user="root",
                 environ={"CIB_file": path},
                 wall=lambda: float(WALL_EPOCH),
@@ -263,13 +268,13 @@ def carried_out_on(inputs: Inputs, candidate: Candidate) -> Inputs | None:
 
 def _with_nodes(inputs: Inputs) -> bytes:
     """Return the CIB with all nodes and with its status, which has the durations of agent actions."""
-    cib = Cib.parse(staged(inputs.cib, inputs.settings))
+    cib = Cib.parse(initial_cib(inputs.cib, inputs.settings))
     nodes = cib.section("nodes")
     if nodes is None:
         nodes = etree.SubElement(cib.configuration, "nodes")
-    known = {node.get("uname") for node in nodes}
+    existing = {node.get("uname") for node in nodes}
     for node in inputs.settings.nodes:
-        if node.name not in known:
+        if node.name not in existing:
             etree.SubElement(nodes, "node", id=str(node.id), uname=node.name)
     for child in inputs.cib.copy().status:
         cib.status.append(child)

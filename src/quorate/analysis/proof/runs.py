@@ -18,13 +18,13 @@ from quorate.model.cib.document import Element
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import INFINITY
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from quorate.simulation.observers import Observer
-from quorate.simulation.world import violation_of
+from quorate.simulation.world import format_violation
 from quorate.tools.explain import causes
 
 from .cases import Case
-from .configured import Manner
+from .configured import ServingMode
 from .proved_cluster import STEP_NS, ProvedCluster
 from .watch import Span
 
@@ -33,10 +33,10 @@ from .watch import Span
 
 LINES_MAX = 200
 _QUIET = ("debug", "info")
-_LATER = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demote": "is demoted"}
+_COMPLETION_TEXTS = {"start": "runs", "stop": "is stopped", "promote": "is promoted", "demote": "is demoted"}
 
 
-class StoryLine(msgspec.Struct, frozen=True, kw_only=True):
+class TimelineEntry(msgspec.Struct, frozen=True, kw_only=True):
     """One line of a timeline."""
 
     ms: int  # since the fault began
@@ -44,40 +44,40 @@ class StoryLine(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-class Story(Observer):
+class TimelineRecorder(Observer):
     """Collects the timeline of a run in `lines`, from the start of the fault. A node's repeated reports are recorded
     only once.
     """
 
     def __init__(self, cluster: ProvedCluster) -> None:
         self._cluster = cluster
-        self.lines: list[StoryLine] = []
-        self._said: set[tuple[str, str]] = set()
+        self.lines: list[TimelineEntry] = []
+        self._recorded: set[tuple[str, str]] = set()
 
-    def _tell(self, who: str, text: str, *, again: bool = True) -> None:
+    def _record(self, source: str, text: str, *, allow_repeat: bool = True) -> None:
         began = self._cluster.watch.began
-        if began is None or len(self.lines) >= LINES_MAX or (not again and (who, text) in self._said):
+        if began is None or len(self.lines) >= LINES_MAX or (not allow_repeat and (source, text) in self._recorded):
             return
-        self._said.add((who, text))
-        self.lines.append(StoryLine(ms=(self._cluster.world.now - began) // MILLISECOND, who=who, text=text))
+        self._recorded.add((source, text))
+        self.lines.append(TimelineEntry(ms=(self._cluster.world.now - began) // MILLISECOND, who=source, text=text))
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         if report.severity not in _QUIET:
-            self._tell(node, sentence(report.code, report.fields, whole=False), again=False)
+            self._record(node, format_report(report.code, report.fields, whole=False), allow_repeat=False)
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
-        if effect.operation in _LATER:
-            self._tell(node, f"{effect.resource}: {effect.operation} begins")
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
+        if effect.operation in _COMPLETION_TEXTS:
+            self._record(node, f"{effect.resource}: {effect.operation} begins")
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        if effect.operation in _LATER and not rc:
-            self._tell(node, f"{effect.resource} {_LATER[effect.operation]}")
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        if effect.operation in _COMPLETION_TEXTS and not rc:
+            self._record(node, f"{effect.resource} {_COMPLETION_TEXTS[effect.operation]}")
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
-        self._tell(by, f"{effect.device} is told: {effect.action} {target}")
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+        self._record(by, f"{effect.device} is told: {effect.action} {target}")
 
-    def lost_power(self, node: str) -> None:
-        self._tell(node, "has no power any more")
+    def on_power_lost(self, node: str) -> None:
+        self._record(node, "has no power any more")
 
 
 # the minimum wait after a change; by then a fault is noticed, or a node that boots alone has begun to act
@@ -114,41 +114,43 @@ class CaseRun(msgspec.Struct, kw_only=True):
     problem: str = ""  # why the case could not be simulated
     rest: str = ""  # the name of the `IdleState` from which fenced nodes came back without causing an outage
     digest: int = 0
-    story: tuple[StoryLine, ...] = ()  # the timeline, if the run was traced
+    story: tuple[TimelineEntry, ...] = ()  # the timeline, if the run was traced
     spans: tuple[Span, ...] = ()
 
 
-encoded = msgspec.msgpack.Encoder().encode
+encode_run = msgspec.msgpack.Encoder().encode
 
 
-def decoded(data: bytes) -> CaseRun:
+def decode_run(data: bytes) -> CaseRun:
     return decode_msgpack(data, CaseRun)
 
 
-def play(cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known: Known | None = None) -> CaseRun:
+def simulate_case(
+    cluster: ProvedCluster, fault: Case, seed: int, traced: bool = False, known_states: KnownIdleStates | None = None
+) -> CaseRun:
     """Simulate one case with one seed. The cluster cannot be reused afterwards.
 
     With `traced`, the timeline is recorded. `known_states` has the idle states from which the rest of a run need not be
     simulated again.
     """
-    run, story, rest = CaseRun(seed=seed), Story(cluster), None
+    run, recorder, idle_state = CaseRun(seed=seed), TimelineRecorder(cluster), None
     if traced:
-        cluster.observers.append(story)
-    before = [name for name in cluster.services if cluster.watch.serves(name)]
+        cluster.observers.append(recorder)
+    serving_before = [name for name in cluster.services if cluster.watch.serves(name)]
     try:
         cluster.world.reseed(f"proof/{seed}")
         cluster.world.run_until(cluster.world.now + cluster.between(0, SECOND))
         fault.begin(cluster)
-        rest = _pass(cluster, fault, before, known or {})
-        _judge(cluster, fault, before, run)
+        idle_state = _run_to_end(cluster, fault, serving_before, known_states or {})
+        _record_outcome(cluster, fault, serving_before, run)
     except Exception as error:  # a bug in quorate, reported with its location
-        run.problem = violation_of(error)
+        run.problem = format_violation(error)
     run.digest = cluster.world.digest
-    if rest is not None and not traced:  # the result is the same whether or not the nodes' return was simulated
-        run.rest, run.digest = rest.name, rest.digest
-        run.where = (known or {}).get(rest.name, run.where)
+    if idle_state is not None and not traced:  # the result is the same whether or not the nodes' return was simulated
+        run.rest, run.digest = idle_state.name, idle_state.digest
+        run.where = (known_states or {}).get(idle_state.name, run.where)
     if traced:
-        run.story, run.spans = tuple(story.lines), cluster.watch.spans()
+        run.story, run.spans = tuple(recorder.lines), cluster.watch.spans()
     return run
 
 
@@ -157,7 +159,7 @@ def without_fault(cluster: ProvedCluster) -> CaseRun:
     purpose.
     """
     down = tuple(name for name in cluster.services if not cluster.watch.serves(name))
-    because = why(cluster, down) if down else {}
+    because = explain_down(cluster, down) if down else {}
     tops = {
         cluster.services[name].top
         for name, causes in because.items()
@@ -167,119 +169,149 @@ def without_fault(cluster: ProvedCluster) -> CaseRun:
     down = tuple(name for name in down if name not in off)
     because = {name: causes for name, causes in because.items() if name in down}
     is_quorate = bool(cluster.quorate)
-    away = dict.fromkeys(down, 0)
+    outages = dict.fromkeys(down, 0)
     return CaseRun(
-        seed=0, away_ms=away, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest
+        seed=0, away_ms=outages, down=down, off=off, because=because, is_quorate=is_quorate, digest=cluster.world.digest
     )
 
 
-def _pass(cluster: ProvedCluster, fault: Case, before: list[str], known: Known) -> Rest | None:
+def _run_to_end(
+    cluster: ProvedCluster, fault: Case, serving_before: list[str], known_states: KnownIdleStates
+) -> IdleState | None:
     """Advance time until the cluster has recovered or nothing more will change.
 
     Return the idle state before the fenced nodes came back, if their return caused no outage.
     """
     world, watch = cluster.world, cluster.watch
-    rest = None
+    idle_state = None
     interval_ns = cluster.services[fault.service].monitor_ms * MILLISECOND if fault.service else 0
     while watch.began is None:
         world.run_until(world.now + STEP_NS)
     began = watch.began
     patience_ns = (
-        QUIET_NS + interval_ns + _postponed_ns(cluster) + cluster.longest_stop_ms * MILLISECOND + cluster.forgets_ns
+        QUIET_NS
+        + interval_ns
+        + _postponed_ns(cluster)
+        + cluster.longest_stop_ms * MILLISECOND
+        + cluster.failure_expiry_ns
     )
     patience_ns += cluster.starts_ns + cluster.failover_ms * MILLISECOND
     end = began + WATCHED_NS + patience_ns
     while world.now < min(end, watch.changed_at + patience_ns):
         world.run_until(world.now + STEP_NS)
-        if world.now < watch.changed_at + LEAST_NS + cluster.notices_ns:
+        if world.now < watch.changed_at + LEAST_NS + cluster.detection_ns:
             continue
-        if _is_well(cluster, before) and not cluster.busy():
-            return rest if rest is not None and rest.name and rest.is_kept(cluster) else None
-        if rest is None and awaits_return(cluster) and _all_serve(cluster, before) and not cluster.busy():
-            rest = Rest.of(cluster)
-            if rest.name in known:
-                return rest
+        if _has_recovered(cluster, serving_before) and not cluster.busy_reason():
+            return (
+                idle_state
+                if idle_state is not None and idle_state.name and idle_state.has_no_new_outage(cluster)
+                else None
+            )
+        if (
+            idle_state is None
+            and awaits_return(cluster)
+            and _all_serve(cluster, serving_before)
+            and not cluster.busy_reason()
+        ):
+            idle_state = IdleState.of(cluster)
+            if idle_state.name in known_states:
+                return idle_state
     return None
 
 
 def _postponed_ns(cluster: ProvedCluster) -> int:
     """Return the longest time by which a `delay` arbiter postpones failover."""
-    found = [
-        each.number("takeover_ms")
-        for each in cluster.settings.arbiters
-        if each.nature is Nature.POSTPONE and each.kind == "delay"
+    delays_ms = [
+        arbiter.number("takeover_ms")
+        for arbiter in cluster.settings.arbiters
+        if arbiter.nature is Nature.POSTPONE and arbiter.kind == "delay"
     ]
-    return max(found, default=0) * MILLISECOND
+    return max(delays_ms, default=0) * MILLISECOND
 
 
-def _is_well(cluster: ProvedCluster, before: list[str]) -> bool:
+def _has_recovered(cluster: ProvedCluster, serving_before: list[str]) -> bool:
     """Return whether all services serve, and no node is still to come back or to be fenced."""
-    present = all(node.machine.is_on or node.unplugged for node in cluster.places.values()) and not cluster.unfenced
-    return present and _all_serve(cluster, before)
+    present = (
+        all(node.machine.is_on or node.unplugged for node in cluster.all_nodes.values()) and not cluster.unfenced_nodes
+    )
+    return present and _all_serve(cluster, serving_before)
 
 
-def _all_serve(cluster: ProvedCluster, before: list[str]) -> bool:
-    return all(cluster.watch.serves(name) for name in before)
+def _all_serve(cluster: ProvedCluster, serving_before: list[str]) -> bool:
+    return all(cluster.watch.serves(name) for name in serving_before)
 
 
-def _judge(cluster: ProvedCluster, fault: Case, before: list[str], run: CaseRun) -> None:
+def _record_outcome(cluster: ProvedCluster, fault: Case, serving_before: list[str], run: CaseRun) -> None:
     watch = cluster.watch
-    run.away_ms = {name: watch.away_ns(name) // MILLISECOND for name in before if watch.away_ns(name)}
-    run.where = {name: tuple(watch.where(name)) for name in cluster.services}
-    run.times = {name: watch.times_away.get(name, 1) for name in run.away_ms}
-    run.down = tuple(name for name in before if not watch.serves(name))
+    run.away_ms = {name: watch.outage_ns(name) // MILLISECOND for name in serving_before if watch.outage_ns(name)}
+    run.where = {name: tuple(watch.serving_nodes(name)) for name in cluster.services}
+    run.times = {name: watch.outage_counts.get(name, 1) for name in run.away_ms}
+    run.down = tuple(name for name in serving_before if not watch.serves(name))
     run.owners = dict(watch.owners)
     run.fenced = {name: by for name, by in watch.fenced.items() if name not in fault.hits}
-    run.struck = tuple(sorted(watch.struck))
-    run.astray, run.refused = dict(watch.astray), dict(watch.refused)
-    run.unfenced = cluster.unfenced
+    run.struck = tuple(sorted(watch.self_fenced_nodes))
+    run.astray, run.refused = dict(watch.wrongly_fenced), dict(watch.refused)
+    run.unfenced = cluster.unfenced_nodes
     run.off_ms = {name: ns // MILLISECOND for name, ns in watch.off_ns.items()}
     run.was_dark = watch.was_dark
     run.is_quorate = bool(cluster.quorate)
     if run.down:
-        run.because = why(cluster, run.down)
-        causes = [cause for each in run.because.values() for cause in each if cause.kind in ("fencing", "node-unclean")]
+        run.because = explain_down(cluster, run.down)
+        causes = [
+            cause
+            for service_causes in run.because.values()
+            for cause in service_causes
+            if cause.kind in ("fencing", "node-unclean")
+        ]
         run.awaited = tuple(sorted({cause.node for cause in causes if cause.node}))
 
 
-def why(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
+def explain_down(cluster: ProvedCluster, names: tuple[str, ...]) -> dict[str, tuple[causes.Because, ...]]:
     """Return the scheduler's reasons why services do not run, for one service of each group or clone."""
-    judges = [node for node in cluster.awake() if node.manager is not None and node.manager.situation.synced]
-    judges.sort(key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate, node.name))
-    if not judges or judges[0].manager is None:
+    members = [node for node in cluster.active_nodes() if node.manager is not None and node.manager.situation.synced]
+    members.sort(key=lambda node: (node.name in cluster.watch.unreachable, node.name not in cluster.quorate, node.name))
+    if not members or members[0].manager is None:
         return {}
-    done = schedule(judges[0].manager.state.cib.root, judges[0].wall, explained=True)
-    assert done.working_set is not None
-    found: dict[str, tuple[causes.Because, ...]] = {}
+    scheduled = schedule(members[0].manager.state.cib.root, members[0].wall, explained=True)
+    assert scheduled.working_set is not None
+    reasons: dict[str, tuple[causes.Because, ...]] = {}
     tops: set[str] = set()
     for name in names:
         top = cluster.services[name].top
-        rsc = causes.find(done.working_set, name)
-        if top in tops or rsc is None or len(found) >= EXPLAINED_MAX:
+        rsc = causes.find(scheduled.working_set, name)
+        if top in tops or rsc is None or len(reasons) >= EXPLAINED_MAX:
             continue
         tops.add(top)
-        views = [causes.explain(done, part) for part in primitives(rsc)]
-        told = [
+        views = [causes.explain(scheduled, part) for part in primitives(rsc)]
+        service_causes = [
             cause
             for view in views
             for cause in (*view.blocked, *view.not_running, *view.not_promoted, *view.awaited, *view.failures)
         ]
-        told += [cause for view in views for one in view.nodes if one.verdict != "chosen" for cause in one.because]
-        found[name] = tuple(dict.fromkeys((*told, *_kept_apart(cluster, judges[0].manager.state.cib, name))))
-    return found
+        service_causes += [
+            cause
+            for view in views
+            for node_view in view.nodes
+            if node_view.verdict != "chosen"
+            for cause in node_view.because
+        ]
+        reasons[name] = tuple(
+            dict.fromkeys((*service_causes, *_anti_colocations(cluster, members[0].manager.state.cib, name)))
+        )
+    return reasons
 
 
-def _kept_apart(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.Because]:
+def _anti_colocations(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.Because]:
     """Yield the constraints that forbid this promoted instance on the same node as another service that is serving now."""
     top = cluster.services[name].top
-    constraints = cib.section("constraints") if cluster.services[name].manner is Manner.PROMOTED else None
-    for each in constraints.iterchildren("rsc_colocation") if constraints is not None else ():
-        ends = {each.get("rsc"), each.get("with-rsc")}
-        if top not in ends or (each.get("score") or "").upper() != "-INFINITY":
+    constraints = cib.section("constraints") if cluster.services[name].manner is ServingMode.PROMOTED else None
+    for colocation in constraints.iterchildren("rsc_colocation") if constraints is not None else ():
+        resources = {colocation.get("rsc"), colocation.get("with-rsc")}
+        if top not in resources or (colocation.get("score") or "").upper() != "-INFINITY":
             continue
-        other = next(iter(ends - {top}), None)
+        other = next(iter(resources - {top}), None)
         if any(service.top == other and cluster.watch.serves(service.id) for service in cluster.services.values()):
-            yield causes.Because(kind="colocation", subject=each.get("id"), resource=other, score=-INFINITY)
+            yield causes.Because(kind="colocation", subject=colocation.get("id"), resource=other, score=-INFINITY)
 
 
 # An optimization. Fenced nodes come back to an idle cluster, and the same idle state always leads to the same result,
@@ -288,16 +320,16 @@ def _kept_apart(cluster: ProvedCluster, cib: Cib, name: str) -> Iterator[causes.
 # simulated to its end.
 
 
-Where = dict[str, tuple[str, ...]]
+Placement = dict[str, tuple[str, ...]]
 # For each idle state after which the nodes' return caused no outage: where each service runs afterwards.
-Known = Mapping[str, Where]
+KnownIdleStates = Mapping[str, Placement]
 """Rests after which the return has interrupted no service -> where each serves then."""
 
-_HAS_RUN = ("0", "7", "8")  # exit codes that are not failures
-_WHEN = "last-failure-"
+_SUCCESS_CODES = ("0", "7", "8")  # exit codes that are not failures
+_FAILURE_TIME_PREFIX = "last-failure-"
 
 
-class Rest(msgspec.Struct, frozen=True, kw_only=True):
+class IdleState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of an idle cluster that is waiting for fenced nodes to come back."""
 
     name: str
@@ -306,68 +338,76 @@ class Rest(msgspec.Struct, frozen=True, kw_only=True):
     away: dict[str, int]  # the total outage of each service, in nanoseconds
 
     @classmethod
-    def of(cls, cluster: ProvedCluster) -> Rest:
+    def of(cls, cluster: ProvedCluster) -> IdleState:
         watch = cluster.watch
         return cls(
-            name=_name(cluster),
+            name=_state_name(cluster),
             digest=cluster.world.digest,
-            times=dict(watch.times_away),
-            away={name: watch.away_ns(name) for name in cluster.services},
+            times=dict(watch.outage_counts),
+            away={name: watch.outage_ns(name) for name in cluster.services},
         )
 
-    def is_kept(self, cluster: ProvedCluster) -> bool:
+    def has_no_new_outage(self, cluster: ProvedCluster) -> bool:
         """Return whether no service has had an outage since this state."""
         watch = cluster.watch
-        return self.times == watch.times_away and all(watch.away_ns(name) == ns for name, ns in self.away.items())
+        return self.times == watch.outage_counts and all(watch.outage_ns(name) == ns for name, ns in self.away.items())
 
 
 def awaits_return(cluster: ProvedCluster) -> bool:
     """Return whether some nodes are off and will boot, and all others can act."""
-    absent = [node for node in cluster.places.values() if not node.machine.is_on]
+    absent = [node for node in cluster.all_nodes.values() if not node.machine.is_on]
     return (
         bool(absent)
         and not any(node.unplugged for node in absent)
-        and len(cluster.awake()) + len(absent) == len(cluster.places)
+        and len(cluster.active_nodes()) + len(absent) == len(cluster.all_nodes)
     )
 
 
-def _name(cluster: ProvedCluster) -> str:
+def _state_name(cluster: ProvedCluster) -> str:
     """Return a digest of the cluster's state, or "" if something else has failed or may still fail."""
-    is_odd = (
+    has_other_faults = (
         cluster.remotes
         or cluster.network.has_cuts()
-        or cluster.dark
+        or cluster.unreachable_networks
         or cluster.silent
         or cluster.broken
         or cluster.broken_arbiters
     )
     nodes = cluster.nodes.values()
-    judge = next(
-        (node.manager for node in cluster.awake() if node.manager is not None and node.manager.situation.synced), None
+    manager = next(
+        (node.manager for node in cluster.active_nodes() if node.manager is not None and node.manager.situation.synced),
+        None,
     )
-    if is_odd or judge is None or any(node.ahead_s or node.machine.disk.is_full for node in nodes):
+    if has_other_faults or manager is None or any(node.ahead_s or node.machine.disk.is_full for node in nodes):
         return ""
-    cib = judge.state.cib
-    lives = [
-        (node.name, sorted((name, life.is_promoted) for name, life in node.machine.services.items())) for node in nodes
+    cib = manager.state.cib
+    instances = [
+        (node.name, sorted((name, instance.is_promoted) for name, instance in node.machine.services.items()))
+        for node in nodes
     ]
-    everywhere = {name for name, service in cluster.services.items() if service.manner is not Manner.ONE}
+    everywhere = {name for name, service in cluster.services.items() if service.manner is not ServingMode.ONE}
     # These services start again on a node that comes back.
-    troubles = sorted(key for key in cluster.doings.troubles if key[1] in everywhere)
+    agent_faults = sorted(key for key in cluster.configured_agents.injected_faults if key[1] in everywhere)
     disks = [node.machine.disk.delay_ns for node in nodes]
-    told = repr(
-        (cib.config_digest(), lives, troubles, disks, sorted(_remembered(cib.status.iterchildren("node_state"))))
+    description = repr(
+        (
+            cib.config_digest(),
+            instances,
+            agent_faults,
+            disks,
+            sorted(_status_items(cib.status.iterchildren("node_state"))),
+        )
     )
-    return hashlib.sha256(told.encode()).hexdigest()
+    return hashlib.sha256(description.encode()).hexdigest()
 
 
-def _remembered(states: Iterator[Element]) -> Iterator[tuple[str, ...]]:
+def _status_items(states: Iterator[Element]) -> Iterator[tuple[str, ...]]:
     """Yield the attributes and failures of each node, without their timestamps."""
     for state in states:
         node = state.get("uname") or ""
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
-            if not (pair.get("name") or "").startswith(_WHEN):
+            if not (pair.get("name") or "").startswith(_FAILURE_TIME_PREFIX):
                 yield node, pair.get("name") or "", pair.get("value") or ""
         for record in state.iter("lrm_rsc_op"):
-            if record.get("rc-code") not in _HAS_RUN:
+            if record.get("rc-code") not in _SUCCESS_CODES:
                 yield node, record.get("id") or "", record.get("rc-code") or "", record.get("op-status") or ""

@@ -12,27 +12,27 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.rules import RuleInput, evaluate_condition
-from quorate.simulation.services import plain
+from quorate.simulation.services import primitive_id
 
 FAILURES = "fail-count-"
 # end dates that make a condition always true or always false in the simulation
 _ALWAYS, _NEVER = "2999-01-01", "1970-01-02"
 
 
-def at(cib: Cib, now: int) -> Cib:
+def freeze_at(cib: Cib, now: int) -> Cib:
     """Return a copy of the CIB as of `now`. That is wall-clock seconds, and should be a `LocalTime` if there are date
     rules.
     """
     copy = cib.copy()
-    for pair in _expired(copy, now):
+    for pair in _expired_failures(copy, now):
         drop(pair)
     for condition in list(copy.root.iter("date_expression")):
-        holds = evaluate_condition(condition, RuleInput(now=now))
+        is_satisfied = evaluate_condition(condition, RuleInput(now=now))
         for child in list(condition):
             condition.remove(child)
         for name in ("start", "end"):
             condition.attrib.pop(name, "")
-        condition.attrib.update({"operation": "lt", "end": _ALWAYS if holds else _NEVER})
+        condition.attrib.update({"operation": "lt", "end": _ALWAYS if is_satisfied else _NEVER})
     copy.touch()
     return copy
 
@@ -56,18 +56,18 @@ def failures(cib: Cib, resource: str = "", node: str = "") -> list[Element]:
 
 def resource_of(name: str) -> str:
     """Return the primitive that a fail count attribute refers to, without its instance number."""
-    return plain(name.removeprefix(FAILURES).partition("#")[0])
+    return primitive_id(name.removeprefix(FAILURES).partition("#")[0])
 
 
-def _expired(cib: Cib, now: int) -> list[Element]:
+def _expired_failures(cib: Cib, now: int) -> list[Element]:
     if not failures(cib):
         return []
     ws = unpack(cib.root, now)
-    known = {plain(fail_name(each)): each for top in ws.resources for each in primitives(top)}
+    by_name = {primitive_id(fail_name(primitive)): primitive for top in ws.resources for primitive in primitives(top)}
     return [
         pair
         for node in ws.nodes
-        for name, rsc in known.items()
-        if (found := failures(cib, name, node.name)) and not fail_count(ws, node, rsc, Count.EFFECTIVE).count
-        for pair in found
+        for name, rsc in by_name.items()
+        if (pairs := failures(cib, name, node.name)) and not fail_count(ws, node, rsc, Count.EFFECTIVE).count
+        for pair in pairs
     ]

@@ -14,7 +14,7 @@ from quorate.tools.explain.causes import Because
 from .runs import CaseRun
 
 
-class Word(enum.IntEnum):
+class FaultOutcome(enum.IntEnum):
     """The outcome of a fault for the services, from best to worst."""
 
     SURVIVES = 0
@@ -40,7 +40,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     kind: str
     count: int
     service: str
-    word: Word  # the outcome of the worst run
+    word: FaultOutcome  # the outcome of the worst run
     runs: int  # the number of runs
     times: int  # how many of them had this outcome
     seconds: float  # the longest outage
@@ -53,53 +53,55 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
     @property
-    def is_played(self) -> bool:
+    def is_simulated(self) -> bool:
         """Return whether the simulation succeeded. If not, the outcome is unknown, whatever `word` says."""
         return not self.worst.problem
 
     @property
     def is_grave(self) -> bool:
         """Return whether services do not recover by themselves, or run twice."""
-        return self.word >= Word.STAYS_DOWN
+        return self.word >= FaultOutcome.STAYS_DOWN
 
     @property
     def because(self) -> tuple[Because, ...]:
         return tuple(dict.fromkeys(cause for causes in self.worst.because.values() for cause in causes))
 
 
-def word_of(run: CaseRun, count: int = 1) -> Word:
+def outcome_of(run: CaseRun, count: int = 1) -> FaultOutcome:
     """Return the outcome of one run. `count` is the number of simultaneous faults.
 
     In a double fault, a node that cannot be fenced is expected, because its device has failed too.
     """
     if run.owners:
-        return Word.UNSAFE
+        return FaultOutcome.UNSAFE
     if run.was_dark or (run.down and not run.is_quorate):
-        return Word.ALL_DOWN
+        return FaultOutcome.ALL_DOWN
     if run.down:
-        return Word.STAYS_DOWN
+        return FaultOutcome.STAYS_DOWN
     if run.refused or run.astray or (run.unfenced and count == 1):
-        return Word.AT_RISK
-    return Word.OUTAGE if run.away_ms else Word.SURVIVES
+        return FaultOutcome.AT_RISK
+    return FaultOutcome.OUTAGE if run.away_ms else FaultOutcome.SURVIVES
 
 
-def judged(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
+def build_verdict(runs: Sequence[CaseRun], order: Sequence[str], count: int, **fault: object) -> Verdict:
     """Return the verdict for the runs of one case. `order` lists the services in configuration order, and `fault` has
     the fields of the case.
     """
-    played = [run for run in runs if not run.problem] or list(runs)
-    worst = max(played, key=lambda run: (word_of(run, count), max(run.away_ms.values(), default=0), -run.seed))
-    word = word_of(worst, count)
-    concerned = {Word.UNSAFE: worst.owners, Word.STAYS_DOWN: worst.down, Word.AT_RISK: worst.refused}.get(
-        word, worst.away_ms
-    )
+    simulated = [run for run in runs if not run.problem] or list(runs)
+    worst = max(simulated, key=lambda run: (outcome_of(run, count), max(run.away_ms.values(), default=0), -run.seed))
+    outcome = outcome_of(worst, count)
+    affected = {
+        FaultOutcome.UNSAFE: worst.owners,
+        FaultOutcome.STAYS_DOWN: worst.down,
+        FaultOutcome.AT_RISK: worst.refused,
+    }.get(outcome, worst.away_ms)
     return Verdict(
         count=count,
-        word=word,
+        word=outcome,
         runs=len(runs),
-        times=sum(word_of(run, count) is word for run in played),
+        times=sum(outcome_of(run, count) is outcome for run in simulated),
         seconds=max(worst.away_ms.values(), default=0) / 1000,
-        services=tuple(name for name in order if name in concerned),
+        services=tuple(name for name in order if name in affected),
         worst=worst,
         problem=next((run.problem for run in runs if run.problem), ""),
         **fault,  # type: ignore[arg-type]
@@ -132,21 +134,21 @@ class StoreEffect(msgspec.Struct, frozen=True, kw_only=True):
 
 def store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> Iterator[StoreEffect]:
     """Yield the effects of the single faults that cost the store one of its two nodes."""
-    for each in verdicts:
-        run = each.worst
+    for verdict in verdicts:
+        run = verdict.worst
         lost = [name for name in nodes if name in run.off_ms or name in run.unfenced]
-        if each.count != 1 or not each.is_played or len(lost) != 1:
+        if verdict.count != 1 or not verdict.is_simulated or len(lost) != 1:
             continue
         other = next(name for name in nodes if name != lost[0])
         off_ms = run.off_ms.get(lost[0])
-        yield StoreEffect(fault=each, lost=lost[0], other=other, ms=None if off_ms is None else off_ms + ELECTION_MS)
+        yield StoreEffect(fault=verdict, lost=lost[0], other=other, ms=None if off_ms is None else off_ms + ELECTION_MS)
 
 
 def worst_store_effects(nodes: Sequence[str], verdicts: Sequence[Verdict]) -> list[StoreEffect]:
     """Return, for each node, the fault that causes the longest outage of a primary on that node."""
-    found: dict[str, StoreEffect] = {}
-    for each in store_effects(nodes, verdicts):
-        known = found.get(each.lost)
-        if known is None or (known.ms is not None and (each.ms is None or each.ms > known.ms)):
-            found[each.lost] = each
-    return [found[name] for name in nodes if name in found]
+    worst: dict[str, StoreEffect] = {}
+    for effect in store_effects(nodes, verdicts):
+        previous = worst.get(effect.lost)
+        if previous is None or (previous.ms is not None and (effect.ms is None or effect.ms > previous.ms)):
+            worst[effect.lost] = effect
+    return [worst[name] for name in nodes if name in worst]

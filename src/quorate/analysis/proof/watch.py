@@ -15,9 +15,9 @@ from quorate.core import effects as fx
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.observers import Observer
-from quorate.simulation.services import plain
+from quorate.simulation.services import primitive_id
 
-from .configured import Manner, ProvedService
+from .configured import ProvedService, ServingMode
 
 _NO_TAKEOVER = "no right to take over"
 
@@ -41,14 +41,14 @@ class ServiceWatch(Observer):
         self._services = services
         # the nodes on which each service serves
         self._serving: dict[str, set[str]] = {name: set() for name in services}
-        self._away_since: dict[str, int] = {}
-        self._away_ns: dict[str, int] = {}
-        self.times_away: dict[str, int] = {}
+        self._down_since: dict[str, int] = {}
+        self._outage_ns: dict[str, int] = {}
+        self.outage_counts: dict[str, int] = {}
         self.frozen: set[str] = set()  # nodes that are frozen, until they lose power
         self.unreachable: set[str] = set()  # nodes that no client reaches
         self.fenced: dict[str, str] = {}  # node -> the node that first fenced it
-        self.struck: set[str] = set()
-        self.astray: dict[str, str] = {}  # a node that lost power although another was the target -> the device
+        self.self_fenced_nodes: set[str] = set()
+        self.wrongly_fenced: dict[str, str] = {}  # a node that lost power although another was the target -> the device
         # A service that was to start while a lost node might still run it -> the node that refused.
         self.refused: dict[str, str] = {}
         self.unfenced: dict[str, str] = {}  # lost node that could not be fenced -> why
@@ -69,13 +69,13 @@ class ServiceWatch(Observer):
         if self.began is not None:
             return
         self.began = self.changed_at = self._cluster.world.now
-        self._away_since = {name: self.began for name in self._services if not self.serves(name)}
-        self._away_ns.clear()
-        self.times_away.clear()
+        self._down_since = {name: self.began for name in self._services if not self.serves(name)}
+        self._outage_ns.clear()
+        self.outage_counts.clear()
         self.fenced.clear()
-        self.struck.clear()
+        self.self_fenced_nodes.clear()
         self.owners.clear()
-        self.astray.clear()
+        self.wrongly_fenced.clear()
         self.refused.clear()
         self.unfenced.clear()
         self.off_ns.clear()
@@ -84,28 +84,28 @@ class ServiceWatch(Observer):
     def serves(self, service: str) -> bool:
         return bool(self._serving[service] - self.frozen - self.unreachable)
 
-    def where(self, service: str) -> list[str]:
+    def serving_nodes(self, service: str) -> list[str]:
         return sorted(self._serving[service])
 
-    def away_ns(self, service: str) -> int:
+    def outage_ns(self, service: str) -> int:
         """Return the total outage of a service since the start."""
-        since = self._away_since.get(service)
-        return self._away_ns.get(service, 0) + (self._cluster.world.now - since if since is not None else 0)
+        since = self._down_since.get(service)
+        return self._outage_ns.get(service, 0) + (self._cluster.world.now - since if since is not None else 0)
 
     def spans(self) -> tuple[Span, ...]:
         """Return the spans of services and of nodes without power, in the order in which they ended, followed by the
         open ones.
         """
-        lasting = (
+        open_spans = (
             Span(node=node, service=service, since=self._ms(at)) for (node, service), at in sorted(self._open.items())
         )
-        return (*self._spans, *lasting)
+        return (*self._spans, *open_spans)
 
     def _ms(self, at: int) -> int:
         return max(0, at - (self.began or 0)) // MILLISECOND
 
-    def _mark(self, node: str, service: str, is_so: bool) -> None:
-        if is_so:
+    def _update_span(self, node: str, service: str, is_open: bool) -> None:
+        if is_open:
             self._open.setdefault((node, service), self._cluster.world.now)
             return
         since = self._open.pop((node, service), None)
@@ -114,97 +114,101 @@ class ServiceWatch(Observer):
                 Span(node=node, service=service, since=self._ms(since), until=self._ms(self._cluster.world.now))
             )
 
-    def boots(self, node: str) -> None:
+    def on_boot(self, node: str) -> None:
         """Record that a node has power again."""
         self.changed_at = self._cluster.world.now
-        self._mark(node, "", False)
+        self._update_span(node, "", False)
 
     def freeze(self, node: str) -> None:
         """Record that a machine is frozen, so that its services do not answer."""
         self.frozen.add(node)
         for name in self._services:
-            self._mark(node, name, False)
-        self._look_all()
+            self._update_span(node, name, False)
+        self._update_all_outages()
 
     def hide(self, node: str) -> None:
         """Record that clients can no longer reach a machine."""
         self.unreachable.add(node)
-        self._look_all()
+        self._update_all_outages()
 
-    def fails(self, service: str, node: str) -> None:
+    def on_service_failed(self, service: str, node: str) -> None:
         """Record that a service runs on a node but cannot serve clients."""
-        self._set(service, node, False)
+        self._set_serving(service, node, False)
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
-        name = plain(effect.resource)
-        if name in self._services and self._ends(name, effect.operation):
-            self._set(name, node, False)
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
+        name = primitive_id(effect.resource)
+        if name in self._services and self._stops_serving(name, effect.operation):
+            self._set_serving(name, node, False)
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
-        name = plain(effect.resource)
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+        name = primitive_id(effect.resource)
         if (
             name in self._services
             and rc == 0
             and effect.operation in ("start", "promote", "demote", "migrate_from", "stop")
         ):
-            life = self._cluster.places[node].machine.services.get(effect.resource)
-            self._set(
+            instance = self._cluster.all_nodes[node].machine.services.get(effect.resource)
+            self._set_serving(
                 name,
                 node,
-                life is not None and (life.is_promoted or self._services[name].manner is not Manner.PROMOTED),
+                instance is not None
+                and (instance.is_promoted or self._services[name].manner is not ServingMode.PROMOTED),
             )
 
-    def _ends(self, name: str, operation: str) -> bool:
-        return operation == "stop" or (operation == "demote" and self._services[name].manner is Manner.PROMOTED)
+    def _stops_serving(self, name: str, operation: str) -> bool:
+        return operation == "stop" or (operation == "demote" and self._services[name].manner is ServingMode.PROMOTED)
 
-    def came_to_life(self, node: str, resource: str) -> None:
-        name = plain(resource)
+    def on_service_started(self, node: str, resource: str) -> None:
+        name = primitive_id(resource)
         if name not in self._services:
             return
-        if self._cluster.places[node].machine.services[resource].is_whole:  # it arrived by live migration
-            self._set(name, node, True)
-        manner = self._services[name].manner
-        if manner is Manner.ONE or (manner is Manner.MANY and ":" in resource):
-            self.count(name, self._cluster.owners(resource))
+        if self._cluster.all_nodes[node].machine.services[resource].is_fully_started:  # it arrived by live migration
+            self._set_serving(name, node, True)
+        mode = self._services[name].manner
+        if mode is ServingMode.ONE or (mode is ServingMode.MANY and ":" in resource):
+            self.record_owners(name, self._cluster.owners(resource))
 
-    def _takes_over(self, resource: str) -> str:
+    def _owning_operation(self, resource: str) -> str:
         """Return the operation by which a node becomes an owner, or "" if any number of nodes may run an instance."""
-        manner = self._services[plain(resource)].manner
-        if manner is Manner.PROMOTED:
+        mode = self._services[primitive_id(resource)].manner
+        if mode is ServingMode.PROMOTED:
             return "promote"
-        return "start" if manner is Manner.ONE or ":" in resource else ""
+        return "start" if mode is ServingMode.ONE or ":" in resource else ""
 
-    def promoted(self, node: str, resource: str) -> None:
-        name = plain(resource)
-        lives = {other: each.machine.services for other, each in self._cluster.places.items()}
+    def on_promoted(self, node: str, resource: str) -> None:
+        name = primitive_id(resource)
+        instances = {other: host.machine.services for other, host in self._cluster.all_nodes.items()}
         promoted = [
             other
-            for other in lives
-            if any(plain(one) == name and life.is_promoted for one, life in lives[other].items())
+            for other in instances
+            if any(
+                primitive_id(instance_id) == name and instance.is_promoted
+                for instance_id, instance in instances[other].items()
+            )
         ]
         if name in self._services and len(promoted) > self._services[name].promoted_max:
-            self.count(name, promoted)
+            self.record_owners(name, promoted)
 
-    def count(self, name: str, owners: list[str]) -> None:
+    def record_owners(self, name: str, owners: list[str]) -> None:
         """Record a violation if more than one node runs a service that only one may run."""
         if len(owners) > 1 and self.began is not None and name not in self.owners:
             self.owners[name] = tuple(owners)
             self._cluster.world.note("truth", f"{name} is active on {' and '.join(owners)}")
 
-    def ended_life(self, node: str, resource: str) -> None:
-        if plain(resource) in self._services:
-            self._set(plain(resource), node, False)
+    def on_service_stopped(self, node: str, resource: str) -> None:
+        if primitive_id(resource) in self._services:
+            self._set_serving(primitive_id(resource), node, False)
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
             self.fenced.setdefault(target, by)
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         fields = report.fields
         if report.code == "action-refused" and _NO_TAKEOVER in fields.get("why", ""):
             resource = fields.get("resource", "")
-            if plain(resource) in self._services and fields.get("operation") == self._takes_over(resource):
-                self.refused.setdefault(plain(resource), node)
+            if primitive_id(resource) in self._services and fields.get("operation") == self._owning_operation(resource):
+                self.refused.setdefault(primitive_id(resource), node)
         elif report.code == "fencing-failed":
             self.unfenced[fields["target"]] = fields.get("reason", "")
         elif report.code == "waiting-for-one" and fields.get("what") == "fencing":
@@ -214,36 +218,36 @@ class ServiceWatch(Observer):
             if self.began is not None:
                 self.off_ns.setdefault(fields["target"], self._cluster.world.now - self.began)
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self.frozen.discard(node)
         self.changed_at = self._cluster.world.now
         for name, nodes in self._serving.items():
             nodes.discard(node)
-            self._mark(node, name, False)
-        self._mark(node, "", True)
-        self.was_dark = self.was_dark or not any(each.machine.is_on for each in self._cluster.nodes.values())
-        self._look_all()
+            self._update_span(node, name, False)
+        self._update_span(node, "", True)
+        self.was_dark = self.was_dark or not any(member.machine.is_on for member in self._cluster.nodes.values())
+        self._update_all_outages()
 
-    def _set(self, name: str, node: str, serves: bool) -> None:
+    def _set_serving(self, name: str, node: str, serves: bool) -> None:
         (self._serving[name].add if serves else self._serving[name].discard)(node)
-        self._mark(node, name, serves)
-        self._look(name)
+        self._update_span(node, name, serves)
+        self._update_outage(name)
 
-    def _look_all(self) -> None:
+    def _update_all_outages(self) -> None:
         for name in self._services:
-            self._look(name)
+            self._update_outage(name)
 
-    def _look(self, name: str) -> None:
-        now, since = self._cluster.world.now, self._away_since.get(name)
+    def _update_outage(self, name: str) -> None:
+        now, since = self._cluster.world.now, self._down_since.get(name)
         if self.serves(name):
             if since is not None:
                 self.changed_at = now
-                self._away_ns[name] = self._away_ns.get(name, 0) + now - since
-                del self._away_since[name]
+                self._outage_ns[name] = self._outage_ns.get(name, 0) + now - since
+                del self._down_since[name]
         elif since is None:
             self.changed_at = now
-            self.times_away[name] = self.times_away.get(name, 0) + 1
-            self._away_since[name] = now
+            self.outage_counts[name] = self.outage_counts.get(name, 0) + 1
+            self._down_since[name] = now
 
 
 # A guest's machine runs as long as the service that provides it.
@@ -267,25 +271,25 @@ class Guests(Observer):
         self._names = names
         self._inside = inside
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         if resource in self._inside:  # a replica that runs in two containers runs its service twice
-            self._watch.count(self._inside[resource], self._cluster.owners(resource))
-        self._look_soon(resource)
+            self._watch.record_owners(self._inside[resource], self._cluster.owners(resource))
+        self._schedule_sync(resource)
 
-    def ended_life(self, node: str, resource: str) -> None:
-        self._look_soon(resource)
+    def on_service_stopped(self, node: str, resource: str) -> None:
+        self._schedule_sync(resource)
 
-    def lost_power(self, node: str) -> None:
-        self._cluster.world.after(1, self._look)
+    def on_power_lost(self, node: str) -> None:
+        self._cluster.world.after(1, self._sync_guests)
 
-    def _look_soon(self, resource: str) -> None:
+    def _schedule_sync(self, resource: str) -> None:
         """Update the guests a moment later, because a live migration ends on one node and begins on another at the same
         instant.
         """
-        if plain(resource) in self._names:
-            self._cluster.world.after(1, self._look)
+        if primitive_id(resource) in self._names:
+            self._cluster.world.after(1, self._sync_guests)
 
-    def _look(self) -> None:
+    def _sync_guests(self) -> None:
         for service, name in self._names.items():
             machine = self._cluster.remotes[name]
             if self._cluster.owners(service):
@@ -295,7 +299,7 @@ class Guests(Observer):
                 machine.is_plugged = True
                 self._watch.unreachable.discard(name)  # it comes back on another node
 
-    def on(self, node: str) -> Iterator[str]:
+    def hosted_on(self, node: str) -> Iterator[str]:
         """Yield the guests whose machine runs on this node."""
         for service, name in self._names.items():
             if node in self._cluster.owners(service):

@@ -17,11 +17,11 @@ from quorate.core.recording import moments
 from quorate.core.recording.reading import CheckpointError
 from quorate.core.recording.restoring import restore
 from quorate.model.messages import protocol
-from quorate.model.state.recording import RecordingError, opened
+from quorate.model.state.recording import RecordingError, decode_recording
 
-from .sources import Film
+from .sources import RecordingSegment
 
-ASKING = -1  # the client id for requests to a replayed manager
+REPLAY_CLIENT = -1  # the client id for requests to a replayed manager
 
 
 class ReplayedEvent(msgspec.Struct, frozen=True):
@@ -35,11 +35,11 @@ class ReplayedEvent(msgspec.Struct, frozen=True):
 class Player:
     """Replays a recording segment through a manager."""
 
-    def __init__(self, film: Film) -> None:
+    def __init__(self, segment: RecordingSegment) -> None:
         """Restore the manager from the file's checkpoint. Raises CheckpointError."""
-        self.film = film
-        self.manager: Manager = restore(film.opening.checkpoint)  # its state is that after the last step
-        self.now = film.opening.at
+        self.segment = segment
+        self.manager: Manager = restore(segment.opening.checkpoint)  # its state is that after the last step
+        self.now = segment.opening.at
         # The number of replayed events, and how many of them had effects that differ from the recorded ones.
         self.events = self.differing = 0
         self.problem = ""  # why the replay cannot continue; "" if it reached the end of the file
@@ -53,34 +53,34 @@ class Player:
         return self.manager.requests.queries.defers_status
 
     def _wall_ns(self, at: int) -> int:
-        return self.film.opening.wall_ns + at - self.film.opening.at
+        return self.segment.opening.wall_ns + at - self.segment.opening.at
 
     def steps(self, until_ns: int | None = None) -> Iterator[ReplayedEvent]:
         """Replay all events up to `until_ns` by the node's clock, and yield each."""
         try:
-            for moment in self._moments():
-                if until_ns is not None and self._wall_ns(moment.at) > until_ns:
+            for recorded in self._recorded_events():
+                if until_ns is not None and self._wall_ns(recorded.at) > until_ns:
                     return
-                if moments.is_retired(moment):
+                if moments.is_retired(recorded):
                     self.events += 1
                     self.differing += 1
                     continue
-                event = moments.event_of(moment)
-                effects = self.manager.handle(event, moment.at)
-                self.now = moment.at
+                event = moments.event_of(recorded)
+                effects = self.manager.handle(event, recorded.at)
+                self.now = recorded.at
                 self.events += 1
-                self.differing += moments.digest(effects) != moment.effects
+                self.differing += moments.digest(effects) != recorded.effects
                 yield ReplayedEvent(self.wall_ns, event, effects)
         except (RecordingError, moments.MomentError) as error:
-            self.problem = f"{self.film.name} can be read up to here only: {error}"
+            self.problem = f"{self.segment.name} can be read up to here only: {error}"
         except Exception as error:  # the state comes from another release or an untrusted source
             why = f"{type(error).__name__}: {str(error)[:200]}"
             self.problem = (
-                f"this release cannot play {self.film.name} from here on ({why}): use the one that has recorded it"
+                f"this release cannot play {self.segment.name} from here on ({why}): use the one that has recorded it"
             )
 
-    def _moments(self) -> Iterator[moments.RecordedEvent]:
-        _, frames = opened(self.film.data)
+    def _recorded_events(self) -> Iterator[moments.RecordedEvent]:
+        _, frames = decode_recording(self.segment.data)
         for frame in frames:
             yield from moments.decode(frame)
 
@@ -88,11 +88,11 @@ class Player:
         """Return the answer to a request at this moment, or None if it needs time to pass.
 
         A live manager defers the status until a membership change is complete. Time stands still here, so it is answered at once."""
-        asked = ev.Asked(client=ASKING, uid=0, user="root", request=request)
+        event = ev.Asked(client=REPLAY_CLIENT, uid=0, user="root", request=request)
         if isinstance(request, protocol.StatusQuery) and self.is_between_views:
-            return self.manager.requests.queries.status_now(asked, request, self.now).answer
-        for effect in self.manager.handle(asked, self.now):
-            if isinstance(effect, fx.Answer) and effect.client == ASKING:
+            return self.manager.requests.queries.status_now(event, request, self.now).answer
+        for effect in self.manager.handle(event, self.now):
+            if isinstance(effect, fx.Answer) and effect.client == REPLAY_CLIENT:
                 return effect.answer
         return None
 

@@ -20,7 +20,7 @@ from quorate.core import events as ev
 from quorate.core.recording import moments
 from quorate.model.engine import group
 from quorate.model.ids import ViewId
-from quorate.model.state.recording import DIRECTORY, FILE_NAME, Opening, RecordingError, opened
+from quorate.model.state.recording import DIRECTORY, FILE_NAME, Opening, RecordingError, decode_recording
 from quorate.tools.failure import CommandFailed, Exit
 
 FILE_BYTES_MAX = 128 * 1024 * 1024
@@ -29,7 +29,7 @@ UNPACKED_MAX = 16 * 1024 * 1024 * 1024  # the total size of an archive's content
 HELD_MAX = 1024 * 1024 * 1024  # the total size of the recordings kept in memory
 
 
-class Film(msgspec.Struct, frozen=True):
+class RecordingSegment(msgspec.Struct, frozen=True):
     """One file of a recording."""
 
     name: str
@@ -41,56 +41,56 @@ class FoundRecordings(msgspec.Struct):
     """The recordings that were found."""
 
     # the segments of each node, in chronological order
-    films: dict[str, list[Film]] = msgspec.field(default_factory=dict)
+    films: dict[str, list[RecordingSegment]] = msgspec.field(default_factory=dict)
     problems: list[str] = msgspec.field(default_factory=list)  # files that cannot be used, with the reason
 
     def add(self, name: str, data: bytes) -> None:
         try:
-            opening, _ = opened(data)
+            opening, _ = decode_recording(data)
         except RecordingError as error:
             self.problems.append(f"{name}: {error}")
             return
-        self.films.setdefault(opening.node, []).append(Film(name, data, opening))
+        self.films.setdefault(opening.node, []).append(RecordingSegment(name, data, opening))
 
 
-def find(path: Path) -> FoundRecordings:
+def find_recordings(path: Path) -> FoundRecordings:
     """Find the recordings in a report or a directory. Raises CommandFailed, with the first reason, if there is none."""
-    found = FoundRecordings()
+    recordings = FoundRecordings()
     try:
         if path.is_dir():
-            _in_directory(path, found)
+            _scan_directory(path, recordings)
         else:
-            _in_archive(path, found)
+            _scan_archive(path, recordings)
     except (tarfile.TarError, lzma.LZMAError, zlib.error) as error:
         raise CommandFailed(Exit.DATAERR, f"{path} is neither a report nor a directory: {error}") from None
     except FileNotFoundError:
-        why = "a node records while quorate runs on it. Name a report or a directory that has recordings"
-        raise CommandFailed(Exit.NOINPUT, f"{path}: No such file or directory; {why}") from None
+        detail = "a node records while quorate runs on it. Name a report or a directory that has recordings"
+        raise CommandFailed(Exit.NOINPUT, f"{path}: No such file or directory; {detail}") from None
     except (OSError, EOFError) as error:
         raise CommandFailed(Exit.NOINPUT, f"{path}: {getattr(error, 'strerror', None) or error}") from None
-    if not found.films:
-        why = f" that can be read: {found.problems[0]}" if found.problems else ""
-        raise CommandFailed(Exit.NOINPUT, f"{path} holds no recording{why}")
-    for films in found.films.values():
-        films.sort(key=lambda film: (film.opening.wall_ns, film.name))
-    return found
+    if not recordings.films:
+        detail = f" that can be read: {recordings.problems[0]}" if recordings.problems else ""
+        raise CommandFailed(Exit.NOINPUT, f"{path} holds no recording{detail}")
+    for segments in recordings.films.values():
+        segments.sort(key=lambda segment: (segment.opening.wall_ns, segment.name))
+    return recordings
 
 
-def _in_directory(path: Path, found: FoundRecordings) -> None:
+def _scan_directory(path: Path, recordings: FoundRecordings) -> None:
     for pattern in ("*.rec", f"{DIRECTORY}/*.rec", f"*/{DIRECTORY}/*.rec"):
         for file in sorted(path.glob(pattern)):
             if file.is_file():  # opening a pipe would block
                 with open(file, "rb") as opened_file:
-                    found.add(str(file.relative_to(path)), opened_file.read(FILE_BYTES_MAX))
+                    recordings.add(str(file.relative_to(path)), opened_file.read(FILE_BYTES_MAX))
 
 
-def _in_archive(path: Path, found: FoundRecordings) -> None:
+def _scan_archive(path: Path, recordings: FoundRecordings) -> None:
     with tarfile.open(path, "r|*") as archive:
         unpacked = held = 0
         for number, entry in enumerate(archive):
             unpacked += entry.size
             if number >= FILES_MAX or unpacked > UNPACKED_MAX or held > HELD_MAX:
-                found.problems.append(f"{path} is too large: what stands behind {entry.name} in it was not read")
+                recordings.problems.append(f"{path} is too large: what stands behind {entry.name} in it was not read")
                 return
             parts = entry.name.split("/")
             if entry.isreg() and parts[-2:-1] == [DIRECTORY] and FILE_NAME.fullmatch(parts[-1]):
@@ -98,7 +98,7 @@ def _in_archive(path: Path, found: FoundRecordings) -> None:
                 assert file is not None
                 data = file.read(FILE_BYTES_MAX)
                 held += len(data)
-                found.add("/".join(parts[-3:]), data)
+                recordings.add("/".join(parts[-3:]), data)
 
 
 # Align the recordings of several nodes although their clocks differ. All nodes receive the cluster's messages in the
@@ -106,53 +106,53 @@ def _in_archive(path: Path, found: FoundRecordings) -> None:
 # between their clocks. If there is no such message, the clocks are trusted.
 
 
-LOOKED_THROUGH = 4  # how many of a node's segments nearest to the moment are searched
-Heard = Mapping[tuple[ViewId, int, int], int]
+SEARCHED_SEGMENTS = 4  # how many of a node's segments nearest to the moment are searched
+DeliveryTimes = Mapping[tuple[ViewId, int, int], int]
 """Messages of the cluster, and when a node heard them by its clock."""
 
 
-def covering(films: Sequence[Film], at_ns: int) -> Film | None:
+def segment_at(segments: Sequence[RecordingSegment], at_ns: int) -> RecordingSegment | None:
     """Return the last segment that begins at or before that moment, or None."""
-    return next((film for film in reversed(films) if film.opening.wall_ns <= at_ns), None)
+    return next((segment for segment in reversed(segments) if segment.opening.wall_ns <= at_ns), None)
 
 
-def moments_of(film: Film) -> Iterator[tuple[int, moments.RecordedEvent]]:
+def timed_events(segment: RecordingSegment) -> Iterator[tuple[int, moments.RecordedEvent]]:
     """Yield the events of a segment, each with its time by the node's clock. Stop at the first corruption."""
-    start = film.opening
+    start = segment.opening
     try:
-        for frame in opened(film.data)[1]:
-            for moment in moments.decode(frame):
-                yield start.wall_ns + moment.at - start.at, moment
+        for frame in decode_recording(segment.data)[1]:
+            for recorded in moments.decode(frame):
+                yield start.wall_ns + recorded.at - start.at, recorded
     except (RecordingError, moments.MomentError):
         return
 
 
-def ends_ns(film: Film) -> int:
+def ends_ns(segment: RecordingSegment) -> int:
     """Return the time of a segment's last event, by the node's clock."""
-    return max((at for at, _ in moments_of(film)), default=film.opening.wall_ns)
+    return max((at for at, _ in timed_events(segment)), default=segment.opening.wall_ns)
 
 
-def messages(film: Film) -> Heard:
+def messages(segment: RecordingSegment) -> DeliveryTimes:
     """Return when each cluster message in the segment was delivered, by (view, sender, checksum)."""
-    found: dict[tuple[ViewId, int, int], int] = {}
-    for at, moment in moments_of(film):
+    times: dict[tuple[ViewId, int, int], int] = {}
+    for at, recorded in timed_events(segment):
         try:
-            event = moments.event_of(moment) if moment.kind == moments.kind_of(ev.FromEngine) else None
+            event = moments.event_of(recorded) if recorded.kind == moments.kind_of(ev.FromEngine) else None
         except moments.MomentError:
-            return found
+            return times
         if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):
-            found[event.event.view, event.event.sender, zlib.crc32(event.event.payload)] = at
-    return found
+            times[event.event.view, event.event.sender, zlib.crc32(event.event.payload)] = at
+    return times
 
 
-def ahead_ns(heard: Heard, films: Sequence[Film], at_ns: int) -> int:
+def clock_offset_ns(reference: DeliveryTimes, segments: Sequence[RecordingSegment], at_ns: int) -> int:
     """Return how far the clock of the node that recorded `segments` is ahead of the clock of `reference`.
 
     The offset is taken from the common message that is nearest to `at_ns`.
     """
-    for film in sorted(films, key=lambda film: abs(film.opening.wall_ns - at_ns))[:LOOKED_THROUGH]:
-        other = messages(film)
-        if common := heard.keys() & other.keys():
-            nearest = min(common, key=lambda key: (abs(heard[key] - at_ns), key))
-            return other[nearest] - heard[nearest]
+    for segment in sorted(segments, key=lambda segment: abs(segment.opening.wall_ns - at_ns))[:SEARCHED_SEGMENTS]:
+        other = messages(segment)
+        if common := reference.keys() & other.keys():
+            nearest = min(common, key=lambda key: (abs(reference[key] - at_ns), key))
+            return other[nearest] - reference[nearest]
     return 0

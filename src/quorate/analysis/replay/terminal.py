@@ -14,12 +14,12 @@ import click
 
 from quorate.model.harmless import one_line
 from quorate.model.ids import SECOND
-from quorate.model.time import in_calendar
+from quorate.model.time import clamp_to_calendar
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.when import parse_time
 
 
-def say(lines: Iterable[str]) -> None:
+def print_lines(lines: Iterable[str]) -> None:
     """Print the lines one by one. On a failure, print its message and exit with its code."""
     try:
         for line in lines:
@@ -34,25 +34,25 @@ def say(lines: Iterable[str]) -> None:
 # Times in a recording, formatted and parsed in local time.
 
 
-def clock(wall_ns: int) -> str:
+def format_time_of_day(wall_ns: int) -> str:
     """Format the time of day, with milliseconds."""
-    return f"{time.strftime('%H:%M:%S', time.localtime(in_calendar(wall_ns // SECOND)))}.{wall_ns % SECOND // 1_000_000:03}"
+    return f"{time.strftime('%H:%M:%S', time.localtime(clamp_to_calendar(wall_ns // SECOND)))}.{wall_ns % SECOND // 1_000_000:03}"
 
 
-def day(wall_ns: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(in_calendar(wall_ns // SECOND)))
+def format_date_time(wall_ns: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(clamp_to_calendar(wall_ns // SECOND)))
 
 
-def moment(text: str, end_ns: int) -> int:
+def parse_time_ns(text: str, end_ns: int) -> int:
     """Parse a time, and return the last nanosecond of that second.
 
     A time without a date means its last occurrence before the recording ends. Raises CommandFailed.
     """
     end = end_ns // SECOND + 1
     try:
-        found = parse_time(text, end)
-        if found > end and text.count(":") and "-" not in text:
-            found = parse_time(text, end - 86_400)
+        seconds = parse_time(text, end)
+        if seconds > end and text.count(":") and "-" not in text:
+            seconds = parse_time(text, end - 86_400)
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
-    return found * SECOND + SECOND - 1
+    return seconds * SECOND + SECOND - 1

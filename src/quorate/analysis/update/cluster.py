@@ -11,14 +11,14 @@ from quorate.base.locations import config_path
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.update import STEP, WORD, Options, OrderResult, Turn, Updates, read_word
+from quorate.model.update import RESULT_ATTRIBUTE, STEP, Options, OrderResult, Turn, Updates, parse_order_result
 from quorate.tools.client import Connection, request_id, run_dir
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import from_process
 from quorate.tools.node_files import read_settings
 
 TRIES = 5  # attempts for a request that conflicts with a concurrent step of the run
-_AGAIN_SECONDS = 0.3
+_RETRY_SECONDS = 0.3
 
 
 class UpdatedCluster:
@@ -49,7 +49,7 @@ class UpdatedCluster:
             protocol.StatusQuery(serial=self._connection.next_serial(), cib=cib), protocol.StatusReply
         )
 
-    def whole(self) -> tuple[protocol.StatusReply, Cib]:
+    def status_and_cib(self) -> tuple[protocol.StatusReply, Cib]:
         status = self.status(cib=True)
         try:
             return status, Cib.parse(status.cib or b"")
@@ -63,19 +63,20 @@ class UpdatedCluster:
                 Exit.DISCONNECT, f"{status.node} is not in the cluster at the moment; ask on another node"
             )
         if status.updates is None:
-            told = "This node shows no updates: it runs another release (`quorate reload` changes to this one), or access lists hide them"
-            raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, told)
+            message = "This node shows no updates: it runs another release (`quorate reload` changes to this one), or access lists hide them"
+            raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, message)
         return status.updates
 
-    def words(self) -> dict[str, OrderResult]:
+    def order_results(self) -> dict[str, OrderResult]:
         """Return the latest result that the updater of each node has reported."""
-        asked = protocol.AttributeQuery(serial=self._connection.next_serial(), name=WORD, node="")
-        told = {
-            each.node: read_word(each.value) for each in self._connection.ask(asked, protocol.AttributeReply).values
+        query = protocol.AttributeQuery(serial=self._connection.next_serial(), name=RESULT_ATTRIBUTE, node="")
+        results = {
+            attribute.node: parse_order_result(attribute.value)
+            for attribute in self._connection.ask(query, protocol.AttributeReply).values
         }
-        return {node: word for node, word in told.items() if word is not None}
+        return {node: result for node, result in results.items() if result is not None}
 
-    def wish(
+    def request_change(
         self,
         verb: Literal["plan", "begin", "resume", "abandon"],
         run: str = "",
@@ -83,9 +84,9 @@ class UpdatedCluster:
         options: Options | None = None,
     ) -> None:
         """Ask the cluster to plan, begin, resume or abandon a run. Retry if the run has advanced in the meantime."""
-        for left in reversed(range(TRIES)):
+        for tries_left in reversed(range(TRIES)):
             key = STEP + request_id()
-            asked = protocol.UpdateChange(
+            change = protocol.UpdateChange(
                 serial=self._connection.next_serial(),
                 request=key,
                 verb=verb,
@@ -95,9 +96,9 @@ class UpdatedCluster:
                 by=os.environ.get("SUDO_USER", "")[:64],
                 client="quorate update",
             )
-            reply = self._connection.change(asked, key)
+            reply = self._connection.change(change, key)
             if reply.rc == 0:
                 return
-            if reply.rc != Exit.OLD or not left:
+            if reply.rc != Exit.OLD or not tries_left:
                 raise CommandFailed(reply.rc, reply.message)
-            time.sleep(_AGAIN_SECONDS)
+            time.sleep(_RETRY_SECONDS)

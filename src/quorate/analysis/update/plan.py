@@ -11,8 +11,8 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.analysis.drill.check import check
-from quorate.analysis.drill.services import DrilledService, able, services
-from quorate.core.doctor.departure import against_leaving, quorum_without
+from quorate.analysis.drill.services import DrilledService, find_services, possible_targets
+from quorate.core.doctor.departure import objection_to_leaving, quorum_without
 from quorate.core.scheduler import unpack
 from quorate.core.scheduler.outcome import primitives
 from quorate.model.cib import Cib
@@ -22,7 +22,7 @@ from quorate.model.update import Survey, Turn, UpdateRun
 from quorate.model.words import in_words
 from quorate.tools.setup.check import faulty_arbiters
 
-TRIES, AGAIN_SECONDS = 3, 5.0
+TRIES, RETRY_SECONDS = 3, 5.0
 
 
 class Risk(msgspec.Struct, frozen=True, kw_only=True):
@@ -47,37 +47,41 @@ class UpdatePlan(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(turn for turn in self.turns if turn.has_work)
 
 
-def planned(
+def make_plan(
     run: UpdateRun, surveys: Mapping[str, Survey], status: StatusReply, cib: Cib, settings: Settings, now: int
 ) -> UpdatePlan:
-    found = services(cib, now)
-    turns = _with_trials(_ordered(run.turns, found, status.dc or ""), found, cib, now)
+    all_services = find_services(cib, now)
+    turns = _with_trials(_order_turns(run.turns, all_services, status.dc or ""), all_services, cib, now)
     working = [turn.node for turn in turns if turn.has_work]
     silent = tuple(faulty_arbiters(settings)) if working else ()
-    against = (against_leaving(cib, status, settings, node, now, run.options.may_stop, silent) for node in working)
+    objections = (
+        objection_to_leaving(cib, status, settings, node, now, run.options.may_stop, silent) for node in working
+    )
     return UpdatePlan(
         run=run,
         turns=turns,
         surveys=surveys,
-        risks={node: _risk(node, found, status, cib, settings, now, silent) for node in working},
-        objections=tuple(dict.fromkeys(in_words(said) for said in against if said)),
+        risks={node: _risk(node, all_services, status, cib, settings, now, silent) for node in working},
+        objections=tuple(dict.fromkeys(in_words(message) for message in objections if message)),
         guests=tuple(node.name for node in unpack(cib.root, now).ordered_nodes if node.is_guest),
     )
 
 
-def _ordered(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], dc: str) -> tuple[Turn, ...]:
+def _order_turns(turns: tuple[Turn, ...], all_services: tuple[DrilledService, ...], dc: str) -> tuple[Turn, ...]:
     """Sort the nodes' turns.
 
     The nodes with the fewest services come first, so that a bad package does the least harm. Among equals, the DC comes
     last.
     """
-    single = [service for service in found if service.is_promotable or not service.is_clone]
+    single = [service for service in all_services if service.is_promotable or not service.is_clone]
     return tuple(
         sorted(turns, key=lambda turn: (sum(turn.node in service.active for service in single), turn.node == dc))
     )
 
 
-def _with_trials(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], cib: Cib, now: int) -> tuple[Turn, ...]:
+def _with_trials(
+    turns: tuple[Turn, ...], all_services: tuple[DrilledService, ...], cib: Cib, now: int
+) -> tuple[Turn, ...]:
     """Assign one service of each kind as a trial to the first updated node that can run it.
 
     Otherwise a package that breaks the service would reach every idle node before anyone noticed. A kind is a set of
@@ -87,58 +91,64 @@ def _with_trials(turns: tuple[Turn, ...], found: tuple[DrilledService, ...], cib
         top.id: frozenset((part.agent_class, part.agent_provider, part.agent_type) for part in primitives(top))
         for top in unpack(cib.root, now).resources
     }
-    untried = [service for service in found if not service.is_clone and len(service.active) == 1]
-    made = []
+    untried = [service for service in all_services if not service.is_clone and len(service.active) == 1]
+    result = []
     for turn in turns:
         trials: dict[frozenset[object], str] = {}
-        for service in sorted(untried, key=lambda each: turn.node not in each.active) if turn.has_work else ():
+        for service in (
+            sorted(untried, key=lambda candidate: turn.node not in candidate.active) if turn.has_work else ()
+        ):
             if agents[service.id] not in trials and _can_run(service, turn.node, cib, now):
                 trials[agents[service.id]] = service.id
         untried = [service for service in untried if agents[service.id] not in trials]
-        made.append(replace(turn, trials=tuple(trials.values())))
-    return tuple(made)
+        result.append(replace(turn, trials=tuple(trials.values())))
+    return tuple(result)
 
 
 def _can_run(service: DrilledService, node: str, cib: Cib, now: int) -> bool:
-    return node in service.active or bool(able(replace(service, nodes=(node,)), service.active[0], cib, now))
+    return node in service.active or bool(
+        possible_targets(replace(service, nodes=(node,)), service.active[0], cib, now)
+    )
 
 
 def _risk(
     node: str,
-    found: tuple[DrilledService, ...],
+    all_services: tuple[DrilledService, ...],
     status: StatusReply,
     cib: Cib,
     settings: Settings,
     now: int,
     silent: tuple[str, ...],
 ) -> Risk:
-    others = [each.name for each in status.nodes if each.name != node]
+    others = [member.name for member in status.nodes if member.name != node]
     is_member = len(others) < len(status.nodes)
     needed = [
         other
         for other in others
         if is_member and not quorum_without(cib, status, settings, (node, other), now, silent)[0]
     ]
-    alone = [service.id for service in found if service.active and node in service.nodes and len(service.nodes) == 2]
+    alone = [
+        service.id for service in all_services if service.active and node in service.nodes and len(service.nodes) == 2
+    ]
     return Risk(needed=tuple(needed), alone=tuple(alone))
 
 
-def lacks(
+def readiness_problems(
     environ: Mapping[str, str], status: StatusReply, cib: Cib, node: str | None = None, *, report: Callable[[str], None]
 ) -> Iterator[str]:
     """Yield what `quorate drill --check` finds that would keep a service from starting, on `node` or on any node.
 
     `report` is called with a line for each thing that was not checked. Raises CommandFailed.
     """
-    checked = check(environ, status, cib)
-    for _ in range(TRIES if node is not None and checked.services else 0):
-        if node not in checked.nodes:  # it has just joined, and its peer RPC service may not have yet
-            time.sleep(AGAIN_SECONDS)
-            checked = check(environ, status, cib)
-    for reason in checked.unseen:
+    result = check(environ, status, cib)
+    for _ in range(TRIES if node is not None and result.services else 0):
+        if node not in result.nodes:  # it has just joined, and its peer RPC service may not have yet
+            time.sleep(RETRY_SECONDS)
+            result = check(environ, status, cib)
+    for reason in result.unseen:
         report(f"NOT CHECKED   {reason}")
-    if node is not None and checked.services and node not in checked.nodes:
-        yield f"{node} could not be checked: {'; '.join(each for each in checked.unseen if each.startswith(node))}"
-    for lack in checked.lacks:
+    if node is not None and result.services and node not in result.nodes:
+        yield f"{node} could not be checked: {'; '.join(unchecked for unchecked in result.unseen if unchecked.startswith(node))}"
+    for lack in result.lacks:
         if lack.severity == "error" and node in (None, lack.node):
             yield f"{' '.join(lack.services)} would not start on {lack.node}: {in_words(lack.said)}"

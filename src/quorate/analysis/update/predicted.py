@@ -9,10 +9,10 @@ from collections import Counter
 import msgspec
 from lxml import etree
 
-from quorate.analysis.drill.services import services
-from quorate.analysis.proof.configured import Manner, timeout_ms
+from quorate.analysis.drill.services import find_services
+from quorate.analysis.proof.configured import ServingMode, timeout_ms
 from quorate.analysis.proof.inputs import Inputs
-from quorate.analysis.proof.proof import formed
+from quorate.analysis.proof.proof import form_cluster
 from quorate.analysis.proof.proved_cluster import FORM_NS, STEP_NS, ProvedCluster
 from quorate.core.update.telling import cause_of
 from quorate.core.update.updater import Task, TaskResult, UpdateJob
@@ -21,7 +21,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
-from quorate.simulation.updaters import Doings, SimulatedUpdater, updates_of
+from quorate.simulation.updaters import SimulatedUpdater, TaskModel, updates_of
 
 from .plan import UpdatePlan
 
@@ -49,13 +49,13 @@ class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     problem: str = ""
 
 
-class _AsPlanned(Doings):
+class _PlannedTasks(TaskModel):
     """Simulated update tasks that always succeed, and that find packages only on the nodes that have work in the plan."""
 
     def __init__(self, plan: UpdatePlan) -> None:
         self._working = {turn.node for turn in plan.working}
 
-    def takes_ns(self, node: str, task: Task) -> int:
+    def duration_ns(self, node: str, task: Task) -> int:
         return SECOND if task is Task.INSTALL else STEP_NS
 
     def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
@@ -66,30 +66,30 @@ class _AsPlanned(Doings):
         )
 
 
-def predicted(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
-    cluster, is_formed = formed(inputs.settings, inputs.cib, inputs.recorded)
-    if not is_formed or not _placed(cluster, inputs, now):
+def predict_update(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
+    cluster, is_formed = form_cluster(inputs.settings, inputs.cib, inputs.recorded)
+    if not is_formed or not _place_services(cluster, inputs, now):
         return Prediction(problem="the simulated cluster does not come to rest")
-    for name, place in cluster.places.items():
+    for name, host in cluster.all_nodes.items():
         if name not in cluster.guest_names:
-            SimulatedUpdater(cluster, place, _AsPlanned(plan))
+            SimulatedUpdater(cluster, host, _PlannedTasks(plan))
     cluster.watch.begin()
     options = Options(
         reboot="never", watch_s=0, may_stop=plan.run.options.may_stop, timeout_s=plan.run.options.timeout_s
     )
-    if refused := _wish(cluster, "plan", plan.turns, options):
-        return Prediction(problem=refused)
+    if refusal := _request_change(cluster, "plan", plan.turns, options):
+        return Prediction(problem=refusal)
     moves: list[Move] = []
-    last, before, allowed = ("", UpdateStep.SURVEYING), _places(cluster), _allowed_ms(cluster, inputs.cib)
+    last, before, allowed = ("", UpdateStep.SURVEYING), _placements(cluster), _allowed_ms(cluster, inputs.cib)
     end = cluster.world.now + (len(plan.turns) + 1) * (FORM_NS + 3 * cluster.starts_ns)
     while cluster.world.now < end:
         cluster.world.run_until(cluster.world.now + STEP_NS)
-        if (run := _run(cluster)) is None:
+        if (run := _current_run(cluster)) is None:
             continue
-        if run.step is UpdateStep.PLANNED and (refused := _wish(cluster, "begin", plan.turns, options)):
-            return Prediction(problem=refused)
+        if run.step is UpdateStep.PLANNED and (refusal := _request_change(cluster, "begin", plan.turns, options)):
+            return Prediction(problem=refusal)
         if (run.node, run.step) != last and last[1] in _MOVING:
-            after = _places(cluster)
+            after = _placements(cluster)
             moves += _moves(*last, before, after, allowed)
             before = after
         last = (run.node, run.step)
@@ -101,12 +101,12 @@ def predicted(inputs: Inputs, plan: UpdatePlan, now: int) -> Prediction:
     return Prediction(moves=tuple(moves), problem="it does not end")
 
 
-def _run(cluster: ProvedCluster) -> UpdateRun | None:
+def _current_run(cluster: ProvedCluster) -> UpdateRun | None:
     updates = updates_of(cluster)
     return None if updates is None else updates.run or next(reversed(updates.earlier), None)
 
 
-def _asked(cluster: ProvedCluster, request: protocol.Request) -> str:
+def _send_request(cluster: ProvedCluster, request: protocol.Request) -> str:
     """Send a request to the simulated cluster. Return why it was refused, or "" if it succeeded."""
     answers: list[protocol.Answer] = []
     cluster.ask(next(iter(cluster.nodes)), request, answers.append)
@@ -116,70 +116,79 @@ def _asked(cluster: ProvedCluster, request: protocol.Request) -> str:
     return getattr(answers[0], "message", "") if answers else "the simulated cluster does not answer"
 
 
-def _wish(cluster: ProvedCluster, verb: str, turns: tuple[Turn, ...], options: Options) -> str:
+def _request_change(cluster: ProvedCluster, verb: str, turns: tuple[Turn, ...], options: Options) -> str:
     serial, key = cluster.new_request("update")
-    wish = protocol.UpdateChange(serial=serial, request=key, verb="plan", run=_RUN, turns=turns, options=options)
-    return _asked(cluster, msgspec.structs.replace(wish, verb=verb))
+    change = protocol.UpdateChange(serial=serial, request=key, verb="plan", run=_RUN, turns=turns, options=options)
+    return _send_request(cluster, msgspec.structs.replace(change, verb=verb))
 
 
-def _placed(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
+def _place_services(cluster: ProvedCluster, inputs: Inputs, now: int) -> bool:
     """Move the services to the nodes where they run in the real cluster. Return whether the simulated cluster became
     idle.
     """
     constraints = etree.Element("constraints")
-    for service in services(inputs.cib, now):
+    for service in find_services(inputs.cib, now):
         if len(service.active) == 1 and (service.is_promotable or not service.is_clone):
             role = {"role": "Promoted"} if service.is_promotable else {}
-            where = {"id": f"{_PLACED}-{service.id}", "rsc": service.id, "node": service.active[0], "score": "INFINITY"}
-            etree.SubElement(constraints, "rsc_location", where | role)
-    changes = [("modify", constraints), *(("delete", each) for each in constraints)] if len(constraints) else []
+            attributes = {
+                "id": f"{_PLACED}-{service.id}",
+                "rsc": service.id,
+                "node": service.active[0],
+                "score": "INFINITY",
+            }
+            etree.SubElement(constraints, "rsc_location", attributes | role)
+    changes = (
+        [("modify", constraints), *(("delete", constraint) for constraint in constraints)] if len(constraints) else []
+    )
     for number, (kind, xml) in enumerate(changes):
         serial, key = cluster.new_request("placed")
         data = etree.tostring(xml)
-        _asked(
+        _send_request(
             cluster,
             protocol.CibChange(
                 serial=serial, request=key, kind=kind, section="constraints", xml=data, allow_create=True
             ),
         )
-        if number in (0, len(changes) - 1) and not cluster.rests(FORM_NS + cluster.starts_ns):
+        if number in (0, len(changes) - 1) and not cluster.run_until_idle(FORM_NS + cluster.starts_ns):
             return False
     return True
 
 
 # For each group or clone: the nodes on which it serves, and the outage of each of its primitives so far.
-_Places = dict[str, tuple[tuple[str, ...], dict[str, int]]]
+_Placements = dict[str, tuple[tuple[str, ...], dict[str, int]]]
 
 
-def _places(cluster: ProvedCluster) -> _Places:
-    found: _Places = {}
+def _placements(cluster: ProvedCluster) -> _Placements:
+    placements: _Placements = {}
     for name, service in cluster.services.items():
-        nodes, away = found.get(service.top, ((), {}))
-        found[service.top] = (
-            tuple(sorted({*nodes, *cluster.watch.where(name)})),
-            {**away, name: cluster.watch.away_ns(name)},
+        nodes, outages = placements.get(service.top, ((), {}))
+        placements[service.top] = (
+            tuple(sorted({*nodes, *cluster.watch.serving_nodes(name)})),
+            {**outages, name: cluster.watch.outage_ns(name)},
         )
-    return found
+    return placements
 
 
 def _allowed_ms(cluster: ProvedCluster, cib: Cib) -> Counter[str]:
     """Return the time that the timeouts allow for a move of each group or clone, if all its primitives stop and start
     in sequence.
     """
-    found: Counter[str] = Counter()
+    allowed: Counter[str] = Counter()
     for name, service in cluster.services.items():
-        operations = ("stop", "start", *(("demote", "promote") if service.manner is Manner.PROMOTED else ()))
-        found[service.top] += sum(timeout_ms(cib, name, operation) for operation in operations)
-    return found
+        operations = ("stop", "start", *(("demote", "promote") if service.manner is ServingMode.PROMOTED else ()))
+        allowed[service.top] += sum(timeout_ms(cib, name, operation) for operation in operations)
+    return allowed
 
 
-def _moves(node: str, step: UpdateStep, before: _Places, after: _Places, allowed_ms: Counter[str]) -> list[Move]:
-    found = []
-    for top, (target, away) in after.items():
+def _moves(
+    node: str, step: UpdateStep, before: _Placements, after: _Placements, allowed_ms: Counter[str]
+) -> list[Move]:
+    moves = []
+    for top, (target, outages) in after.items():
         origin, former = before[top]
-        away_ms = max(away[part] - former[part] for part in away) // MILLISECOND
+        away_ms = max(outages[part] - former[part] for part in outages) // MILLISECOND
         if origin != target or away_ms:
-            found.append(
+            moves.append(
                 Move(
                     node=node,
                     step=step,
@@ -190,4 +199,4 @@ def _moves(node: str, step: UpdateStep, before: _Places, after: _Places, allowed
                     allowed_ms=allowed_ms[top],
                 )
             )
-    return found
+    return moves

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.core.update.telling import standing
-from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep, clock_of
+from quorate.core.update.telling import format_status
+from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep, format_window
 from quorate.model.words import in_words
 from quorate.model.words.english import listed, several
-from quorate.tools.history.text import stamp
+from quorate.tools.history.text import format_time
 
 from .plan import Risk, UpdatePlan
 from .predicted import Move, Prediction
@@ -17,7 +17,7 @@ PACKAGES_SHOWN = 8
 _INDENT = "   "
 
 
-def of_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
+def format_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool) -> Iterator[str]:
     """Yield the lines that describe the plan. `prediction` is None if nothing was simulated."""
     options, is_known = plan.run.options, prediction is not None and not prediction.problem
     prediction = prediction or Prediction()
@@ -27,56 +27,60 @@ def of_plan(plan: UpdatePlan, prediction: Prediction | None, *, is_verbose: bool
         moves = [move for move in prediction.moves if move.node == turn.node]
         lines = [
             *(
-                [_move(move) for move in moves if move.step is UpdateStep.EMPTYING]
+                [_format_move(move) for move in moves if move.step is UpdateStep.EMPTYING]
                 or (["nothing has to move"] if is_known else [])
             ),
-            *_installs(survey, options, is_verbose),
-            _reboot(survey, options),
-            *_risk(plan.risks[turn.node]),
-            *(f"then {_move(move)}{_trial(move, turn)}" for move in moves if move.step is not UpdateStep.EMPTYING),
+            *_format_installs(survey, options, is_verbose),
+            _format_reboot(survey, options),
+            *_format_risk(plan.risks[turn.node]),
+            *(
+                f"then {_format_move(move)}{_format_trial(move, turn)}"
+                for move in moves
+                if move.step is not UpdateStep.EMPTYING
+            ),
         ]
         yield from (_INDENT + line for line in lines)
         if number == options.hold_after and number < len(plan.working):
             yield "The run is held here, until `quorate update resume`"
-    yield from (f"At the end {_move(move)}" for move in prediction.moves if not move.node)
+    yield from (f"At the end {_format_move(move)}" for move in prediction.moves if not move.node)
     for turn in plan.turns:
         if not turn.has_work:
-            yield f"{turn.node} has nothing to install{_kept_back(plan.surveys[turn.node], '; ')}"
+            yield f"{turn.node} has nothing to install{_format_kept_back(plan.surveys[turn.node], '; ')}"
     if plan.guests:
         yield f"Guest nodes are left out: {several(plan.guests)}"
     if prediction.problem:
         yield f"Not all outages are known, because in the simulation {prediction.problem}"
     if options.between is not None:
-        yield f"A node is begun only within {clock_of(options.between)}"
-    yield from _remedy(plan)
+        yield f"A node is begun only within {format_window(options.between)}"
+    yield from _format_remedy(plan)
 
 
-def _move(move: Move) -> str:
+def _format_move(move: Move) -> str:
     allowed = f" (its time-outs allow {move.allowed_ms / 1000:g} s)" if move.allowed_ms > move.away_ms else ""
-    name, away = (
+    name, outage = (
         move.service,
         f"away for about {max(move.away_ms, 100) / 1000:.1f} s{allowed}" if move.away_ms else "without an outage",
     )
-    left, came = (
-        [each for each in move.origin if each not in move.target],
-        [each for each in move.target if each not in move.origin],
+    vacated, entered = (
+        [node for node in move.origin if node not in move.target],
+        [node for node in move.target if node not in move.origin],
     )
     if not move.target:
         return f"{name} stops until the node is back"
     if not move.origin:
-        return f"{name} starts again on {listed(came)}"
-    if left and came:
-        return f"{name} moves from {listed(left)} to {listed(came)}, {away}"
+        return f"{name} starts again on {listed(entered)}"
+    if vacated and entered:
+        return f"{name} moves from {listed(vacated)} to {listed(entered)}, {outage}"
     return (
-        f"{name} stops on {listed(left)}, {away}"
-        if left
-        else f"{name} starts on {listed(came)}"
-        if came
-        else f"{name} restarts, {away}"
+        f"{name} stops on {listed(vacated)}, {outage}"
+        if vacated
+        else f"{name} starts on {listed(entered)}"
+        if entered
+        else f"{name} restarts, {outage}"
     )
 
 
-def _trial(move: Move, turn: Turn) -> str:
+def _format_trial(move: Move, turn: Turn) -> str:
     return (
         ", to show that it runs with the new packages"
         if move.service in turn.trials and turn.node in move.target
@@ -84,24 +88,27 @@ def _trial(move: Move, turn: Turn) -> str:
     )
 
 
-def _installs(survey: Survey, options: Options, is_verbose: bool) -> Iterator[str]:
+def _format_installs(survey: Survey, options: Options, is_verbose: bool) -> Iterator[str]:
     if options.program:
         yield f"runs {' '.join(options.program)}"
         return
     shown = survey.packages if is_verbose else survey.packages[:PACKAGES_SHOWN]
     yield f"installs {survey.count or 'no'} {'package' if survey.count == 1 else 'packages'} with {survey.manager}"
-    yield from (f"{_INDENT}{each.name} {f'{each.former} -> ' if each.former else ''}{each.version}" for each in shown)
+    yield from (
+        f"{_INDENT}{package.name} {f'{package.former} -> ' if package.former else ''}{package.version}"
+        for package in shown
+    )
     if survey.count > len(shown):
         yield f"{_INDENT}and {survey.count - len(shown)} more{'' if is_verbose else ' (--verbose lists them)'}"
     if survey.kept_back:
-        yield _kept_back(survey, "")
+        yield _format_kept_back(survey, "")
 
 
-def _kept_back(survey: Survey, before: str) -> str:
-    return f"{before}{survey.manager} keeps back {several(survey.kept_back)}" if survey.kept_back else ""
+def _format_kept_back(survey: Survey, prefix: str) -> str:
+    return f"{prefix}{survey.manager} keeps back {several(survey.kept_back)}" if survey.kept_back else ""
 
 
-def _reboot(survey: Survey, options: Options) -> str:
+def _format_reboot(survey: Survey, options: Options) -> str:
     if options.reboot == "never":
         return f"does not reboot, though it would need to: {survey.reboot}" if survey.reboot else "does not reboot"
     if options.reboot == "always":
@@ -109,14 +116,14 @@ def _reboot(survey: Survey, options: Options) -> str:
     return f"reboots: {survey.reboot}" if survey.reboot else "reboots only if a package asks for it"
 
 
-def _risk(risk: Risk) -> Iterator[str]:
+def _format_risk(risk: Risk) -> Iterator[str]:
     if risk.needed:
         yield f"meanwhile ALL services stop if {' or '.join(risk.needed)} fails"
     elif risk.alone:
         yield f"meanwhile {several(risk.alone)} {'has' if len(risk.alone) == 1 else 'have'} no second node"
 
 
-def _remedy(plan: UpdatePlan) -> Iterator[str]:
+def _format_remedy(plan: UpdatePlan) -> Iterator[str]:
     risks = plan.risks.values()
     if any(risk.needed for risk in risks):
         yield "This cluster cannot bear a failure while a node is out. For that it needs five nodes with a vote each"
@@ -124,20 +131,20 @@ def _remedy(plan: UpdatePlan) -> Iterator[str]:
         yield "Some services cannot bear a failure while a node is out. For that they need a third node that may run them"
 
 
-def of_run(run: UpdateRun) -> Iterator[str]:
-    yield in_words(standing(run))
-    yield f"Begun {stamp(run.began_at)} by {run.by}; at this step since {stamp(run.step_at)}"
-    yield from of_turns(run)
+def format_run(run: UpdateRun) -> Iterator[str]:
+    yield in_words(format_status(run))
+    yield f"Begun {format_time(run.began_at)} by {run.by}; at this step since {format_time(run.step_at)}"
+    yield from format_turns(run)
 
 
-def of_turns(run: UpdateRun) -> Iterator[str]:
+def format_turns(run: UpdateRun) -> Iterator[str]:
     width = max((len(turn.node) for turn in run.turns), default=0)
     for turn in run.turns:
-        yield f"  {turn.node:<{width}}  {_turn(run, turn)}"
+        yield f"  {turn.node:<{width}}  {_format_turn(run, turn)}"
         yield from (f"  {'':<{width}}  note: {note}" for note in turn.notes)
 
 
-def _turn(run: UpdateRun, turn: Turn) -> str:
+def _format_turn(run: UpdateRun, turn: Turn) -> str:
     work = (
         "its program" if run.options.program else f"{turn.packages} {'package' if turn.packages == 1 else 'packages'}"
     )
@@ -159,7 +166,7 @@ def _turn(run: UpdateRun, turn: Turn) -> str:
 
 
 def as_values(run: UpdateRun | None, earlier: Sequence[UpdateRun]) -> dict[str, object]:
-    return {"run": None if run is None else _values(run), "earlier": [_values(each) for each in earlier]}
+    return {"run": None if run is None else _values(run), "earlier": [_values(earlier_run) for earlier_run in earlier]}
 
 
 def _values(run: UpdateRun) -> dict[str, object]:
@@ -182,6 +189,6 @@ def _values(run: UpdateRun) -> dict[str, object]:
         "step_at": run.step_at,
         "node": run.node,
         "emptied": run.emptied,
-        "text": in_words(standing(run)),
+        "text": in_words(format_status(run)),
         "nodes": nodes,
     }

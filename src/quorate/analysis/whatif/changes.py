@@ -14,9 +14,9 @@ from lxml import etree
 
 from quorate.core.manager import ManagerConfiguration
 from quorate.model.cib import Cib
-from quorate.model.options import CLUSTER, OPERATION, RESOURCE, without_effect
+from quorate.model.options import CLUSTER, OPERATION, RESOURCE, no_effect_reason
 from quorate.model.settings import Quorum
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 from quorate.model.settings.changes import options_set
 from quorate.model.settings.raw import ChangeError
 from quorate.tools.failure import CommandFailed, Exit
@@ -25,7 +25,7 @@ SETTINGS = ("token_ms", *(field.name for field in msgspec.structs.fields(Quorum)
 _SET = "what-if"
 
 
-class Wish(msgspec.Struct, frozen=True):
+class OptionChange(msgspec.Struct, frozen=True):
     """A requested change of one option. `resource` and `operation` are empty if the option does not belong to one."""
 
     resource: str
@@ -44,121 +44,130 @@ class Variant(msgspec.Struct, frozen=True):
     cib: Cib
 
 
-def varied(text: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
+def make_variant(text: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
     """Return the cluster with one OPTION=VALUE applied. Raises CommandFailed."""
     option, equals, value = text.partition("=")
     if not equals or not option or not value:
-        raise _wrong(f"{text!r} is no OPTION=VALUE, such as stonith-timeout=90s or pgsql.stop.timeout=40s")
+        raise _usage_error(f"{text!r} is no OPTION=VALUE, such as stonith-timeout=90s or pgsql.stop.timeout=40s")
     if option in SETTINGS or option.startswith("votes."):
-        return _other_settings(option, value, configuration, cib)
-    wish = parsed(text, cib)
-    return Variant(option, value, former(wish, cib), configuration, changed(wish, cib))
+        return _settings_variant(option, value, configuration, cib)
+    change = parse_change(text, cib)
+    return Variant(option, value, current_value(change, cib), configuration, apply_change(change, cib))
 
 
-def _other_settings(option: str, value: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
-    agreed = agreed_in(cib) or configuration.file
+def _settings_variant(option: str, value: str, configuration: ManagerConfiguration, cib: Cib) -> Variant:
+    agreed = agreed_settings(cib) or configuration.file
     if agreed is None:
-        raise _wrong(f"the recording does not say which settings the nodes had, so {option} cannot be changed")
+        raise _usage_error(f"the recording does not say which settings the nodes had, so {option} cannot be changed")
     try:
         following = options_set(agreed, {option: value})
     except ChangeError as error:
-        raise _wrong(str(error)) from None
-    was = {"token_ms": agreed.token_ms, **msgspec.structs.asdict(agreed.quorum)}
-    was |= {f"votes.{node.name}": node.votes for node in agreed.nodes}
-    told = was.get(option, "")
+        raise _usage_error(str(error)) from None
+    old_values = {"token_ms": agreed.token_ms, **msgspec.structs.asdict(agreed.quorum)}
+    old_values |= {f"votes.{node.name}": node.votes for node in agreed.nodes}
+    old_value = old_values.get(option, "")
     return Variant(
-        option, value, str(told).lower() if isinstance(told, bool) else str(told), configuration.under(following), cib
+        option,
+        value,
+        str(old_value).lower() if isinstance(old_value, bool) else str(old_value),
+        configuration.with_agreed(following),
+        cib,
     )
 
 
-def parsed(text: str, cib: Cib) -> Wish:
+def parse_change(text: str, cib: Cib) -> OptionChange:
     option, _, value = text.partition("=")
     *owner, name = option.split(".")
     if len(owner) > 2:
-        raise _wrong(f"{option} has too many parts: write OPTION, RESOURCE.OPTION or RESOURCE.OPERATION.OPTION")
+        raise _usage_error(f"{option} has too many parts: write OPTION, RESOURCE.OPTION or RESOURCE.OPERATION.OPTION")
     resource, operation = (*owner, "", "")[:2]
     table = OPERATION if operation else RESOURCE if resource else CLUSTER
     if resource and _primitive(cib, resource) is None:
-        known = [each.get("id") or "" for each in cib.configuration.iterfind("resources//primitive")]
-        raise _wrong(f"there is no resource {resource}{_meant(resource, known)}")
+        resource_ids = [primitive.get("id") or "" for primitive in cib.configuration.iterfind("resources//primitive")]
+        raise _usage_error(f"there is no resource {resource}{_format_suggestion(resource, resource_ids)}")
     if name not in table:
         kind = "of operations" if operation else "of resources" if resource else "of the cluster"
-        raise _wrong(f"there is no option {name} {kind}{_meant(name, table if owner else (*table, *SETTINGS))}")
-    if not owner and (answer := without_effect(name)) is not None:
-        raise _wrong(f"{name} has no effect here: {answer}")
+        raise _usage_error(
+            f"there is no option {name} {kind}{_format_suggestion(name, table if owner else (*table, *SETTINGS))}"
+        )
+    if not owner and (explanation := no_effect_reason(name)) is not None:
+        raise _usage_error(f"{name} has no effect here: {explanation}")
     try:
         table[name].parse(value)
     except ValueError as error:
-        raise _wrong(str(error)) from None
-    return Wish(resource, operation, name, value)
+        raise _usage_error(str(error)) from None
+    return OptionChange(resource, operation, name, value)
 
 
-def _wrong(text: str) -> CommandFailed:
+def _usage_error(text: str) -> CommandFailed:
     return CommandFailed(Exit.USAGE, text)
 
 
-def _meant(name: str, known: Iterable[str]) -> str:
+def _format_suggestion(name: str, known: Iterable[str]) -> str:
     close = difflib.get_close_matches(name, list(known), n=1, cutoff=0.6)
     return f"; did you mean {close[0]}?" if close else ""
 
 
 def _primitive(cib: Cib, name: str) -> etree._Element | None:
-    return next((each for each in cib.configuration.iterfind("resources//primitive") if each.get("id") == name), None)
+    return next(
+        (primitive for primitive in cib.configuration.iterfind("resources//primitive") if primitive.get("id") == name),
+        None,
+    )
 
 
-def former(wish: Wish, cib: Cib) -> str:
+def current_value(change: OptionChange, cib: Cib) -> str:
     """Return the option's current value, or "" if it is not set."""
-    if wish.operation:
-        found = _operation(cib, wish)
-        return "" if found is None else found.get(wish.name) or ""
-    holder = _primitive(cib, wish.resource) if wish.resource else cib.configuration.find("crm_config")
-    path = "meta_attributes/nvpair" if wish.resource else "cluster_property_set/nvpair"
-    pairs = holder.iterfind(path) if holder is not None else ()
-    return next((pair.get("value") or "" for pair in pairs if pair.get("name") == wish.name), "")
+    if change.operation:
+        op = _operation(cib, change)
+        return "" if op is None else op.get(change.name) or ""
+    parent = _primitive(cib, change.resource) if change.resource else cib.configuration.find("crm_config")
+    path = "meta_attributes/nvpair" if change.resource else "cluster_property_set/nvpair"
+    pairs = parent.iterfind(path) if parent is not None else ()
+    return next((pair.get("value") or "" for pair in pairs if pair.get("name") == change.name), "")
 
 
-def _operation(cib: Cib, wish: Wish) -> etree._Element | None:
-    primitive = _primitive(cib, wish.resource)
+def _operation(cib: Cib, change: OptionChange) -> etree._Element | None:
+    primitive = _primitive(cib, change.resource)
     operations = primitive.iterfind("operations/op") if primitive is not None else ()
-    return next((each for each in operations if each.get("name") == wish.operation), None)
+    return next((op for op in operations if op.get("name") == change.operation), None)
 
 
-def changed(wish: Wish, cib: Cib) -> Cib:
+def apply_change(change: OptionChange, cib: Cib) -> Cib:
     """Return a copy of the CIB with the change applied."""
-    made = cib.copy()
-    if wish.operation:
-        _set_operation(made, wish)
-    elif wish.resource:
-        primitive = _primitive(made, wish.resource)
+    updated = cib.copy()
+    if change.operation:
+        _set_operation(updated, change)
+    elif change.resource:
+        primitive = _primitive(updated, change.resource)
         assert primitive is not None
-        _set_pair(primitive, "meta_attributes", wish)
+        _set_pair(primitive, "meta_attributes", change)
     else:
-        options = made.configuration.find("crm_config")
+        options = updated.configuration.find("crm_config")
         assert options is not None
-        _set_pair(options, "cluster_property_set", wish)
-    made.touch()
-    return made
+        _set_pair(options, "cluster_property_set", change)
+    updated.touch()
+    return updated
 
 
-def _set_operation(cib: Cib, wish: Wish) -> None:
-    found, primitive = _operation(cib, wish), _primitive(cib, wish.resource)
+def _set_operation(cib: Cib, change: OptionChange) -> None:
+    op, primitive = _operation(cib, change), _primitive(cib, change.resource)
     assert primitive is not None
-    if found is None:
+    if op is None:
         operations = primitive.find("operations")
         operations = etree.SubElement(primitive, "operations") if operations is None else operations
-        interval = "10s" if wish.operation == "monitor" else "0"
-        found = etree.SubElement(operations, "op", id=f"{_SET}-op", name=wish.operation, interval=interval)
-    found.set(wish.name, wish.value)
+        interval = "10s" if change.operation == "monitor" else "0"
+        op = etree.SubElement(operations, "op", id=f"{_SET}-op", name=change.operation, interval=interval)
+    op.set(change.name, change.value)
 
 
-def _set_pair(holder: etree._Element, tag: str, wish: Wish) -> None:
+def _set_pair(parent: etree._Element, tag: str, change: OptionChange) -> None:
     """Set the name-value pair where it already exists, or else add it to the first set."""
-    for pair in holder.iterfind(f"{tag}/nvpair"):
-        if pair.get("name") == wish.name:
-            pair.set("value", wish.value)
+    for pair in parent.iterfind(f"{tag}/nvpair"):
+        if pair.get("name") == change.name:
+            pair.set("value", change.value)
             return
-    block = holder.find(tag)
+    block = parent.find(tag)
     if block is None:
         block = etree.Element(tag, id=_SET)
-        holder.insert(0, block)
-    etree.SubElement(block, "nvpair", id=f"{_SET}-{wish.name}", name=wish.name, value=wish.value)
+        parent.insert(0, block)
+    etree.SubElement(block, "nvpair", id=f"{_SET}-{change.name}", name=change.name, value=change.value)

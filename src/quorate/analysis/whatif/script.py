@@ -18,14 +18,14 @@ from quorate.core.scheduler.working_set import Role
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
-from quorate.simulation.services import plain
+from quorate.simulation.services import primitive_id
 from quorate.tools.history.incidents.account import Incident
 from quorate.tools.history.incidents.entries import EntryKind, Fact
 
 OCF_NOT_RUNNING = 7
 
 
-class What(enum.Enum):
+class ExternalEventKind(enum.Enum):
     LOST = "lost"  # a machine was lost unexpectedly
     BACK = "back"
     STOPPED = "stopped"  # an operator stopped the node
@@ -34,11 +34,11 @@ class What(enum.Enum):
     CHANGED = "changed"  # the configuration or a node attribute changed
 
 
-class Deed(msgspec.Struct, frozen=True, kw_only=True):
+class ExternalEvent(msgspec.Struct, frozen=True, kw_only=True):
     """An external event, `after` nanoseconds from the start of the incident."""
 
     after: int
-    what: What
+    what: ExternalEventKind
     node: str = ""
     resource: str = ""
     change: entries.Change | entries.AttributeUpdate | None = None
@@ -52,7 +52,7 @@ class RecordedResult(msgspec.Struct, frozen=True):
     is_cut_off: bool = False
 
 
-class Runs(msgspec.Struct, frozen=True):
+class RunningInstance(msgspec.Struct, frozen=True):
     """A resource that runs on a node when the incident begins."""
 
     node: str
@@ -66,20 +66,20 @@ class Script(msgspec.Struct, frozen=True, kw_only=True):
     configuration: ManagerConfiguration
     cib: Cib
     online: tuple[str, ...]
-    running: tuple[Runs, ...]
-    deeds: tuple[Deed, ...]  # the external events
+    running: tuple[RunningInstance, ...]
+    deeds: tuple[ExternalEvent, ...]  # the external events
     results: dict[tuple[str, str, str], tuple[RecordedResult, ...]]  # by (node, primitive, operation), in order
     # by target: whether each attempt worked, and how long it took
     fencing: dict[str, tuple[tuple[bool, int], ...]]
     lasts: int  # the duration of the incident, in ns
 
     @property
-    def cut_off(self) -> tuple[tuple[str, str, str], ...]:
+    def timed_out_actions(self) -> tuple[tuple[str, str, str], ...]:
         """Return the actions that timed out, whose real duration is unknown."""
-        return tuple(key for key, found in self.results.items() if any(result.is_cut_off for result in found))
+        return tuple(key for key, results in self.results.items() if any(result.is_cut_off for result in results))
 
 
-def script(incident: Incident, before: Manager) -> Script:
+def build_script(incident: Incident, before: Manager) -> Script:
     """Return the script of an incident. `before` is a member's manager in its state at the start of the incident."""
     cib = before.state.cib.copy()
     return Script(
@@ -87,67 +87,71 @@ def script(incident: Incident, before: Manager) -> Script:
         cib=cib,
         online=before.situation.online,
         running=tuple(_running(cib)),
-        deeds=tuple(_deeds(incident)),
+        deeds=tuple(_external_events(incident)),
         results=_results(incident),
         fencing=_fencing(incident),
         lasts=incident.last_at - incident.begins,
     )
 
 
-def _running(cib: Cib) -> Iterator[Runs]:
+def _running(cib: Cib) -> Iterator[RunningInstance]:
     for top in unpack(cib.root, 0).resources:
         for primitive in primitives(top):
             for node in primitive.running_on:
-                yield Runs(node.name, primitive.history_id, primitive.role is Role.PROMOTED)
+                yield RunningInstance(node.name, primitive.history_id, primitive.role is Role.PROMOTED)
 
 
-def _deeds(incident: Incident) -> Iterator[Deed]:
+def _external_events(incident: Incident) -> Iterator[ExternalEvent]:
     """Yield the external events of the incident.
 
     The loss of a machine is dated from when it was last healthy, not from when it was noticed. A node whose processes
     merely restarted does not count as lost.
     """
     fenced: set[str] = set()
-    ran_on = {fact.node for fact in incident.facts if fact.kind is EntryKind.BACK and not fact.is_booted}
-    ran_on &= {fact.node for fact in incident.facts if fact.kind is EntryKind.LOST and fact.is_alive}
+    stayed_up = {fact.node for fact in incident.facts if fact.kind is EntryKind.BACK and not fact.is_booted}
+    stayed_up &= {fact.node for fact in incident.facts if fact.kind is EntryKind.LOST and fact.is_alive}
     for fact in incident.facts:
         after = fact.at - incident.begins
         match fact.kind:
             case EntryKind.FENCING:
                 fenced.add(fact.node)
-            case EntryKind.LOST | EntryKind.BACK if fact.node in ran_on:
+            case EntryKind.LOST | EntryKind.BACK if fact.node in stayed_up:
                 continue
             case EntryKind.LOST if fact.node not in fenced:
-                yield Deed(after=max(0, (fact.well_at or fact.at) - incident.begins), what=What.LOST, node=fact.node)
+                yield ExternalEvent(
+                    after=max(0, (fact.well_at or fact.at) - incident.begins),
+                    what=ExternalEventKind.LOST,
+                    node=fact.node,
+                )
             case EntryKind.BACK:
-                yield Deed(after=after, what=What.BACK, node=fact.node)
+                yield ExternalEvent(after=after, what=ExternalEventKind.BACK, node=fact.node)
             case EntryKind.LEAVES:
-                yield Deed(after=after, what=What.STOPPED, node=fact.node)
+                yield ExternalEvent(after=after, what=ExternalEventKind.STOPPED, node=fact.node)
             case EntryKind.COMMAND | EntryKind.ATTRIBUTE if fact.change is not None:
-                yield Deed(after=after, what=What.CHANGED, change=fact.change)
+                yield ExternalEvent(after=after, what=ExternalEventKind.CHANGED, change=fact.change)
             case EntryKind.FAILED if fact.operation == "monitor":
-                what = What.DIED if fact.rc == OCF_NOT_RUNNING else What.SICK
-                yield Deed(after=after, what=what, node=fact.node, resource=plain(fact.resource))
+                kind = ExternalEventKind.DIED if fact.rc == OCF_NOT_RUNNING else ExternalEventKind.SICK
+                yield ExternalEvent(after=after, what=kind, node=fact.node, resource=primitive_id(fact.resource))
             case _:
                 continue
 
 
 def _results(incident: Incident) -> dict[tuple[str, str, str], tuple[RecordedResult, ...]]:
-    found: dict[tuple[str, str, str], tuple[RecordedResult, ...]] = {}
+    results: dict[tuple[str, str, str], tuple[RecordedResult, ...]] = {}
     for fact in incident.facts:
         if fact.kind in (EntryKind.DONE, EntryKind.FAILED) and fact.operation != "monitor":
-            key = (fact.node, plain(fact.resource), fact.operation)
-            found[key] = (*found.get(key, ()), RecordedResult(fact.rc, fact.took, fact.is_cut_off))
-    return found
+            key = (fact.node, primitive_id(fact.resource), fact.operation)
+            results[key] = (*results.get(key, ()), RecordedResult(fact.rc, fact.took, fact.is_cut_off))
+    return results
 
 
 def _fencing(incident: Incident) -> dict[str, tuple[tuple[bool, int], ...]]:
-    asked: dict[str, Fact] = {}
-    found: dict[str, tuple[tuple[bool, int], ...]] = {}
+    requests: dict[str, Fact] = {}
+    attempts: dict[str, tuple[tuple[bool, int], ...]] = {}
     for fact in incident.facts:
         if fact.kind is EntryKind.FENCING:
-            asked[fact.key] = fact
-        elif fact.kind in (EntryKind.FENCED, EntryKind.NOT_FENCED) and fact.key in asked:
-            took = max(50 * MILLISECOND, fact.at - asked[fact.key].at - asked[fact.key].delay)
-            found[fact.node] = (*found.get(fact.node, ()), (fact.kind is EntryKind.FENCED, took))
-    return found
+            requests[fact.key] = fact
+        elif fact.kind in (EntryKind.FENCED, EntryKind.NOT_FENCED) and fact.key in requests:
+            took = max(50 * MILLISECOND, fact.at - requests[fact.key].at - requests[fact.key].delay)
+            attempts[fact.node] = (*attempts.get(fact.node, ()), (fact.kind is EntryKind.FENCED, took))
+    return attempts

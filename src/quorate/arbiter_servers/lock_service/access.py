@@ -33,11 +33,11 @@ class Tokens:
         if not (token := bearer(authorization)):
             return None
         digest = token_hash(token)
-        found = None
-        for known, client in self._clients:
-            if hmac.compare_digest(known, digest):
-                found = client
-        return found
+        match = None
+        for known_digest, client in self._clients:
+            if hmac.compare_digest(known_digest, digest):
+                match = client
+        return match
 
 
 class AccessDenied(Exception):
@@ -49,19 +49,19 @@ def plain_client(clients: Sequence[PlainClient], address: str, name: str) -> Pla
     `AccessDenied`.
     """
     try:
-        asking = ipaddress.ip_address(address)
+        client_address = ipaddress.ip_address(address)
     except ValueError:
         raise AccessDenied("the client has no address") from None
-    if isinstance(asking, ipaddress.IPv6Address) and asking.ipv4_mapped:
-        asking = asking.ipv4_mapped
-    known = [client for client in clients if asking in client.network]
-    if not known:
+    if isinstance(client_address, ipaddress.IPv6Address) and client_address.ipv4_mapped:
+        client_address = client_address.ipv4_mapped
+    candidates = [client for client in clients if client_address in client.network]
+    if not candidates:
         raise AccessDenied("this address may not ask")
     if name:
-        named = [client for client in known if client.name == name]
+        named = [client for client in candidates if client.name == name]
         if not named:
             raise AccessDenied("no client of this name may ask from this address")
         return named[0]
-    if len(known) > 1:
+    if len(candidates) > 1:
         raise AccessDenied("several clients share this address: add ?client=NAME")
-    return known[0]
+    return candidates[0]

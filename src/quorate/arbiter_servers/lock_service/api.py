@@ -19,12 +19,12 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate.core import locks
-from quorate.core.locks import LockOutcome, Wish
+from quorate.core.locks import LockOutcome, PlainOperation
 from quorate.host import clock
-from quorate.host.web.access import Rates, network_of
-from quorate.host.web.entrance import greet
+from quorate.host.web.access import RateLimiter, network_of
+from quorate.host.web.entrance import mark_authenticated
 from quorate.host.web.listed import listed_routes
-from quorate.host.web.methods import allowed
+from quorate.host.web.methods import allow_header
 from quorate.model.access.rules import Role
 from quorate.model.access.table import LOCK_SERVICE, PLAIN_LOCK_SERVICE
 from quorate.model.arbiters import Operation
@@ -39,8 +39,8 @@ from .service import LockService, Metrics, Unavailable
 
 BODY_BYTES_MAX = 4_096
 BODY_SECONDS_MAX = 5.0
-RATE_OF_STRANGERS = 5.0  # invalid tokens per second from one address before it gets status 429
-RATE_OF_READERS = 10.0  # requests per second from one address to the pages that need no token
+INVALID_TOKEN_RATE = 5.0  # invalid tokens per second from one address before it gets status 429
+PUBLIC_PAGE_RATE = 10.0  # requests per second from one address to the pages that need no token
 
 
 class HttpRefusal(Exception):
@@ -66,55 +66,55 @@ def json_response(value: object, status: int = 200, headers: dict[str, str] | No
 class Interface:
     """The JSON API: routing, authentication, rate limits and validation."""
 
-    def __init__(self, configuration: ArbiterConfig, service: LockService, counted: metrics.Metrics) -> None:
+    def __init__(self, configuration: ArbiterConfig, service: LockService, service_metrics: metrics.Metrics) -> None:
         self._configuration = configuration
         self._service = service
-        self._metrics = counted
+        self._metrics = service_metrics
         self._tokens = Tokens(configuration.clients)
-        self._rates = Rates()
-        self._strangers = Rates()
-        self._readers = Rates()
+        self._rates = RateLimiter()
+        self._invalid_token_rates = RateLimiter()
+        self._public_rates = RateLimiter()
 
     def application(self) -> Starlette:
         guarded = [
-            Route("/v1/locks/{name}", self._guarded(self._post), methods=["POST"]),
-            Route("/v1/locks/{name}", self._guarded(self._get), methods=["GET"]),
+            Route("/v1/locks/{name}", self._require_token(self._post), methods=["POST"]),
+            Route("/v1/locks/{name}", self._require_token(self._get), methods=["GET"]),
         ]
         public = [
-            *self._open_pages(),
-            Route("/openapi.json", self._open(self._openapi)),
-            Route("/docs", self._open(self._docs)),
+            *self._public_routes(),
+            Route("/openapi.json", self._public(self._openapi)),
+            Route("/docs", self._public(self._docs)),
         ]
         routes = listed_routes(LOCK_SERVICE, Role.AUTHENTICATED, guarded) + listed_routes(
             LOCK_SERVICE, Role.OTHER, public
         )
         return Starlette(routes=routes, exception_handlers=HANDLERS)
 
-    def _open_pages(self) -> list[Route]:
-        return [Route("/metrics", self._open(self._page_of_metrics)), Route("/healthz", self._open(self._health))]
+    def _public_routes(self) -> list[Route]:
+        return [Route("/metrics", self._public(self._metrics_page)), Route("/healthz", self._public(self._health))]
 
-    def _open(self, handler: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
+    def _public(self, handler: Callable[[Request], Awaitable[Response]]) -> Callable[[Request], Awaitable[Response]]:
         """Wrap a handler as a public endpoint. It is rate-limited, so that it cannot delay lock requests."""
 
         async def endpoint(request: Request) -> Response:
             address = network_of(request.client.host) if request.client else ""
-            if self._readers.allows(address, RATE_OF_READERS, clock.now()):
+            if self._public_rates.allows(address, PUBLIC_PAGE_RATE, clock.now()):
                 return await handler(request)
-            told = Mistaken(
-                error="too-many-requests", message=f"more than {RATE_OF_READERS:g} requests a second from one address"
+            body = Mistaken(
+                error="too-many-requests", message=f"more than {PUBLIC_PAGE_RATE:g} requests a second from one address"
             )
-            return json_response(told, 429, {"Retry-After": "1"})
+            return json_response(body, 429, {"Retry-After": "1"})
 
         return endpoint
 
-    def _guarded(
+    def _require_token(
         self, handler: Callable[[Request, TokenClient], Awaitable[Response]]
     ) -> Callable[[Request], Awaitable[Response]]:
         """Wrap a handler as an endpoint that needs a token, and turn refusals into responses."""
 
         async def endpoint(request: Request) -> Response:
             try:
-                return await handler(request, self._client_of(request))
+                return await handler(request, self._authenticate(request))
             except HttpRefusal as refusal:
                 self._metrics.refused.labels("json", refusal.error).inc()
                 headers = {"Retry-After": str(refusal.retry_after)} if refusal.retry_after else {}
@@ -131,20 +131,20 @@ class Interface:
 
         return endpoint
 
-    def _client_of(self, request: Request) -> TokenClient:
+    def _authenticate(self, request: Request) -> TokenClient:
         now = clock.now()
         address = network_of(request.client.host) if request.client else ""
         client = self._tokens.client(request.headers.get("authorization", ""))
         if client is None:
-            if not self._strangers.allows(address, RATE_OF_STRANGERS, now):
+            if not self._invalid_token_rates.allows(address, INVALID_TOKEN_RATE, now):
                 raise HttpRefusal(429, "too-many-requests", "too many requests without a valid token", 1)
             raise HttpRefusal(401, "unauthorized", "send the client's token: Authorization: Bearer TOKEN")
         if not self._rates.allows(client.name, client.rate_per_s, now):
             raise HttpRefusal(429, "too-many-requests", f"more than {client.rate_per_s:g} requests a second", 1)
-        greet(request.scope, client.name)
+        mark_authenticated(request.scope, client.name)
         return client
 
-    def _name_of(self, request: Request, client: TokenClient) -> str:
+    def _lock_name(self, request: Request, client: TokenClient) -> str:
         name = str(request.path_params["name"])
         if not NAME.fullmatch(name):
             raise HttpRefusal(400, "bad-name", "a lock's name has up to 64 letters, digits, and . _ -")
@@ -153,8 +153,8 @@ class Interface:
         return name
 
     async def _post(self, request: Request, client: TokenClient) -> Response:
-        name = self._name_of(request, client)
-        ask = await self._decoded(request, Ask)
+        name = self._lock_name(request, client)
+        ask = await self._decode_body(request, Ask)
         owner = ask.owner or client.name
         if not client.may_speak_for(owner):
             raise HttpRefusal(
@@ -162,7 +162,7 @@ class Interface:
             )
         operation = Operation(ask.operation)
         self._check_ttl(operation, ask.ttl_ms)
-        wanted = locks.LockRequest(
+        lock_request = locks.LockRequest(
             lock=name,
             operation=operation,
             owner=owner,
@@ -171,18 +171,18 @@ class Interface:
             epoch=ask.epoch,
             lineage=ask.lineage,
         )
-        return await self._answer(wanted)
+        return await self._answer(lock_request)
 
     async def _get(self, request: Request, client: TokenClient) -> Response:
-        name = self._name_of(request, client)
+        name = self._lock_name(request, client)
         return await self._answer(locks.LockRequest(lock=name, operation=Operation.LOOK, owner=client.name))
 
-    async def _answer(self, wanted: locks.LockRequest) -> Response:
-        reply = await self._service.ask(wanted)
+    async def _answer(self, lock_request: locks.LockRequest) -> Response:
+        reply = await self._service.ask(lock_request)
         lock, outcome = reply.lock, reply.outcome
-        self._metrics.requests.labels("json", wanted.operation.value, outcome.value).inc()
-        looked_at = wanted.operation is Operation.LOOK and outcome is LockOutcome.HELD
-        told = Told(
+        self._metrics.requests.labels("json", lock_request.operation.value, outcome.value).inc()
+        is_held_query = lock_request.operation is Operation.LOOK and outcome is LockOutcome.HELD
+        body = Told(
             outcome=outcome.value,
             lock=lock.name,
             owner=lock.owner,
@@ -191,13 +191,13 @@ class Interface:
             lineage=lock.lineage,
             expires_in_ms=self._service.left_ms(reply),
             wait_ms=reply.wait_ms,
-            message=f"{lock.owner} holds it" if looked_at else MESSAGES[outcome],
+            message=f"{lock.owner} holds it" if is_held_query else MESSAGES[outcome],
         )
-        status = 200 if wanted.operation is Operation.LOOK else STATUS[outcome]
+        status = 200 if lock_request.operation is Operation.LOOK else STATUS[outcome]
         if status == 503:
-            return json_response(Unserved(error=outcome.value, **msgspec.structs.asdict(told)), status)
+            return json_response(Unserved(error=outcome.value, **msgspec.structs.asdict(body)), status)
         headers = {"Retry-After": str(-(-reply.wait_ms // 1000))} if status == 409 and reply.wait_ms else None
-        return json_response(told, status, headers)
+        return json_response(body, status, headers)
 
     def _check_ttl(self, operation: Operation, ttl_ms: int) -> None:
         if operation in (Operation.ACQUIRE, Operation.RENEW):
@@ -205,13 +205,13 @@ class Interface:
             if not low <= ttl_ms <= high:
                 raise HttpRefusal(400, "bad-ttl", f"ttl_ms is {ttl_ms}: from {low} to {high} is served here")
 
-    async def _decoded(self, request: Request, kind: type[_T]) -> _T:
+    async def _decode_body(self, request: Request, kind: type[_T]) -> _T:
         try:
-            return decode_json(await self._body(request), kind)
+            return decode_json(await self._read_body(request), kind)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise HttpRefusal(400, "bad-request", f"the body is not what it should be: {error}") from None
 
-    async def _body(self, request: Request) -> bytes:
+    async def _read_body(self, request: Request) -> bytes:
         length = request.headers.get("content-length", "")
         if length.isdigit() and int(length[:10]) > BODY_BYTES_MAX:
             raise HttpRefusal(413, "too-large", f"a body has up to {BODY_BYTES_MAX} bytes")
@@ -226,7 +226,7 @@ class Interface:
             raise HttpRefusal(408, "too-slow", f"the body did not arrive in {BODY_SECONDS_MAX:g} s") from None
         return bytes(body)
 
-    async def _page_of_metrics(self, request: Request) -> Response:
+    async def _metrics_page(self, request: Request) -> Response:
         self._service.update_gauges()
         return Response(self._metrics.page(), media_type=metrics.CONTENT_TYPE)
 
@@ -244,9 +244,9 @@ class Interface:
 
 async def _http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
-    named = {404: ("not-found", "there is nothing here: see /docs"), 405: ("method-not-allowed", "see /docs")}
-    code, message = named.get(error.status_code, ("error", error.detail))
-    headers = {"Allow": allowed(request)} if error.status_code == 405 else dict(error.headers or {})
+    known_errors = {404: ("not-found", "there is nothing here: see /docs"), 405: ("method-not-allowed", "see /docs")}
+    code, message = known_errors.get(error.status_code, ("error", error.detail))
+    headers = {"Allow": allow_header(request)} if error.status_code == 405 else dict(error.headers or {})
     return json_response(Mistaken(error=code, message=message), error.status_code, headers)
 
 
@@ -262,16 +262,16 @@ LOCK_DEFAULT = "default"
 
 
 def plain_application(plain: Plain, service: LockService, metrics: Metrics) -> Starlette:
-    rates = Rates()
+    rates = RateLimiter()
 
-    def endpoint(wish: Wish) -> Callable[[Request], Awaitable[PlainTextResponse]]:
+    def endpoint(operation: PlainOperation) -> Callable[[Request], Awaitable[PlainTextResponse]]:
         async def answer(request: Request) -> PlainTextResponse:
             address = request.client.host if request.client else ""
-            client, why = None, ""
+            client, reason = None, ""
             try:
                 client = plain_client(plain.clients, address, request.query_params.get("client", ""))
-            except AccessDenied as refused:
-                why = str(refused)
+            except AccessDenied as denial:
+                reason = str(denial)
             if not rates.allows(
                 f"client {client.name}" if client else network_of(address), plain.rate_per_s, clock.now()
             ):
@@ -279,21 +279,23 @@ def plain_application(plain: Plain, service: LockService, metrics: Metrics) -> S
                 return PlainTextResponse("too many requests", 429, {"Retry-After": "1"})
             if client is None:
                 metrics.refused.labels("plain", "forbidden").inc()
-                return PlainTextResponse(f"not allowed: {why}", 403)
-            greet(request.scope, client.name)
+                return PlainTextResponse(f"not allowed: {reason}", 403)
+            mark_authenticated(request.scope, client.name)
             name = request.query_params.get("lock", LOCK_DEFAULT)
             if not NAME.fullmatch(name):
                 metrics.refused.labels("plain", "bad-name").inc()
                 return PlainTextResponse("a lock's name has up to 64 letters, digits, and . _ -", 400)
             try:
-                word = await service.ask_plain(name, wish, client.name)
+                reply = await service.ask_plain(name, operation, client.name)
             except Unavailable as error:
                 metrics.refused.labels("plain", "unavailable").inc()
                 return PlainTextResponse(str(error), 503, {"Retry-After": "1"})
-            metrics.requests.labels("plain", wish.value, "done" if word.status == 200 else "refused").inc()
-            return PlainTextResponse(word.text, word.status)
+            metrics.requests.labels("plain", operation.value, "done" if reply.status == 200 else "refused").inc()
+            return PlainTextResponse(reply.text, reply.status)
 
         return answer
 
-    routes = [Route(f"/{wish.value}", endpoint(wish), methods=["GET", "POST"]) for wish in Wish]
+    routes = [
+        Route(f"/{operation.value}", endpoint(operation), methods=["GET", "POST"]) for operation in PlainOperation
+    ]
     return Starlette(routes=listed_routes(PLAIN_LOCK_SERVICE, Role.AUTHENTICATED, routes))

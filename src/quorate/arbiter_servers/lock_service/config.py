@@ -119,31 +119,31 @@ class ArbiterConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
 def parse(data: bytes, source: str) -> ArbiterConfig:
     """Parse the text of arbiter.toml. Raises `SettingsError` with all errors that were found."""
     remedy = "correct it; `quorate-arbiter init` prints an example"
-    return replace(toml_file.read(data, source, ArbiterConfig, _examine, remedy=remedy), source=source)
+    return replace(toml_file.read(data, source, ArbiterConfig, _validate, remedy=remedy), source=source)
 
 
-def _examine(configuration: ArbiterConfig) -> Iterator[toml_file.Finding]:
+def _validate(configuration: ArbiterConfig) -> Iterator[toml_file.Finding]:
     if configuration.source:
         yield ("source",), "there is no such key", "remove it"
     if configuration.ttl_min_ms > configuration.ttl_max_ms:
         yield ("ttl_min_ms",), f"is above ttl_max_ms = {configuration.ttl_max_ms}", "make it smaller"
     if not configuration.state_dir.startswith("/"):
         yield ("state_dir",), f"{configuration.state_dir!r} is not an absolute path", "begin it with /"
-    yield from examine_listen(configuration.listen)
+    yield from validate_listen(configuration.listen)
     if not configuration.clients and configuration.plain is None:
         yield (
             (),
             "nobody may ask: there is neither [[clients]] nor [plain]",
             "add one; `quorate-arbiter token` makes a token",
         )
-    yield from _examine_clients(configuration.clients)
+    yield from _validate_clients(configuration.clients)
     if configuration.plain is not None:
-        yield from _examine_plain(configuration.plain)
+        yield from _validate_plain(configuration.plain)
     if configuration.store == "etcd":
-        yield from _examine_etcd(configuration.etcd)
+        yield from _validate_etcd(configuration.etcd)
 
 
-def _examine_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
+def _validate_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
     if not etcd.endpoints:
         yield ("etcd", "endpoints"), "names no address", "write one as http://HOST:2379"
     for number, endpoint in enumerate(etcd.endpoints):
@@ -157,7 +157,7 @@ def _examine_etcd(etcd: Etcd) -> Iterator[toml_file.Finding]:
         yield ("etcd",), "user and password_file belong together", "give both, or none if etcd asks for no user"
 
 
-def examine_listen(listen: Listen) -> Iterator[toml_file.Finding]:
+def validate_listen(listen: Listen) -> Iterator[toml_file.Finding]:
     address = _address(listen.address)
     if address is None:
         yield ("listen", "address"), f"{listen.address!r} is no address of this machine", "give an IPv4 or IPv6 address"
@@ -171,46 +171,50 @@ def examine_listen(listen: Listen) -> Iterator[toml_file.Finding]:
         )
 
 
-def _examine_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Finding]:
+def _validate_clients(clients: tuple[TokenClient, ...]) -> Iterator[toml_file.Finding]:
     seen: set[str] = set()
     hashes: set[str] = set()
     for number, client in enumerate(clients):
-        place: tuple[str | int, ...] = ("clients", number)
+        key_path: tuple[str | int, ...] = ("clients", number)
         for name in (client.name, *client.owners):
             if not NAME.fullmatch(name):
-                yield (*place, "name"), f"{name!r} is no name", "use up to 64 letters, digits, and . _ -"
+                yield (*key_path, "name"), f"{name!r} is no name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen:
-            yield (*place, "name"), f"{client.name} is there twice", "give each client one entry"
+            yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
         if not HASH.fullmatch(client.token_sha256):
             yield (
-                (*place, "token_sha256"),
+                (*key_path, "token_sha256"),
                 "is no SHA-256 in 64 hexadecimal digits",
                 "make one with `quorate-arbiter token`",
             )
         elif client.token_sha256 in hashes:
-            yield (*place, "token_sha256"), "another client has the same token", "make one with `quorate-arbiter token`"
+            yield (
+                (*key_path, "token_sha256"),
+                "another client has the same token",
+                "make one with `quorate-arbiter token`",
+            )
         seen.add(client.name)
         hashes.add(client.token_sha256)
 
 
-def _examine_plain(interface: Plain) -> Iterator[toml_file.Finding]:
+def _validate_plain(interface: Plain) -> Iterator[toml_file.Finding]:
     if _address(interface.address) is None:
         yield ("plain", "address"), f"{interface.address!r} is no address", "give an IPv4 or IPv6 address"
     if not interface.clients:
         yield ("plain",), "nobody may ask: it has no [[plain.clients]]", "add one with name and address for each client"
     seen: set[str] = set()
     for number, client in enumerate(interface.clients):
-        place: tuple[str | int, ...] = ("plain", "clients", number)
+        key_path: tuple[str | int, ...] = ("plain", "clients", number)
         if not NAME.fullmatch(client.name):
-            yield (*place, "name"), f"{client.name!r} is no name", "use up to 64 letters, digits, and . _ -"
+            yield (*key_path, "name"), f"{client.name!r} is no name", "use up to 64 letters, digits, and . _ -"
         if client.name in seen:
-            yield (*place, "name"), f"{client.name} is there twice", "give each client one entry"
+            yield (*key_path, "name"), f"{client.name} is there twice", "give each client one entry"
         seen.add(client.name)
         try:
             _ = client.network
         except ValueError as error:
             yield (
-                (*place, "address"),
+                (*key_path, "address"),
                 f"{client.address!r} is no address or network ({error})",
                 "write 192.0.2.11 or 192.0.2.0/24",
             )
@@ -228,9 +232,9 @@ def example(values: dict[str, Any] | None = None) -> str:
 
     `values` may set token_sha256, client, address, state_dir and directory (of the certificate and the key).
     """
-    chosen = {"token_sha256": "0" * 64, "client": "n1", "address": "0.0.0.0", "state_dir": STATE_DIR_DEFAULT}
-    chosen["directory"] = CONFIG_FILE_DEFAULT.rpartition("/")[0]
-    return _EXAMPLE.format(**{**chosen, **(values or {})}, port=PORT_DEFAULT, plain_port=PLAIN_PORT_DEFAULT)
+    defaults = {"token_sha256": "0" * 64, "client": "n1", "address": "0.0.0.0", "state_dir": STATE_DIR_DEFAULT}
+    defaults["directory"] = CONFIG_FILE_DEFAULT.rpartition("/")[0]
+    return _EXAMPLE.format(**{**defaults, **(values or {})}, port=PORT_DEFAULT, plain_port=PLAIN_PORT_DEFAULT)
 
 
 _EXAMPLE = """\

@@ -38,7 +38,7 @@ from .store import Batch, Contents, RunMark, StoreError
 
 ANSWER_BYTES_MAX = 64 << 20
 PASSWORD_BYTES_MAX = 4096
-_FORGOTTEN = ("invalid auth token", "revision of auth store is old")
+_EXPIRED_TOKEN_MESSAGES = ("invalid auth token", "revision of auth store is old")
 _REMEDIES = {
     "database space exceeded": "run `etcdctl compact`, `etcdctl defrag` and `etcdctl alarm disarm` there, or raise its quota",
     "user name is empty": "it wants a user: set user and password_file in [etcd]",
@@ -52,7 +52,7 @@ class _Refusal(Exception):
     """etcd has refused a request. The text is etcd's message plus a remedy."""
 
     def __init__(self, status: int, message: str) -> None:
-        remedy = next((each for words, each in _REMEDIES.items() if words in message), "")
+        remedy = next((advice for fragment, advice in _REMEDIES.items() if fragment in message), "")
         super().__init__(f"{status}: {message}" + (f"; {remedy}" if remedy else ""))
         self.message = message
 
@@ -60,8 +60,8 @@ class _Refusal(Exception):
 def _message(data: bytes) -> str:
     """Return the `message` or `error` of a gateway response, or else the beginning of its body."""
     try:
-        found = decode_json(data, dict[str, Any])
-        text = str(found.get("message") or found.get("error") or "")
+        document = decode_json(data, dict[str, Any])
+        text = str(document.get("message") or document.get("error") or "")
     except msgspec.DecodeError:
         text = ""
     return (text or data.decode(errors="replace").strip())[:200]
@@ -74,15 +74,15 @@ def _password(path: str) -> str:
     try:
         with open(path, "rb") as file:
             data = file.read(PASSWORD_BYTES_MAX + 1)
-        found = secret_in(data)
+        password = secret_in(data)
     except (OSError, NotText) as error:
-        why = getattr(error, "strerror", None) or "is no text"
+        reason = getattr(error, "strerror", None) or "is no text"
         raise StoreError(
-            f"etcd: password_file {path}: cannot be read: {why}; correct its place or its rights", is_final=True
+            f"etcd: password_file {path}: cannot be read: {reason}; correct its place or its rights", is_final=True
         ) from None
-    if not found or len(data) > PASSWORD_BYTES_MAX:
+    if not password or len(data) > PASSWORD_BYTES_MAX:
         raise StoreError(f"etcd: password_file {path}: holds no password; write it there as one line", is_final=True)
-    return found
+    return password
 
 
 class _Gateway:
@@ -102,31 +102,31 @@ class _Gateway:
         if etcd.user:
             _password(etcd.password_file)
         self._connection: http.client.HTTPConnection | None = None
-        self._turn = 0  # selects the current endpoint
+        self._endpoint_index = 0  # selects the current endpoint
         self._token = ""
 
     @property
     def endpoint(self) -> str:
-        return self._etcd.endpoints[self._turn % len(self._etcd.endpoints)]
+        return self._etcd.endpoints[self._endpoint_index % len(self._etcd.endpoints)]
 
     def call(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         """Call etcd at the current endpoint, or at the next one that answers. Raises `StoreError`."""
-        refused = []
+        errors = []
         for _ in range(len(self._etcd.endpoints) + (self._connection is not None)):
             try:
-                return self._authorized(path, body)
+                return self._call_authenticated(path, body)
             except _Refusal as error:
-                refused.append(f"{self.endpoint}: {error}")
+                errors.append(f"{self.endpoint}: {error}")
             except (OSError, http.client.HTTPException, msgspec.DecodeError) as error:
-                refused.append(tls.sentence(error, self.endpoint, authority="authority in [etcd]"))
+                errors.append(tls.format_connection_error(error, self.endpoint, authority="authority in [etcd]"))
             self.close()
-            self._turn += 1
-        raise StoreError(f"etcd: {'; '.join(dict.fromkeys(refused))}", is_final=True)
+            self._endpoint_index += 1
+        raise StoreError(f"etcd: {'; '.join(dict.fromkeys(errors))}", is_final=True)
 
     def call_once(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         """Call etcd at the current endpoint only. Raises `_Refusal`, and `OSError` if there is no valid response."""
         try:
-            return self._authorized(path, body)
+            return self._call_authenticated(path, body)
         except (http.client.HTTPException, msgspec.DecodeError) as error:
             self.close()
             raise OSError(f"no proper answer ({type(error).__name__})") from None
@@ -136,26 +136,26 @@ class _Gateway:
             self.close()
             raise
 
-    def _authorized(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    def _call_authenticated(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         if not self._etcd.user:
-            return self._ask(path, body)
+            return self._post(path, body)
         is_new = not self._token
         if is_new:
             self._log_in()
         try:
-            return self._ask(path, body)
+            return self._post(path, body)
         except _Refusal as error:
-            if is_new or not any(words in error.message for words in _FORGOTTEN):
+            if is_new or not any(fragment in error.message for fragment in _EXPIRED_TOKEN_MESSAGES):
                 raise
         self._log_in()
-        return self._ask(path, body)
+        return self._post(path, body)
 
     def _log_in(self) -> None:
         self._token = ""
-        given = {"name": self._etcd.user, "password": _password(self._etcd.password_file)}
-        self._token = str(self._ask("/v3/auth/authenticate", given).get("token", ""))
+        credentials = {"name": self._etcd.user, "password": _password(self._etcd.password_file)}
+        self._token = str(self._post("/v3/auth/authenticate", credentials).get("token", ""))
 
-    def _ask(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    def _post(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
         self._connection = self._connection or self._connect(self.endpoint)
         headers = {"Content-Type": "application/json"} | ({"Authorization": self._token} if self._token else {})
         self._connection.request("POST", path, msgspec.json.encode(body), headers)
@@ -163,8 +163,8 @@ class _Gateway:
         data = answer.read(ANSWER_BYTES_MAX)
         if answer.status != 200:
             raise _Refusal(answer.status, _message(data))
-        found: dict[str, Any] = decode_json(data, dict)
-        return found
+        document: dict[str, Any] = decode_json(data, dict)
+        return document
 
     def _connect(self, endpoint: str) -> http.client.HTTPConnection:
         parts = urlsplit(endpoint)
@@ -234,7 +234,7 @@ class EtcdStore:
         self._revision = 0  # etcd's revision at the last write
         self._gateway = _Gateway(etcd)
         self._call = self._gateway.call
-        self._tended = 0  # the revision at the last call of `maintain`
+        self._maintained_revision = 0  # the revision at the last call of `maintain`
 
     def load(self) -> Contents:
         former, revision = self._read("instance").get("instance", (b"", 0))
@@ -244,12 +244,12 @@ class EtcdStore:
         entries = self._read("", to=self._prefix[:-1] + chr(ord("/") + 1))
         if entries.get("instance", (b"", 0))[0] != self._mark.run.encode():
             raise StoreError(f"etcd: another service starts on {self._prefix} at this moment", is_final=True)
-        found: dict[str, list[Lock]] = {"lock": [], "plain": []}
+        locks_by_space: dict[str, list[Lock]] = {"lock": [], "plain": []}
         try:
             for key, (value, _) in entries.items():
                 space, _, name = key.partition("/")
-                if space in found and name:
-                    found[space].append(decode_json(value, _Row).lock())
+                if space in locks_by_space and name:
+                    locks_by_space[space].append(decode_json(value, _Row).lock())
             token, self._revision = entries.get("token", (b"0", 0))
             last_token = max(int(token), time.time_ns() // 1_000_000)
         except (ValueError, msgspec.DecodeError) as error:
@@ -257,11 +257,16 @@ class EtcdStore:
                 f"etcd: what is under {self._prefix} is not what this service wrote ({error}); remove it or choose another prefix",
                 is_final=True,
             ) from None
-        is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._mark.fits(former.decode(), self._revision)
+        is_settled = entries.get("unsettled", (b"", 0))[0] == b"0" and self._mark.matches(
+            former.decode(), self._revision
+        )
         self._write({"unsettled": b"0" if is_settled else b"1"}, last_token)
         self._mark.write(self._revision)
         return Contents(
-            locks=tuple(found["lock"]), plain_locks=tuple(found["plain"]), last_token=last_token, is_new=not is_settled
+            locks=tuple(locks_by_space["lock"]),
+            plain_locks=tuple(locks_by_space["plain"]),
+            last_token=last_token,
+            is_new=not is_settled,
         )
 
     def write(self, batch: Batch) -> None:
@@ -282,12 +287,12 @@ class EtcdStore:
             {"key": self._key("token"), "target": "MOD", "mod_revision": str(self._revision)},
         ]
         success = [self._put(name, value) for name, value in {**puts, "token": str(last_token).encode()}.items()]
-        look = [{"request_range": {"key": self._key(name)}} for name in ("instance", "token")]
-        answer = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": look})
+        read_back = [{"request_range": {"key": self._key(name)}} for name in ("instance", "token")]
+        answer = self._call("/v3/kv/txn", {"compare": compare, "success": success, "failure": read_back})
         if answer.get("succeeded"):
             self._revision = int(answer["header"]["revision"])
             return
-        instance, token = (self._entries(each["response_range"]) for each in answer["responses"])
+        instance, token = (self._entries(response["response_range"]) for response in answer["responses"])
         holder, taken_at = instance.get("instance", (b"", 0))
         _, written_at = token.get("token", (b"", 0))
         if holder == run and written_at > self._revision:
@@ -317,27 +322,27 @@ class EtcdStore:
         """Read one key, or the range from `name` up to `to`. Raises `StoreError`."""
         return self._entries(self._call("/v3/kv/range", {"key": self._key(name), "range_end": _b64(to)}))
 
-    def _entries(self, found: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
+    def _entries(self, response: dict[str, Any]) -> dict[str, tuple[bytes, int]]:
         """Return the values of a range response by name, each with the revision in which it was written."""
         return {
             base64.b64decode(entry["key"]).decode().removeprefix(self._prefix): (
                 base64.b64decode(entry.get("value", "")),
                 int(entry["mod_revision"]),
             )
-            for entry in found.get("kvs", ())
+            for entry in response.get("kvs", ())
         }
 
-    def tend(self) -> tuple[str, ...]:
+    def maintain(self) -> tuple[str, ...]:
         """Compact etcd, check how full it is, and return any warnings.
 
         This never raises. Failures are returned as warnings, and the locks do not depend on it.
         """
-        found = []
-        if self._etcd.compact and self._tended and self._revision > self._tended:
-            found.append(self._compact(self._tended))
-        self._tended = self._revision
-        found.append(self._fullness())
-        return tuple(text for text in found if text)
+        warnings = []
+        if self._etcd.compact and self._maintained_revision and self._revision > self._maintained_revision:
+            warnings.append(self._compact(self._maintained_revision))
+        self._maintained_revision = self._revision
+        warnings.append(self._quota_warning())
+        return tuple(text for text in warnings if text)
 
     def _compact(self, revision: int) -> str:
         try:
@@ -353,14 +358,14 @@ class EtcdStore:
             return f"etcd: {self._gateway.endpoint}: did not forget old values: {error}; it is asked again"
         return ""
 
-    def _fullness(self) -> str:
+    def _quota_warning(self) -> str:
         endpoint = self._gateway.endpoint
         try:
             status = self._gateway.call_once("/v3/maintenance/status", {})
             size, quota = int(status.get("dbSize", 0)), int(status.get("dbSizeQuota", 0)) or QUOTA_BYTES_DEFAULT
         except (_Refusal, OSError, TypeError, ValueError) as error:
             return f"etcd: {endpoint}: does not tell its size: {error}; watch it by other means"
-        level = next((each for each in _LEVELS if size * 100 >= each * quota), 0)
+        level = next((percent for percent in _LEVELS if size * 100 >= percent * quota), 0)
         if not level:
             return ""
         return (

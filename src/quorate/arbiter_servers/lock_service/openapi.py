@@ -159,12 +159,12 @@ def description(configuration: ArbiterConfig) -> dict[str, Any]:
 
 
 def _responses() -> dict[str, Any]:
-    found: dict[str, Any] = {}
+    responses: dict[str, Any] = {}
     for status in sorted(set(STATUS.values())):
         outcomes = [outcome for outcome in LockOutcome if STATUS[outcome] == status]
         text = "; ".join(f"{outcome.value}: {MESSAGES[outcome]}" for outcome in outcomes)
-        found[str(status)] = _response(text, "Told")
-    return found | _refusals(*REFUSALS, no_room=MESSAGES[LockOutcome.FULL])
+        responses[str(status)] = _response(text, "Told")
+    return responses | _refusals(*REFUSALS, no_room=MESSAGES[LockOutcome.FULL])
 
 
 def _refusals(*codes: str, no_room: str = "") -> dict[str, Any]:
@@ -185,24 +185,24 @@ def _response(text: str, schema: str) -> dict[str, Any]:
 
 def page(configuration: ArbiterConfig) -> str:
     """Render the API description as an HTML page."""
-    described = description(configuration)
+    document = description(configuration)
     rows = []
-    for path, methods in described["paths"].items():
-        for method, what in methods.items():
+    for path, methods in document["paths"].items():
+        for method, operation in methods.items():
             if method == "parameters":
                 continue
             answers = "".join(
-                f"<tr><td>{status}</td><td>{html.escape(each['description'])}</td></tr>"
-                for status, each in what["responses"].items()
+                f"<tr><td>{status}</td><td>{html.escape(response['description'])}</td></tr>"
+                for status, response in operation["responses"].items()
             )
             rows.append(
-                f"<h2><code>{method.upper()} {html.escape(path)}</code></h2><p>{html.escape(what['summary'])}</p><table>{answers}</table>"
+                f"<h2><code>{method.upper()} {html.escape(path)}</code></h2><p>{html.escape(operation['summary'])}</p><table>{answers}</table>"
             )
-    shapes = html.escape(json.dumps(described["components"]["schemas"], indent=2))
+    shapes = html.escape(json.dumps(document["components"]["schemas"], indent=2))
     return (
         '<!doctype html><html lang="en"><meta charset="utf-8"><title>quorate-arbiter</title>'
         "<style>body{font:16px sans-serif;max-width:60em;margin:2em auto;padding:0 1em}td{padding:.2em .8em .2em 0;"
         "vertical-align:top}pre{background:#f4f4f4;padding:1em;overflow:auto}</style>"
-        f"<h1>quorate-arbiter</h1><p>{html.escape(described['info']['description'])}</p>{''.join(rows)}"
+        f"<h1>quorate-arbiter</h1><p>{html.escape(document['info']['description'])}</p>{''.join(rows)}"
         f'<h2>Values</h2><pre>{shapes}</pre><p><a href="/openapi.json">openapi.json</a></p></html>'
     )

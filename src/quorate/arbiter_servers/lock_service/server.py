@@ -18,7 +18,7 @@ from starlette.applications import Starlette
 from quorate.host import confinement
 from quorate.host.arbiters import tls
 from quorate.host.log import is_read_by_journal, timestamp
-from quorate.host.web.server import END_SECONDS, Server, make_server
+from quorate.host.web.server import SHUTDOWN_SECONDS, Server, make_server
 from quorate.host.web.server import bind as bind
 from quorate.model.confinement import Need
 from quorate.model.harmless import one_line
@@ -51,10 +51,10 @@ EXIT_TAKEN = 108  # Pacemaker's "already exists"; systemd does not restart the s
 _PRIORITY = {"critical": 2, "error": 3, "warning": 4, "notice": 5, "info": 6}
 
 
-def say(severity: str, text: str) -> None:
+def log_line(severity: str, text: str) -> None:
     """Write one line to standard error, with a priority prefix if the systemd journal reads it."""
-    head = f"<{_PRIORITY[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
-    sys.stderr.write(f"{head}{one_line(text)}\n")
+    prefix = f"<{_PRIORITY[severity]}>" if is_read_by_journal() else f"{timestamp()} quorate-arbiter {severity}: "
+    sys.stderr.write(f"{prefix}{one_line(text)}\n")
     sys.stderr.flush()
 
 
@@ -79,18 +79,18 @@ def server_context(listen: Listen) -> ssl.SSLContext | None:
 
 def http_server(application: Starlette, configuration: ArbiterConfig, context: ssl.SSLContext | None) -> Server:
     files = configuration.listen.certificate, configuration.listen.key
-    return make_server(application, context, files, lambda text: say("error", text))
+    return make_server(application, context, files, lambda text: log_line("error", text))
 
 
 def confine(role: str, configuration: ArbiterConfig) -> None:
     """Enter the confinement. Call this when the sockets and the store are open, and before the first thread starts."""
-    if told := confinement.enter(role, needs(configuration, run_directory())):
-        say("warning", told)
+    if warning := confinement.enter(role, needs(configuration, run_directory())):
+        log_line("warning", warning)
 
 
 async def serve(
     configuration: ArbiterConfig,
-    started: Callable[[dict[str, tuple[str, int]]], None] | None = None,
+    on_started: Callable[[dict[str, tuple[str, int]]], None] | None = None,
     *,
     is_confined: bool = False,
 ) -> int:
@@ -100,11 +100,11 @@ async def serve(
     `tls.TlsError` if it cannot start.
     """
     context = server_context(configuration.listen)
-    most = configuration.connections_max
-    sockets = {"json": bind(configuration.listen.address, configuration.listen.port, most)}
+    connections_max = configuration.connections_max
+    sockets = {"json": bind(configuration.listen.address, configuration.listen.port, connections_max)}
     try:
         if configuration.plain is not None:
-            sockets["plain"] = bind(configuration.plain.address, configuration.plain.port, most)
+            sockets["plain"] = bind(configuration.plain.address, configuration.plain.port, connections_max)
         metrics = Metrics()
         store = open_store(configuration)
         if is_confined:
@@ -114,10 +114,10 @@ async def serve(
         except StoreError:
             store.close()
             raise
-        return await _serve(configuration, service, metrics, sockets, context, started)
+        return await _serve(configuration, service, metrics, sockets, context, on_started)
     finally:
-        for each in sockets.values():
-            each.close()
+        for listener in sockets.values():
+            listener.close()
 
 
 async def _serve(
@@ -126,7 +126,7 @@ async def _serve(
     metrics: Metrics,
     sockets: Mapping[str, socket.socket],
     context: ssl.SSLContext | None,
-    started: Callable[[dict[str, tuple[str, int]]], None] | None,
+    on_started: Callable[[dict[str, tuple[str, int]]], None] | None,
 ) -> int:
     servers = {
         "json": http_server(api.Interface(configuration, service, metrics).application(), configuration, context)
@@ -135,36 +135,38 @@ async def _serve(
         servers["plain"] = http_server(
             api.plain_application(configuration.plain, service, metrics), configuration, None
         )
-    asked_to_end = asyncio.Event()
+    stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, asked_to_end.set)
-    deciding = asyncio.create_task(service.run())
-    tending = asyncio.create_task(service.tend(lambda text: say("warning", text)))
-    serving = [asyncio.create_task(server.serve([sockets[name]])) for name, server in servers.items()]
-    addresses = {name: each.getsockname()[:2] for name, each in sockets.items()}
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signal_number, stop_requested.set)
+    request_task = asyncio.create_task(service.run())
+    maintenance_task = asyncio.create_task(service.maintain_store(lambda text: log_line("warning", text)))
+    server_tasks = [asyncio.create_task(server.serve([sockets[name]])) for name, server in servers.items()]
+    addresses = {name: listener.getsockname()[:2] for name, listener in sockets.items()}
     for name, (address, port) in addresses.items():
         kind = "https" if name == "json" and context else "http"
-        say("info", f"{name}: listening on {kind}://{address}:{port}")
+        log_line("info", f"{name}: listening on {kind}://{address}:{port}")
     if service.settling_ms():
-        say("notice", f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may be out")
-    if started is not None:
-        started(addresses)
-    ending = asyncio.create_task(asked_to_end.wait())
-    done, _ = await asyncio.wait([ending, deciding, *serving], return_when=asyncio.FIRST_COMPLETED)
+        log_line(
+            "notice", f"nothing new is granted for {service.settling_ms()} ms: leases from before the start may be out"
+        )
+    if on_started is not None:
+        on_started(addresses)
+    stop_task = asyncio.create_task(stop_requested.wait())
+    done, _ = await asyncio.wait([stop_task, request_task, *server_tasks], return_when=asyncio.FIRST_COMPLETED)
     for server in servers.values():
         server.should_exit = True
-    ending.cancel()
-    await asyncio.wait(serving, timeout=END_SECONDS + 1)
-    for task in (deciding, tending):
+    stop_task.cancel()
+    await asyncio.wait(server_tasks, timeout=SHUTDOWN_SECONDS + 1)
+    for task in (request_task, maintenance_task):
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
-    for each in serving:
-        each.cancel()
+    for server_task in server_tasks:
+        server_task.cancel()
     await service.close()
     if service.failed.done():
         error = service.failed.result()
-        say("critical", str(error))
+        log_line("critical", str(error))
         return EXIT_TAKEN if error.is_taken else 1
-    return 0 if ending in done else 1
+    return 0 if stop_task in done else 1

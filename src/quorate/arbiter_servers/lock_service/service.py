@@ -18,7 +18,7 @@ from typing import TypeVar
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from quorate.core import locks
-from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, PlainAnswer, Wish
+from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, PlainAnswer, PlainOperation
 from quorate.host import clock
 
 from .config import ArbiterConfig
@@ -78,7 +78,7 @@ class Metrics:
 
 
 QUEUE_MAX = 4_096
-TEND_SECONDS = 300
+MAINTENANCE_SECONDS = 300
 T = TypeVar("T")
 
 
@@ -97,7 +97,7 @@ class LockService:
     ) -> None:
         """Load the locks from the store. Raises `StoreError`."""
         contents = store.load()
-        at = now()
+        started_at = now()
         plain_ms = configuration.plain.lease_ms if configuration.plain else locks.LEASE_MS_DEFAULT
         self._store = store
         self._now = now
@@ -107,14 +107,14 @@ class LockService:
         self.table = LockTable(
             locks=contents.locks,
             last_token=contents.last_token,
-            now=at,
+            now=started_at,
             locks_max=lock_max,
             settle_ms=configuration.ttl_max_ms if contents.is_new else 0,
         )
         self.plain_table = LockTable(
             locks=contents.plain_locks,
             last_token=contents.last_token,
-            now=at,
+            now=started_at,
             locks_max=lock_max,
             settle_ms=plain_ms if contents.is_new and configuration.plain else 0,
         )
@@ -128,10 +128,10 @@ class LockService:
         """Decide a request, and return when the result is durable. Raises `Unavailable`."""
         return await self._enqueue(lambda: self.table.handle(request, self._now()))
 
-    async def ask_plain(self, name: str, wish: Wish, client: str) -> PlainAnswer:
+    async def ask_plain(self, name: str, operation: PlainOperation, client: str) -> PlainAnswer:
         """Decide a request of the plain interface, and return when the result is durable. Raises `Unavailable`."""
         return await self._enqueue(
-            lambda: locks.handle_plain(self.plain_table, name, wish, client, self._plain_ms, self._now())
+            lambda: locks.handle_plain(self.plain_table, name, operation, client, self._plain_ms, self._now())
         )
 
     def left_ms(self, reply: LockReply) -> int:
@@ -146,7 +146,7 @@ class LockService:
     def update_gauges(self) -> None:
         for interface, table in (("json", self.table), ("plain", self.plain_table)):
             self._metrics.locks.labels(interface).set(len(table))
-            self._metrics.leases.labels(interface).set(table.out(self._now()))
+            self._metrics.leases.labels(interface).set(table.count_active_leases(self._now()))
         self._metrics.settling.set(self.settling_ms() / 1000)
 
     async def _enqueue(self, step: Callable[[], T]) -> T:
@@ -156,7 +156,7 @@ class LockService:
             raise Unavailable("too many requests are waiting for the disk")
         waiter: asyncio.Future[T] = asyncio.get_running_loop().create_future()
 
-        def decided() -> Callable[[StoreError | None], None]:
+        def decide() -> Callable[[StoreError | None], None]:
             answer = step()
 
             def finish(error: StoreError | None) -> None:
@@ -169,7 +169,7 @@ class LockService:
 
             return finish
 
-        self._pending.append(decided)
+        self._pending.append(decide)
         self._wake.set()
         return await waiter
 
@@ -179,15 +179,15 @@ class LockService:
             await self._wake.wait()
             self._wake.clear()
             if self._pending:
-                await self._batch()
+                await self._process_batch()
 
-    async def _batch(self) -> None:
+    async def _process_batch(self) -> None:
         pending, self._pending = self._pending, []
-        finish = [decide() for decide in pending]
+        callbacks = [decide() for decide in pending]
         error = await self._write()
-        self._metrics.batch.observe(len(finish))
-        for each in finish:
-            each(error)
+        self._metrics.batch.observe(len(callbacks))
+        for callback in callbacks:
+            callback(error)
         if error is not None and error.is_final and not self.failed.done():
             self.failed.set_result(error)
             rest, self._pending = self._pending, []
@@ -217,19 +217,19 @@ class LockService:
         self._metrics.write_seconds.observe((self._now() - now) / 1e9)
         return None
 
-    async def tend(self, say: Callable[[str], None]) -> None:
+    async def maintain_store(self, warn: Callable[[str], None]) -> None:
         """Maintain the store until cancelled.
 
         Each warning is passed to `warn` when it first appears, and again if it had cleared in between.
         """
-        told: tuple[str, ...] = ()
+        reported: tuple[str, ...] = ()
         while True:
-            found = await asyncio.get_running_loop().run_in_executor(self._thread, self._store.tend)
-            for text in found:
-                if text not in told:
-                    say(text)
-            told = found
-            await asyncio.sleep(TEND_SECONDS)
+            warnings = await asyncio.get_running_loop().run_in_executor(self._thread, self._store.maintain)
+            for text in warnings:
+                if text not in reported:
+                    warn(text)
+            reported = warnings
+            await asyncio.sleep(MAINTENANCE_SECONDS)
 
     async def close(self) -> None:
         await asyncio.get_running_loop().run_in_executor(self._thread, self._store.close)

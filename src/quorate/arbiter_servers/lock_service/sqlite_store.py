@@ -23,7 +23,7 @@ from .store import Batch, Contents, RunMark, StoreError
 
 FILE = "locks.sqlite"
 VERSION = 1
-ROOM_BYTES = 64 << 20  # warn if less disk space is free
+FREE_BYTES_MIN = 64 << 20  # warn if less disk space is free
 _SCHEMA = """
 CREATE TABLE IF NOT EXISTS lock (
     space TEXT NOT NULL, name TEXT NOT NULL, owner TEXT NOT NULL, token INTEGER NOT NULL, lease_ms INTEGER NOT NULL,
@@ -65,44 +65,46 @@ class SqliteStore:
             raise self._unusable(error) from None
 
     def _open(self) -> None:
-        run = self._connection.execute
-        run("PRAGMA locking_mode = EXCLUSIVE")
-        if run("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
+        execute = self._connection.execute
+        execute("PRAGMA locking_mode = EXCLUSIVE")
+        if execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
             raise StoreError(
                 f"{self._path}: this file system cannot hold a write-ahead log; choose another state_dir", is_final=True
             )
-        run("PRAGMA synchronous = FULL")
-        version = run("PRAGMA user_version").fetchone()[0]
+        execute("PRAGMA synchronous = FULL")
+        version = execute("PRAGMA user_version").fetchone()[0]
         if version > VERSION:
             raise StoreError(
                 f"{self._path}: was written by a newer version ({version}); install that one", is_final=True
             )
-        verdict = run("PRAGMA quick_check(1)").fetchone()[0]
+        verdict = execute("PRAGMA quick_check(1)").fetchone()[0]
         if verdict != "ok":
-            raise StoreError(self._damaged(verdict), is_final=True)
-        run("BEGIN EXCLUSIVE")  # from here on this process owns the file
+            raise StoreError(self._format_damage(verdict), is_final=True)
+        execute("BEGIN EXCLUSIVE")  # from here on this process owns the file
         for statement in _SCHEMA.split(";"):
-            run(statement)
-        run(f"PRAGMA user_version = {VERSION}")
-        known = dict(run("SELECT name, value FROM counter").fetchall())
-        self._batches = known.get("batches", 0)
-        is_made = self._is_first and not known
-        is_settled = is_made or known.get("unsettled") == 0 and self._mark.fits(known.get("run", ""), self._batches)
+            execute(statement)
+        execute(f"PRAGMA user_version = {VERSION}")
+        stored = dict(execute("SELECT name, value FROM counter").fetchall())
+        self._batches = stored.get("batches", 0)
+        is_created = self._is_first and not stored
+        is_settled = (
+            is_created or stored.get("unsettled") == 0 and self._mark.matches(stored.get("run", ""), self._batches)
+        )
         counters = {
-            "token": max(known.get("token", 0), time.time_ns() // 1_000_000),
+            "token": max(stored.get("token", 0), time.time_ns() // 1_000_000),
             "unsettled": int(not is_settled),
-            "run": clock.boot_id() if is_made else self._mark.run,
+            "run": clock.boot_id() if is_created else self._mark.run,
             "batches": self._batches,
         }
         self._connection.executemany("INSERT OR REPLACE INTO counter VALUES (?, ?)", counters.items())
-        run("COMMIT")
+        execute("COMMIT")
         atomic_file.sync_directory(self._path.parent)
-        if not is_made:
+        if not is_created:
             self._mark.write(self._batches)
 
-    def _damaged(self, what: str) -> str:
+    def _format_damage(self, detail: str) -> str:
         return (
-            f"{self._path}: is damaged ({what}); move it away and start again: a new one is made, and nothing is granted "
+            f"{self._path}: is damaged ({detail}); move it away and start again: a new one is made, and nothing is granted "
             "until the longest lease may have run out"
         )
 
@@ -111,7 +113,7 @@ class SqliteStore:
         if name in ("SQLITE_BUSY", "SQLITE_LOCKED"):
             return StoreError(f"{self._path}: another process uses it; only one service may run on it", is_final=True)
         if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")):
-            return StoreError(self._damaged(str(error)), is_final=True)
+            return StoreError(self._format_damage(str(error)), is_final=True)
         return StoreError(f"{self._path}: cannot be used: {error} ({name})", is_final=True)
 
     def load(self) -> Contents:
@@ -122,15 +124,15 @@ class SqliteStore:
             counters = dict(self._connection.execute("SELECT name, value FROM counter").fetchall())
         except sqlite3.Error as error:
             raise self._unusable(error) from None
-        found: dict[str, list[Lock]] = {_LOCKS: [], _PLAIN: []}
-        for space, name, owner, held, lease_ms, epoch, lineage in rows:
-            if space in found:
-                found[space].append(
-                    Lock(name=name, owner=owner, token=held, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
+        locks_by_space: dict[str, list[Lock]] = {_LOCKS: [], _PLAIN: []}
+        for space, name, owner, token, lease_ms, epoch, lineage in rows:
+            if space in locks_by_space:
+                locks_by_space[space].append(
+                    Lock(name=name, owner=owner, token=token, lease_ms=lease_ms, epoch=epoch, lineage=lineage)
                 )
         return Contents(
-            locks=tuple(found[_LOCKS]),
-            plain_locks=tuple(found[_PLAIN]),
+            locks=tuple(locks_by_space[_LOCKS]),
+            plain_locks=tuple(locks_by_space[_PLAIN]),
             last_token=counters["token"],
             is_new=counters["unsettled"] != 0,
         )
@@ -164,15 +166,15 @@ class SqliteStore:
             raise StoreError(f"{self._path}: cannot be written: {error}; {remedy}", is_final=not is_full) from None
         self._mark.write(self._batches)
 
-    def tend(self) -> tuple[str, ...]:
+    def maintain(self) -> tuple[str, ...]:
         try:
-            room = os.statvfs(self._path.parent)
+            usage = os.statvfs(self._path.parent)
         except OSError:
             return ()  # the next write will report the problem
-        if room.f_bavail * room.f_frsize >= ROOM_BYTES:
+        if usage.f_bavail * usage.f_frsize >= FREE_BYTES_MIN:
             return ()
         return (
-            f"{self._path}: less than {ROOM_BYTES >> 20} MiB are free there; when it is full, no lock is granted. Make room",
+            f"{self._path}: less than {FREE_BYTES_MIN >> 20} MiB are free there; when it is full, no lock is granted. Make room",
         )
 
     def close(self) -> None:

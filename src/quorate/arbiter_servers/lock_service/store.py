@@ -61,7 +61,7 @@ class Store(Protocol):
     def write(self, batch: Batch) -> None:
         """Write a batch, and return when all of it is durable. Raises `StoreError`."""
 
-    def tend(self) -> tuple[str, ...]:
+    def maintain(self) -> tuple[str, ...]:
         """Maintain the store, and return warnings of one sentence each. This is called every few minutes."""
 
     def close(self) -> None: ...
@@ -82,15 +82,15 @@ class RunMark:
         self.run = str(uuid.uuid4())
         self._path = directory / "store-mark" if directory else None
 
-    def fits(self, run: str, count: int) -> bool:
+    def matches(self, run: str, count: int) -> bool:
         """Return whether a store with this run and this count is as it was left. Before the first run, the store names
         the boot instead.
         """
         if self._path is None:
             return False
         try:
-            known, least = self._path.read_text().split()
-            return run == known and count >= int(least)
+            marked_run, marked_count = self._path.read_text().split()
+            return run == marked_run and count >= int(marked_count)
         except FileNotFoundError:
             return run == clock.boot_id()
         except (OSError, ValueError):
@@ -113,5 +113,5 @@ class RunMark:
 
 def run_directory() -> Path | None:
     """Return the runtime directory that systemd has given this service, or None if it does not run under systemd."""
-    given = os.environ.get("RUNTIME_DIRECTORY", "")
-    return Path(given) if given else None
+    directory = os.environ.get("RUNTIME_DIRECTORY", "")
+    return Path(directory) if directory else None

@@ -31,9 +31,9 @@ from quorate.arbiter_servers.lock_service.openapi import SMALL, STATUS
 from quorate.arbiter_servers.lock_service.service import LockService, Metrics
 from quorate.core import locks
 from quorate.core.locks import LockOutcome
-from quorate.core.witness import Cut, NodeState, Side, Witness
+from quorate.core.witness import NodeState, PowerOff, Side, Witness
 from quorate.host import clock
-from quorate.host.web.access import Rates
+from quorate.host.web.access import RateLimiter
 from quorate.host.web.listed import listed_routes
 from quorate.model.access.rules import Role
 from quorate.model.access.table import WITNESS
@@ -93,7 +93,7 @@ class PowerTold(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...] = ()  # for `list`: the nodes that have a fence device
 
 
-class _Court:
+class _ClusterState:
     """The state of one served cluster: its configuration, its `Witness` state machine, and its running fence actions."""
 
     def __init__(self, cluster: ServedCluster, switches: power.Switches) -> None:
@@ -108,23 +108,23 @@ class _Court:
         )
         self.cuts: dict[str, asyncio.Task[power.PowerResult]] = {}  # power cuts in flight, by target
         # other actions in flight, by (target, action)
-        self.asked: dict[tuple[str, str], asyncio.Task[power.PowerResult]] = {}
+        self.pending: dict[tuple[str, str], asyncio.Task[power.PowerResult]] = {}
 
     async def act(self, target: str, action: str) -> power.PowerResult:
         return await self._switches.act(self.cluster.name, self.nodes[target], action)
 
     async def problems(self) -> str:
         return "; ".join(
-            filter(None, [await self._switches.problems(self.cluster.name, each) for each in self.nodes.values()])
+            filter(None, [await self._switches.problems(self.cluster.name, node) for node in self.nodes.values()])
         )
 
-    async def ask(self, target: str, action: str) -> power.PowerResult:
+    async def act_shared(self, target: str, action: str) -> power.PowerResult:
         """Run a fence device action. Concurrent requests share one run, because each run starts programs."""
-        found = self.asked.get((target, action))
-        if found is None:
-            found = self.asked[target, action] = asyncio.create_task(self.act(target, action))
-            found.add_done_callback(lambda _: self.asked.pop((target, action)))
-        return await asyncio.shield(found)
+        task = self.pending.get((target, action))
+        if task is None:
+            task = self.pending[target, action] = asyncio.create_task(self.act(target, action))
+            task.add_done_callback(lambda _: self.pending.pop((target, action)))
+        return await asyncio.shield(task)
 
 
 class WitnessInterface(Interface):
@@ -134,16 +134,16 @@ class WitnessInterface(Interface):
         self,
         configuration: WitnessConfig,
         service: LockService,
-        counted: Metrics,
+        metrics: Metrics,
         record: AuditLog,
-        say: Callable[[str, str], None],
+        log: Callable[[str, str], None],
         switches: power.Switches,
     ) -> None:
-        super().__init__(configuration.as_lock_service(), service, counted)
+        super().__init__(configuration.as_lock_service(), service, metrics)
         self._record = record
-        self._say = say
-        self._refusals = Rates()
-        self._courts = {cluster.name: _Court(cluster, switches) for cluster in configuration.clusters}
+        self._log = log
+        self._refusals = RateLimiter()
+        self._clusters = {cluster.name: _ClusterState(cluster, switches) for cluster in configuration.clusters}
         self._names = {
             client_name(cluster.name, node.name): node.name
             for cluster in configuration.clusters
@@ -152,44 +152,46 @@ class WitnessInterface(Interface):
 
     def application(self) -> Starlette:
         guarded = [
-            Route("/v1/clusters/{name}/state", self._guarded(self._state), methods=["POST"]),
-            Route("/v1/clusters/{name}/grant", self._guarded(self._grant), methods=["POST"]),
-            Route("/v1/clusters/{name}/power", self._guarded(self._power), methods=["POST"]),
-            Route("/v1/clusters/{name}", self._guarded(self._show), methods=["GET"]),
+            Route("/v1/clusters/{name}/state", self._require_token(self._state), methods=["POST"]),
+            Route("/v1/clusters/{name}/grant", self._require_token(self._grant), methods=["POST"]),
+            Route("/v1/clusters/{name}/power", self._require_token(self._power), methods=["POST"]),
+            Route("/v1/clusters/{name}", self._require_token(self._show), methods=["GET"]),
         ]
         routes = listed_routes(WITNESS, Role.AUTHENTICATED, guarded) + listed_routes(
-            WITNESS, Role.OTHER, self._open_pages()
+            WITNESS, Role.OTHER, self._public_routes()
         )
         return Starlette(routes=routes, exception_handlers=HANDLERS)
 
     async def close(self) -> None:
         """Kill the running agents. Their outcome is unknown."""
-        tasks = [task for court in self._courts.values() for task in (*court.cuts.values(), *court.asked.values())]
+        tasks = [
+            task for served in self._clusters.values() for task in (*served.cuts.values(), *served.pending.values())
+        ]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _state(self, request: Request, client: TokenClient) -> Response:
-        court, node = self._of(request, client)
-        told = await self._decoded(request, WrittenState)
+        served, node = self._resolve_client(request, client)
+        body = await self._decode_body(request, WrittenState)
         state = NodeState(
             node=node,
-            boot_id=told.boot_id,
-            members=self._members(court, node, told.members),
-            serves=told.serves,
-            faulty_links=told.faulty_links,
-            leaving=told.leaving,
+            boot_id=body.boot_id,
+            members=self._members(served, node, body.members),
+            serves=body.serves,
+            faulty_links=body.faulty_links,
+            leaving=body.leaving,
         )
-        court.witness.report(state, clock.now())
+        served.witness.report(state, clock.now())
         return json_response({"outcome": "written"})
 
     async def _grant(self, request: Request, client: TokenClient) -> Response:
-        court, node = self._of(request, client)
-        ask = await self._decoded(request, WitnessRequest)
+        served, node = self._resolve_client(request, client)
+        ask = await self._decode_body(request, WitnessRequest)
         operation = Operation(ask.operation)
         self._check_ttl(operation, ask.ttl_ms)
-        wanted = locks.LockRequest(
-            lock=court.cluster.name,
+        lock_request = locks.LockRequest(
+            lock=served.cluster.name,
             operation=operation,
             owner=node,
             ttl_ms=ask.ttl_ms,
@@ -197,42 +199,48 @@ class WitnessInterface(Interface):
             epoch=ask.epoch,
             lineage=ask.lineage,
         )
-        side = Side(holder=node, members=self._members(court, node, ask.members))
+        partition = Side(holder=node, members=self._members(served, node, ask.members))
         if operation is Operation.ACQUIRE:
-            refusal = await self._contest(court, side, wanted)
+            refusal = await self._contest(served, partition, lock_request)
             if refusal:
-                return self._told(wanted, LockOutcome.HELD, locks.Lock(name=wanted.lock), 0, refusal)
-        former = self._service.table.lock(wanted.lock)
-        reply = await self._service.ask(wanted)
+                return self._lock_response(
+                    lock_request, LockOutcome.HELD, locks.Lock(name=lock_request.lock), 0, refusal
+                )
+        former = self._service.table.lock(lock_request.lock)
+        reply = await self._service.ask(lock_request)
         if reply.outcome is LockOutcome.GRANTED:
             if former.token != reply.lock.token:
-                self._note_if_possible(
-                    "granted", court, side=" ".join(side.members), holder=node, token=reply.lock.token
+                self._try_record_event(
+                    "granted", served, side=" ".join(partition.members), holder=node, token=reply.lock.token
                 )
-            for cut in court.witness.granted(side, reply.lock.expires_at, clock.now()):
-                self._start(court, cut, court.nodes[cut.node].power[0].action if court.nodes[cut.node].power else "off")
+            for cut in served.witness.on_granted(partition, reply.lock.expires_at, clock.now()):
+                self._start_cut(
+                    served, cut, served.nodes[cut.node].power[0].action if served.nodes[cut.node].power else "off"
+                )
         elif reply.outcome is LockOutcome.RELEASED:
-            court.witness.released(node)
-        return self._told(wanted, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGES[reply.outcome])
+            served.witness.on_released(node)
+        return self._lock_response(
+            lock_request, reply.outcome, reply.lock, reply.wait_ms, openapi.MESSAGES[reply.outcome]
+        )
 
-    async def _contest(self, court: _Court, side: Side, wanted: locks.LockRequest) -> str:
+    async def _contest(self, served: _ClusterState, partition: Side, lock_request: locks.LockRequest) -> str:
         """Return why the partition may not take a free grant. Return "" if it may, or if the lock itself will decide."""
-        lock = self._service.table.lock(wanted.lock)
-        if lock.is_out(clock.now()) or locks.is_stale(lock, wanted) or self._service.settling_ms():
+        lock = self._service.table.lock(lock_request.lock)
+        if lock.is_leased(clock.now()) or locks.is_stale(lock, lock_request) or self._service.settling_ms():
             return ""
-        court.witness.enter(side, clock.now())
-        while (outcome := court.witness.outcome(side.holder, clock.now())).wins is None:
+        served.witness.enter_contest(partition, clock.now())
+        while (outcome := served.witness.outcome(partition.holder, clock.now())).wins is None:
             await asyncio.sleep(POLL_SECONDS)
         return "" if outcome.wins else in_words(outcome.why)
 
-    def _told(
-        self, wanted: locks.LockRequest, outcome: LockOutcome, lock: locks.Lock, wait_ms: int, message: str
+    def _lock_response(
+        self, lock_request: locks.LockRequest, outcome: LockOutcome, lock: locks.Lock, wait_ms: int, message: str
     ) -> Response:
-        self._metrics.requests.labels("witness", wanted.operation.value, outcome.value).inc()
+        self._metrics.requests.labels("witness", lock_request.operation.value, outcome.value).inc()
         left_ms = max(0, (lock.expires_at - clock.now()) // MILLISECOND) if lock.lease_ms else 0
-        told = openapi.Told(
+        body = openapi.Told(
             outcome=outcome.value,
-            lock=wanted.lock,
+            lock=lock_request.lock,
             owner=lock.owner,
             token=lock.token,
             epoch=lock.epoch,
@@ -241,19 +249,19 @@ class WitnessInterface(Interface):
             wait_ms=wait_ms,
             message=message,
         )
-        return json_response(told, 200 if wanted.operation is Operation.LOOK else STATUS[outcome])
+        return json_response(body, 200 if lock_request.operation is Operation.LOOK else STATUS[outcome])
 
     async def _show(self, request: Request, client: TokenClient) -> Response:
-        court, _ = self._of(request, client)
+        served, _ = self._resolve_client(request, client)
         now = clock.now()
-        lock = self._service.table.lock(court.cluster.name)
-        fresh = court.witness.fresh(now)
-        side = court.witness.side
+        lock = self._service.table.lock(served.cluster.name)
+        fresh = served.witness.fresh_states(now)
+        partition = served.witness.side
         return json_response(
             {
-                "cluster": court.cluster.name,
-                "holder": lock.owner if lock.is_out(now) else "",
-                "side": list(side.members) if side is not None and lock.is_out(now) else [],
+                "cluster": served.cluster.name,
+                "holder": lock.owner if lock.is_leased(now) else "",
+                "side": list(partition.members) if partition is not None and lock.is_leased(now) else [],
                 "settling_ms": self._service.settling_ms(),
                 "nodes": [
                     {
@@ -261,95 +269,95 @@ class WitnessInterface(Interface):
                         "heard": name in fresh,
                         "sees": list(fresh[name].members) if name in fresh else [],
                         "serves": fresh[name].serves if name in fresh else 0,
-                        "cut": court.witness.is_cut(name, now),
+                        "cut": served.witness.is_cut(name, now),
                     }
-                    for name in court.nodes
+                    for name in served.nodes
                 ],
             }
         )
 
     async def _power(self, request: Request, client: TokenClient) -> Response:
-        court, node = self._of(request, client)
-        ask = await self._decoded(request, PowerAsk)
+        served, node = self._resolve_client(request, client)
+        ask = await self._decode_body(request, PowerAsk)
         if ask.action in ("list", "monitor"):
-            names = tuple(name for name, each in court.nodes.items() if each.power)
-            broken = await court.problems()
+            names = tuple(name for name, entry in served.nodes.items() if entry.power)
+            broken = await served.problems()
             return json_response(
                 PowerTold(is_done=not broken, message=broken or "the switches can be used", nodes=names)
             )
-        if ask.target not in court.nodes:
-            raise HttpRefusal(404, "no-such-node", f"there is no node {ask.target!r} in {court.cluster.name}")
+        if ask.target not in served.nodes:
+            raise HttpRefusal(404, "no-such-node", f"there is no node {ask.target!r} in {served.cluster.name}")
         if ask.action == "status":
-            done = await court.ask(ask.target, "status")
-            return json_response(PowerTold(is_done=done.is_done, message=done.what, state=done.state))
-        permission = court.witness.may_cut(node, ask.target, clock.now(), is_settled=self._service.settling_ms() == 0)
+            result = await served.act_shared(ask.target, "status")
+            return json_response(PowerTold(is_done=result.is_done, message=result.what, state=result.state))
+        permission = served.witness.may_cut(node, ask.target, clock.now(), is_settled=self._service.settling_ms() == 0)
         if not permission.may:
             if self._refusals.allows(f"{client.name} {ask.target}", REFUSALS_PER_S, clock.now()):
-                self._note_if_possible("refused", court, node=ask.target, by=node, why=in_words(permission.why))
+                self._try_record_event("refused", served, node=ask.target, by=node, why=in_words(permission.why))
             raise HttpRefusal(409, "refused", in_words(permission.why))
         if permission.done and ask.action != "on":
             return json_response(PowerTold(is_done=True, message=in_words(permission.why)))
         if ask.action == "on":
-            done = await court.ask(ask.target, "on")
-            return json_response(PowerTold(is_done=done.is_done, message=done.what))
-        task = court.cuts.get(ask.target)
+            result = await served.act_shared(ask.target, "on")
+            return json_response(PowerTold(is_done=result.is_done, message=result.what))
+        task = served.cuts.get(ask.target)
         if task is None:
-            cut = Cut(node=ask.target, boot_id=court.witness.boot_of(ask.target), why=permission.why)
-            court.witness.begin_cut(ask.target)
-            task = self._start(court, cut, ask.action)
-        done = await asyncio.shield(task)
-        return json_response(PowerTold(is_done=done.is_done, message=done.what), 200 if done.is_done else 502)
+            cut = PowerOff(node=ask.target, boot_id=served.witness.boot_of(ask.target), why=permission.why)
+            served.witness.begin_cut(ask.target)
+            task = self._start_cut(served, cut, ask.action)
+        result = await asyncio.shield(task)
+        return json_response(PowerTold(is_done=result.is_done, message=result.what), 200 if result.is_done else 502)
 
-    def _start(self, court: _Court, cut: Cut, action: str) -> asyncio.Task[power.PowerResult]:
-        task = asyncio.get_running_loop().create_task(self._cut(court, cut, action))
-        court.cuts[cut.node] = task
+    def _start_cut(self, served: _ClusterState, cut: PowerOff, action: str) -> asyncio.Task[power.PowerResult]:
+        task = asyncio.get_running_loop().create_task(self._cut(served, cut, action))
+        served.cuts[cut.node] = task
         return task
 
-    async def _cut(self, court: _Court, cut: Cut, action: str) -> power.PowerResult:
+    async def _cut(self, served: _ClusterState, cut: PowerOff, action: str) -> power.PowerResult:
         is_off = False
         try:
-            self._note("cutting", court, node=cut.node, boot=cut.boot_id, action=action, why=in_words(cut.why))
-            done = await court.act(cut.node, action)
-            is_off = done.is_done
-            self._note_if_possible(
-                "cut" if is_off else "cut-failed", court, node=cut.node, action=action, result=done.what
+            self._record_event("cutting", served, node=cut.node, boot=cut.boot_id, action=action, why=in_words(cut.why))
+            result = await served.act(cut.node, action)
+            is_off = result.is_done
+            self._try_record_event(
+                "cut" if is_off else "cut-failed", served, node=cut.node, action=action, result=result.what
             )
-            return done
+            return result
         except OSError as error:
             return power.PowerResult(
                 is_done=False, what=f"the record cannot be written: {error.strerror}; nothing was cut"
             )
         finally:
-            court.cuts.pop(cut.node, None)
-            court.witness.cut_ended(cut.node, cut.boot_id, is_off, clock.now())
+            served.cuts.pop(cut.node, None)
+            served.witness.on_cut_finished(cut.node, cut.boot_id, is_off, clock.now())
 
-    def _of(self, request: Request, client: TokenClient) -> tuple[_Court, str]:
+    def _resolve_client(self, request: Request, client: TokenClient) -> tuple[_ClusterState, str]:
         """Return the cluster that a request names, and the client's node name. The token must belong to that cluster."""
         name = str(request.path_params["name"])
-        court = self._courts.get(name)
+        served = self._clusters.get(name)
         node = self._names[client.name]
-        if court is None or client.name != client_name(name, node):
+        if served is None or client.name != client_name(name, node):
             raise HttpRefusal(403, "forbidden", "this token is of a node of another cluster")
-        return court, node
+        return served, node
 
-    def _members(self, court: _Court, node: str, members: tuple[str, ...]) -> tuple[str, ...]:
+    def _members(self, served: _ClusterState, node: str, members: tuple[str, ...]) -> tuple[str, ...]:
         for name in members:
-            if name not in court.nodes:
+            if name not in served.nodes:
                 raise HttpRefusal(
                     400,
                     "no-such-node",
-                    f"there is no node {name!r} in {court.cluster.name} here: add it to witness.toml",
+                    f"there is no node {name!r} in {served.cluster.name} here: add it to witness.toml",
                 )
         return tuple(sorted({node, *members}))
 
-    def _note(self, what: str, court: _Court, **fields: str | int) -> None:
+    def _record_event(self, event: str, served: _ClusterState, **fields: str | int) -> None:
         """Write an event to the log and the audit log. Raises OSError if it could not be recorded."""
-        self._say("notice", f"{court.cluster.name}: {what} " + " ".join(f"{k}={v}" for k, v in fields.items()))
-        self._record.write(what, court.cluster.name, **fields)
+        self._log("notice", f"{served.cluster.name}: {event} " + " ".join(f"{k}={v}" for k, v in fields.items()))
+        self._record.write(event, served.cluster.name, **fields)
 
-    def _note_if_possible(self, what: str, court: _Court, **fields: str | int) -> None:
+    def _try_record_event(self, event: str, served: _ClusterState, **fields: str | int) -> None:
         """Record an event that has already happened. A failure is only logged."""
         try:
-            self._note(what, court, **fields)
+            self._record_event(event, served, **fields)
         except OSError as error:
-            self._say("error", f"the record cannot be written: {error.strerror}")
+            self._log("error", f"the record cannot be written: {error.strerror}")

@@ -82,62 +82,68 @@ def client_name(cluster: str, node: str) -> str:
 def parse(data: bytes, source: str) -> WitnessConfig:
     """Parse the text of witness.toml. Raises `SettingsError` with all errors that were found."""
     return toml_file.read(
-        data, source, WitnessConfig, _examine, remedy="`quorate-witness example` prints a file to begin with"
+        data, source, WitnessConfig, _validate, remedy="`quorate-witness example` prints a file to begin with"
     )
 
 
-def _examine(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
+def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
     if not configuration.state_dir.startswith("/"):
         yield ("state_dir",), f"{configuration.state_dir!r} is not an absolute path", "begin it with /"
-    yield from lock_config.examine_listen(configuration.listen)
+    yield from lock_config.validate_listen(configuration.listen)
     if not 1 <= len(configuration.clusters) <= CLUSTERS_MAX:
         yield ("clusters",), f"{len(configuration.clusters)} clusters", f"list 1 to {CLUSTERS_MAX} under [[clusters]]"
     names: set[str] = set()
     hashes: set[str] = set()
     for number, cluster in enumerate(configuration.clusters):
-        place: mistakes.Path = ("clusters", number)
+        cluster_path: mistakes.Path = ("clusters", number)
         if not NAME.fullmatch(cluster.name):
-            yield (*place, "name"), f"{cluster.name!r} is no name", "use the name in the cluster's quorate.toml"
+            yield (*cluster_path, "name"), f"{cluster.name!r} is no name", "use the name in the cluster's quorate.toml"
         if cluster.name in names:
-            yield (*place, "name"), f"{cluster.name} is there twice", "give each cluster its own name"
+            yield (*cluster_path, "name"), f"{cluster.name} is there twice", "give each cluster its own name"
         names.add(cluster.name)
-        yield from _examine_nodes(cluster, place, hashes)
+        yield from _validate_nodes(cluster, cluster_path, hashes)
 
 
-def _examine_nodes(cluster: ServedCluster, place: mistakes.Path, hashes: set[str]) -> Iterator[toml_file.Finding]:
+def _validate_nodes(
+    cluster: ServedCluster, cluster_path: mistakes.Path, hashes: set[str]
+) -> Iterator[toml_file.Finding]:
     if not 2 <= len(cluster.nodes) <= NODES_MAX:
-        yield (*place, "nodes"), f"{len(cluster.nodes)} nodes", f"list 2 to {NODES_MAX} under [[clusters.nodes]]"
+        yield (*cluster_path, "nodes"), f"{len(cluster.nodes)} nodes", f"list 2 to {NODES_MAX} under [[clusters.nodes]]"
     seen: set[str] = set()
     for number, node in enumerate(cluster.nodes):
-        there: mistakes.Path = (*place, "nodes", number)
+        node_path: mistakes.Path = (*cluster_path, "nodes", number)
         if not NAME.fullmatch(node.name):
-            yield (*there, "name"), f"{node.name!r} is no name", "use the name in the cluster's quorate.toml"
+            yield (*node_path, "name"), f"{node.name!r} is no name", "use the name in the cluster's quorate.toml"
         if node.name in seen:
-            yield (*there, "name"), f"{node.name} is there twice", "list each node once"
+            yield (*node_path, "name"), f"{node.name} is there twice", "list each node once"
         seen.add(node.name)
         if not HASH.fullmatch(node.token_sha256):
             yield (
-                (*there, "token_sha256"),
+                (*node_path, "token_sha256"),
                 "is no SHA-256 in 64 hexadecimal digits",
                 "make one with `quorate-witness token`",
             )
         elif node.token_sha256 in hashes:
-            yield (*there, "token_sha256"), "another node has the same token", "make one with `quorate-witness token`"
+            yield (
+                (*node_path, "token_sha256"),
+                "another node has the same token",
+                "make one with `quorate-witness token`",
+            )
         hashes.add(node.token_sha256)
-        for which, power in enumerate(node.power):
-            yield from _examine_power(power, (*there, "power", which))
+        for index, power in enumerate(node.power):
+            yield from _validate_power(power, (*node_path, "power", index))
 
 
-def _examine_power(power: Power, there: mistakes.Path) -> Iterator[toml_file.Finding]:
+def _validate_power(power: Power, key_path: mistakes.Path) -> Iterator[toml_file.Finding]:
     if not is_name("stonith", power.agent):
-        yield (*there, "agent"), f"{power.agent!r} is no fence agent", "write its name, as fence_ipmilan"
+        yield (*key_path, "agent"), f"{power.agent!r} is no fence agent", "write its name, as fence_ipmilan"
     if power.action not in ("off", "reboot"):
-        yield (*there, "action"), f"{power.action!r} takes no power away", "use off or reboot"
+        yield (*key_path, "action"), f"{power.action!r} takes no power away", "use off or reboot"
     for name, value in power.parameters.items():
         if not re.fullmatch(r"[A-Za-z0-9_-]{1,64}", name) or name in ("action", "option"):
-            yield (*there, "parameters", name), "is no parameter that can be set here", "see the agent's own page"
+            yield (*key_path, "parameters", name), "is no parameter that can be set here", "see the agent's own page"
         elif any(ord(character) < 32 for character in value) or len(value) > 4096:
-            yield (*there, "parameters", name), "has a line break or is too long", "write it on one line"
+            yield (*key_path, "parameters", name), "has a line break or is too long", "write it on one line"
 
 
 EXAMPLE = f"""\

@@ -77,16 +77,16 @@ async def act(node: ServedNode, action: str, settings: AgentSettings | None = No
     codes = []
     for power in node.power:
         try:
-            ended = await _run(power, action, settings or SETTINGS)
+            exit_status = await _run(power, action, settings or SETTINGS)
         except PowerError as error:
             return PowerResult(is_done=False, what=str(error), state="unknown")
-        if ended.timed_out or ended.survives:
+        if exit_status.timed_out or exit_status.survives:
             return PowerResult(
                 is_done=False, what=f"{power.agent} did not end within {power.timeout_ms} ms", state="unknown"
             )
-        codes.append(ended.code)
-        if ended.code != 0 and not (action == "status" and ended.code == STATUS_OFF):
-            return PowerResult(is_done=False, what=f"{power.agent} {action}: exit {ended.code}", state="unknown")
+        codes.append(exit_status.code)
+        if exit_status.code != 0 and not (action == "status" and exit_status.code == STATUS_OFF):
+            return PowerResult(is_done=False, what=f"{power.agent} {action}: exit {exit_status.code}", state="unknown")
     state = "off" if set(codes) == {STATUS_OFF} else "on"
     agents = ", ".join(power.agent for power in node.power)
     return PowerResult(is_done=True, what=f"{agents} confirmed: {action}", state=state if action == "status" else "")
@@ -94,7 +94,7 @@ async def act(node: ServedNode, action: str, settings: AgentSettings | None = No
 
 async def _run(power: Power, action: str, settings: AgentSettings) -> Exit:
     loop = asyncio.get_running_loop()
-    ended: asyncio.Future[Exit] = loop.create_future()
+    exited: asyncio.Future[Exit] = loop.create_future()
     environment = {name: os.environ[name] for name in ("PATH", "LANG") if name in os.environ}
     try:
         plan = plans.fence_plan(settings, environment, power.agent, action, parameters(power))
@@ -104,7 +104,7 @@ async def _run(power: Power, action: str, settings: AgentSettings) -> Exit:
             plan.environment,
             directory=Path("/"),
             timeout_s=power.timeout_ms / 1000,
-            on_exit=lambda exit: None if ended.done() else ended.set_result(exit),
+            on_exit=lambda exit: None if exited.done() else exited.set_result(exit),
             stdin=plan.stdin,
         )
     except NoSuchAgent as error:
@@ -112,7 +112,7 @@ async def _run(power: Power, action: str, settings: AgentSettings) -> Exit:
     except SpawnError as error:
         raise PowerError(str(error)) from None
     try:
-        return await ended
+        return await exited
     except asyncio.CancelledError:
         running.kill()
         raise
@@ -134,16 +134,16 @@ def _value(name: str, value: str) -> str:
 
 def problems(node: ServedNode, settings: AgentSettings | None = None) -> Mapping[str, str]:
     """Return the problems of a node's fence devices by agent, so that they are found before a device is needed."""
-    found = {}
+    errors = {}
     for power in node.power:
         try:
             plans.find(settings or SETTINGS, "stonith", None, power.agent)
             parameters(power)
         except NoSuchAgent as error:
-            found[power.agent] = f"{error}; install its package (fence-agents)"
+            errors[power.agent] = f"{error}; install its package (fence-agents)"
         except PowerError as error:
-            found[power.agent] = str(error)
-    return found
+            errors[power.agent] = str(error)
+    return errors
 
 
 # The switchboard is a fork of the witness that runs its fence agents, and that SELinux and AppArmor do not confine. It
@@ -155,14 +155,14 @@ _PROBLEMS = "problems"
 _ENDED = "the process that runs the fence agents has ended"
 
 
-class _Asked(msgspec.Struct, frozen=True):
+class _Request(msgspec.Struct, frozen=True):
     number: int
     cluster: str
     node: str
     action: str
 
 
-class _Told(msgspec.Struct, frozen=True):
+class _Response(msgspec.Struct, frozen=True):
     number: int
     done: PowerResult
 
@@ -174,7 +174,7 @@ class Switchboard(Switches):
     """
 
     def __init__(self, configuration: WitnessConfig) -> None:
-        self._socket, theirs = socket.socketpair()
+        self._socket, child_socket = socket.socketpair()
         self._writer: asyncio.StreamWriter | None = None
         self._is_open = asyncio.Event()
         self._waiting: dict[int, asyncio.Future[PowerResult]] = {}
@@ -184,13 +184,13 @@ class Switchboard(Switches):
             try:
                 self._socket.close()
                 realtime.name_process("quorate-power")
-                asyncio.run(_serve(theirs, configuration))
+                asyncio.run(_serve(child_socket, configuration))
             # on any error, the child must exit here and not return into the witness's code
             except BaseException:
                 traceback.print_exc()
             finally:
                 os._exit(0)
-        theirs.close()
+        child_socket.close()
 
     async def act(self, cluster: str, node: ServedNode, action: str) -> PowerResult:
         await self._is_open.wait()
@@ -198,7 +198,7 @@ class Switchboard(Switches):
             return PowerResult(is_done=False, what=_ENDED, state="unknown")
         number = self._number = self._number + 1
         self._waiting[number] = asyncio.get_running_loop().create_future()
-        self._writer.write(msgspec.json.encode(_Asked(number, cluster, node.name, action)) + b"\n")
+        self._writer.write(msgspec.json.encode(_Request(number, cluster, node.name, action)) + b"\n")
         try:
             return await self._waiting[number]
         finally:
@@ -212,10 +212,10 @@ class Switchboard(Switches):
         self._writer = writer
         self._is_open.set()
         try:
-            while (line := await _line(reader)) is not None:
-                told = decode_json(line, _Told)
-                if (waiting := self._waiting.get(told.number)) is not None and not waiting.done():
-                    waiting.set_result(told.done)
+            while (line := await _read_line(reader)) is not None:
+                response = decode_json(line, _Response)
+                if (waiting := self._waiting.get(response.number)) is not None and not waiting.done():
+                    waiting.set_result(response.done)
         finally:
             self._writer = None
             writer.close()
@@ -225,7 +225,7 @@ class Switchboard(Switches):
         return _ENDED
 
 
-async def _line(reader: asyncio.StreamReader) -> bytes | None:
+async def _read_line(reader: asyncio.StreamReader) -> bytes | None:
     """Read a line. Return None if the other process has exited."""
     try:
         return await reader.readuntil()
@@ -235,31 +235,31 @@ async def _line(reader: asyncio.StreamReader) -> bytes | None:
 
 async def _serve(connection: socket.socket, configuration: WitnessConfig) -> None:
     """Run fence agents on request until the witness exits. Agents that are still running are killed then."""
-    for number in (signal.SIGTERM, signal.SIGINT):
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
         # these signals are meant for the witness
-        asyncio.get_running_loop().add_signal_handler(number, lambda: None)
+        asyncio.get_running_loop().add_signal_handler(signal_number, lambda: None)
     nodes = {(cluster.name, node.name): node for cluster in configuration.clusters for node in cluster.nodes}
     reader, writer = await asyncio.open_unix_connection(sock=connection)
     switches, tasks = Switches(), set[asyncio.Task[None]]()
 
-    async def answer(asked: _Asked) -> None:
-        node = nodes.get((asked.cluster, asked.node))
+    async def answer(request: _Request) -> None:
+        node = nodes.get((request.cluster, request.node))
         try:
-            if node is None or asked.action not in (*ACTIONS, _PROBLEMS):
-                done = PowerResult(
+            if node is None or request.action not in (*ACTIONS, _PROBLEMS):
+                result = PowerResult(
                     is_done=False,
-                    what=f"there is no action {asked.action!r} for a node {asked.node!r}",
+                    what=f"there is no action {request.action!r} for a node {request.node!r}",
                     state="unknown",
                 )
-            elif asked.action == _PROBLEMS:
-                done = PowerResult(is_done=True, what=await switches.problems(asked.cluster, node))
+            elif request.action == _PROBLEMS:
+                result = PowerResult(is_done=True, what=await switches.problems(request.cluster, node))
             else:
-                done = await switches.act(asked.cluster, node, asked.action)
+                result = await switches.act(request.cluster, node, request.action)
         except Exception as error:  # a bug here must not leave a fencing request without a reply
-            done = PowerResult(is_done=False, what=f"{type(error).__name__}: {error}", state="unknown")
-        writer.write(msgspec.json.encode(_Told(asked.number, done)) + b"\n")
+            result = PowerResult(is_done=False, what=f"{type(error).__name__}: {error}", state="unknown")
+        writer.write(msgspec.json.encode(_Response(request.number, result)) + b"\n")
 
-    while (line := await _line(reader)) is not None:
-        task = asyncio.create_task(answer(decode_json(line, _Asked)))
+    while (line := await _read_line(reader)) is not None:
+        task = asyncio.create_task(answer(decode_json(line, _Request)))
         tasks.add(task)
         task.add_done_callback(tasks.discard)

@@ -24,9 +24,9 @@ class AuditLog:
         self._path = directory / FILE
         self._descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
 
-    def write(self, what: str, cluster: str, **fields: str | int) -> None:
+    def write(self, event: str, cluster: str, **fields: str | int) -> None:
         """Append an event. Raises OSError if it cannot be made durable."""
-        line = json.dumps({"at": clock.wall(), "what": what, "cluster": cluster, **fields}, separators=(",", ":"))
+        line = json.dumps({"at": clock.wall(), "what": event, "cluster": cluster, **fields}, separators=(",", ":"))
         os.write(self._descriptor, line.encode() + b"\n")
         os.fdatasync(self._descriptor)
         if os.fstat(self._descriptor).st_size > BYTES_MAX:
@@ -38,7 +38,7 @@ class AuditLog:
         os.close(self._descriptor)
 
 
-def last(directory: Path) -> list[str]:
+def last_lines(directory: Path) -> list[str]:
     """Return the newest lines, oldest first. Raises OSError."""
     with open(directory / FILE, "rb") as file:
         file.seek(0, os.SEEK_END)

@@ -10,12 +10,12 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from quorate.arbiter_servers.lock_service.server import confine, http_server, say, server_context
+from quorate.arbiter_servers.lock_service.server import confine, http_server, log_line, server_context
 from quorate.arbiter_servers.lock_service.service import LockService, Metrics
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import StoreError, run_directory
 from quorate.host import confinement
-from quorate.host.web.server import END_SECONDS, bind
+from quorate.host.web.server import SHUTDOWN_SECONDS, bind
 
 from .api import WitnessInterface
 from .config import WitnessConfig
@@ -25,7 +25,7 @@ from .record import AuditLog
 
 async def serve(
     configuration: WitnessConfig,
-    started: Callable[[str, int], None] | None = None,
+    on_started: Callable[[str, int], None] | None = None,
     switchboard: Switchboard | None = None,
 ) -> int:
     """Serve until SIGTERM or SIGINT (exit status 0), or until a failure (1).
@@ -49,41 +49,43 @@ async def serve(
             store.close()
             raise
         switches = switchboard or Switches()
-        switching = asyncio.create_task(switches.run())
-        interface = WitnessInterface(configuration, service, metrics, record, say, switches)
+        power_task = asyncio.create_task(switches.run())
+        interface = WitnessInterface(configuration, service, metrics, record, log_line, switches)
         server = http_server(interface.application(), locks, context)
-        asked_to_end = asyncio.Event()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, asked_to_end.set)
-        deciding = asyncio.create_task(service.run())
-        tending = asyncio.create_task(service.tend(lambda text: say("warning", text)))
-        serving = asyncio.create_task(server.serve([listening]))
+        stop_requested = asyncio.Event()
+        for signal_number in (signal.SIGTERM, signal.SIGINT):
+            asyncio.get_running_loop().add_signal_handler(signal_number, stop_requested.set)
+        request_task = asyncio.create_task(service.run())
+        maintenance_task = asyncio.create_task(service.maintain_store(lambda text: log_line("warning", text)))
+        server_task = asyncio.create_task(server.serve([listening]))
         address, port = listening.getsockname()[:2]
-        say("info", f"listening on {'https' if context else 'http'}://{address}:{port}")
+        log_line("info", f"listening on {'https' if context else 'http'}://{address}:{port}")
         if service.settling_ms():
-            say(
+            log_line(
                 "notice",
                 f"nothing new is granted for {service.settling_ms()} ms: grants from before the start may be out",
             )
-        if started is not None:
-            started(address, port)
-        ending = asyncio.create_task(asked_to_end.wait())
-        done, _ = await asyncio.wait([ending, deciding, serving, switching], return_when=asyncio.FIRST_COMPLETED)
+        if on_started is not None:
+            on_started(address, port)
+        stop_task = asyncio.create_task(stop_requested.wait())
+        done, _ = await asyncio.wait(
+            [stop_task, request_task, server_task, power_task], return_when=asyncio.FIRST_COMPLETED
+        )
         server.should_exit = True
-        ending.cancel()
+        stop_task.cancel()
         await interface.close()
-        await asyncio.wait([serving], timeout=END_SECONDS + 1)
-        for task in (deciding, tending, serving, switching):
+        await asyncio.wait([server_task], timeout=SHUTDOWN_SECONDS + 1)
+        for task in (request_task, maintenance_task, server_task, power_task):
             task.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await task
         await service.close()
         record.close()
         if service.failed.done():
-            say("critical", str(service.failed.result()))
+            log_line("critical", str(service.failed.result()))
             return 1
-        if switching in done:
-            say("critical", switching.result())
-        return 0 if ending in done else 1
+        if power_task in done:
+            log_line("critical", power_task.result())
+        return 0 if stop_task in done else 1
     finally:
         listening.close()

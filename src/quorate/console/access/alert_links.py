@@ -22,31 +22,31 @@ from quorate.model.state.console import Duty
 from ..cluster import Cluster, Refused
 from ..values import Incident
 from ..web.elements import element
-from ..web.page import button, page, said
-from .entry import Entry
+from ..web.page import button, localize, page
+from .entry import SessionGate
 
-_CLOCKS_SECONDS = 300  # by another node's clock, an incident may begin this long after its alert
+_CLOCK_SKEW_SECONDS = 300  # by another node's clock, an incident may begin this long after its alert
 
 
-def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
+def routes(entry: SessionGate, cluster: Cluster, manager: Path) -> list[BaseRoute]:
     """Return the routes `/duty` and `/answer`. `manager` is the path of the manager's socket."""
 
     async def duty(request: Request) -> Response:
         link = request.query_params.get("t", "")
-        found = await entry.duty(link)
-        incident = _incident_of(found, await cluster.incidents())
+        alert = await entry.duty(link)
+        incident = _incident_of(alert, await cluster.incidents())
         if incident is None:
             raise Refused(404, "nosuch", say("entry.no-incident"), rc=105)
         address = f"/incidents/{quote(incident.id, safe='')}"
         # Not an HTTP redirect: a browser that follows a link from an email would not send the new cookie with it.
-        again = element("meta", http_equiv="refresh", content=f"0; url={address}")
+        refresh = element("meta", http_equiv="refresh", content=f"0; url={address}")
         headers = {"Set-Cookie": await entry.begin_duty(link, incident.id)}
         return page(
-            request, incident.text.text, again, element("p", element("a", address, href=address)), headers=headers
+            request, incident.text.text, refresh, element("p", element("a", address, href=address)), headers=headers
         )
 
     async def answer(request: Request) -> Response:
-        given = answering.HttpRequest(
+        http_request = answering.HttpRequest(
             method=request.method,
             path=request.url.path,
             query=parse_qs(request.url.query),
@@ -54,14 +54,14 @@ def routes(entry: Entry, cluster: Cluster, manager: Path) -> list[BaseRoute]:
             body=await request.body(),
         )
         try:
-            response = await answering.respond(manager, given, "console")
-        except answering.Unheard as unheard:
-            raise Refused(unheard.status, "no-manager", unheard.said, remedy="quorate answer") from None
-        except answering.Refused as refused:
-            raise Refused(refused.status, "malformed", refused.said) from None
-        if given.wants_json:
-            return JSONResponse(response.for_programs(said(request, response.said)), response.status)
-        return _page_of(request, response)
+            response = await answering.respond(manager, http_request, "console")
+        except answering.ManagerUnavailable as silence:
+            raise Refused(silence.status, "no-manager", silence.said, remedy="quorate answer") from None
+        except answering.Refused as refusal:
+            raise Refused(refusal.status, "malformed", refusal.said) from None
+        if http_request.wants_json:
+            return JSONResponse(response.as_json(localize(request, response.said)), response.status)
+        return _answer_page(request, response)
 
     return [Route(DUTY_PATH, duty), Route(ANSWER_PATH, answer), Route(ANSWER_PATH, answer, methods=["POST"])]
 
@@ -71,24 +71,28 @@ def _incident_of(duty: Duty, incidents: tuple[Incident, ...]) -> Incident | None
 
     An alert about a node refers to the node's loss, if there was one, and not to a service that also failed there.
     """
-    found = [each for each in incidents if duty.node in each.nodes and _is_of(each, duty.at)]
-    of_node = [each for each in found if each.id.startswith(duty.node)]
+    matching = [
+        incident for incident in incidents if duty.node in incident.nodes and _was_in_progress(incident, duty.at)
+    ]
+    node_incidents = [incident for incident in matching if incident.id.startswith(duty.node)]
     if duty.resource:
-        found = [each for each in found if duty.resource in each.resources or each in of_node]
-    return next(iter(found if duty.resource else of_node or found), None)
+        matching = [
+            incident for incident in matching if duty.resource in incident.resources or incident in node_incidents
+        ]
+    return next(iter(matching if duty.resource else node_incidents or matching), None)
 
 
-def _is_of(incident: Incident, at: int) -> bool:
-    return incident.began_at <= at + _CLOCKS_SECONDS and (
-        incident.ended_at is None or incident.ended_at >= at - _CLOCKS_SECONDS
+def _was_in_progress(incident: Incident, at: int) -> bool:
+    return incident.began_at <= at + _CLOCK_SKEW_SECONDS and (
+        incident.ended_at is None or incident.ended_at >= at - _CLOCK_SKEW_SECONDS
     )
 
 
-def _page_of(request: Request, response: answering.Response) -> Response:
-    text = said(request, response.said)
+def _answer_page(request: Request, response: answering.Response) -> Response:
+    text = localize(request, response.said)
     if not response.button:
         return page(request, text, status=response.status)
-    given = {"t": response.token, "s": request.query_params.get("s", "")}
-    hidden = (element("input", type="hidden", name=name, value=value) for name, value in given.items() if value)
+    form_fields = {"t": response.token, "s": request.query_params.get("s", "")}
+    hidden = (element("input", type="hidden", name=name, value=value) for name, value in form_fields.items() if value)
     form = element("form", *hidden, button(response.button), method="post", action=ANSWER_PATH)
     return page(request, text, form, status=response.status)

@@ -26,16 +26,16 @@ from quorate.model.sentences import Said, say
 from quorate.model.state.console import Duty
 from quorate.model.words import in_words
 
-from ..cluster import Refused, Visitor
-from ..live.connection import ManagerConnection, ManagerSilent
-from ..live.visible_status import unheard
+from ..cluster import Principal, Refused
+from ..live.connection import ManagerConnection, ManagerUnavailable
+from ..live.visible_status import manager_unavailable_error
 from ..web.elements import element
-from ..web.guard import FORM_TYPE, Visit, fields, form_of
-from ..web.page import button, page, said
+from ..web.guard import FORM_TYPE, Authentication, parse_form, read_form
+from ..web.page import button, localize, page
 
 # need no authentication
-OPEN = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))
-PROGRAMS = ("/api/", "/metrics")  # the paths that programs request
+PUBLIC_PATHS = tuple(path.partition("{")[0] for path in CONSOLE.requests if CONSOLE.allows(Role.OTHER, path))
+PROGRAM_PATHS = ("/api/", "/metrics")  # the paths that programs request
 REMEDY = "quorate console open"
 ANSWER_SECONDS = 15.0
 _ON_DUTY = "-duty"  # the name suffix of the cookie for a session from an alert link
@@ -55,7 +55,7 @@ _REMEDIES = {"unknown-token": "quorate token list"} | dict.fromkeys(
 T = TypeVar("T")
 
 
-class Entry:
+class SessionGate:
     """Identifies the user of a request, and starts and ends sessions.
 
     `ask` sends a request to the peer RPC service. `node` is part of the cookie's name, because browsers do not
@@ -70,127 +70,129 @@ class Entry:
         self.cookie = f"quorate-{node}" if is_plain else f"__Host-quorate-{node}"
         self.is_plain = is_plain
 
-    async def visit(self, request: Request) -> Visit | None:
-        """Return the authenticated user of this request, or None for a public path. See `web.guard.Door`."""
-        if request.url.path.startswith(OPEN):
+    async def visit(self, request: Request) -> Authentication | None:
+        """Return the authenticated user of this request, or None for a public path. See `web.guard.RequestAuthenticator`."""
+        if request.url.path.startswith(PUBLIC_PATHS):
             return None
         authorization = request.headers.get("authorization", "")
         # other schemes, such as Basic, are meant for a proxy in front of the console
         if authorization.lower().startswith("bearer"):
-            return await self._visit(f"{TOKEN} {bearer(authorization)}")
-        if not (found := self._cookies(request)) and request.url.path.startswith(PROGRAMS):
+            return await self._authenticate(f"{TOKEN} {bearer(authorization)}")
+        if not (cookies := self._cookies(request)) and request.url.path.startswith(PROGRAM_PATHS):
             text = "This request has no token. Send one as `Authorization: Bearer TOKEN`."
             raise Refused(401, "not-signed-in", text, remedy="quorate token create NAME --user USER", rc=4)
-        if not found:
+        if not cookies:
             raise Refused(401, "not-signed-in", say("entry.no-session"), remedy=REMEDY, rc=4)
-        return await self._visit(await self._best(found))
+        return await self._authenticate(await self._first_valid(cookies))
 
-    async def _visit(self, proof: str) -> Visit:
-        found = await self._asked(visits.Judge(proof=proof), Judged)
-        visitor = Visitor(
-            user=found.user,
-            scope=found.scope,
-            incident=found.incident,
-            groups=found.groups,
-            is_restricted=found.is_restricted,
+    async def _authenticate(self, proof: str) -> Authentication:
+        identity = await self._call(visits.Judge(proof=proof), Judged)
+        principal = Principal(
+            user=identity.user,
+            scope=identity.scope,
+            incident=identity.incident,
+            groups=identity.groups,
+            is_restricted=identity.is_restricted,
             proof=proof,
         )
         is_program = proof.startswith(TOKEN)
-        return Visit(
-            visitor=visitor,
-            client=found.client,
+        return Authentication(
+            principal=principal,
+            client=identity.client,
             form_token="" if is_program else form_token(proof),
-            is_good=lambda: self._is_good(proof),
+            is_valid=lambda: self._is_valid(proof),
         )
 
     async def client(self, request: Request, body: bytes) -> str:
-        """Return the rate-limit key of this request, or "" if the sender is anonymous. See `web.guard.Door`."""
-        given = dict(request.query_params)
+        """Return the rate-limit key of this request, or "" if the sender is anonymous. See `web.guard.RequestAuthenticator`."""
+        parameters = dict(request.query_params)
         if request.headers.get("content-type", "").startswith(FORM_TYPE):
-            given |= fields(FORM_TYPE, body)
-        code, link, mark = (given.get(name, "") for name in ("code", "t", "s"))
+            parameters |= parse_form(FORM_TYPE, body)
+        code, link, mark = (parameters.get(name, "") for name in ("code", "t", "s"))
         if not (proofs := tuple(self._cookies(request))) and not code and not link:
             return ""
         try:
-            return await self._asked(visits.Guest(proofs=proofs, code=code, link=link, mark=mark), str)
+            return await self._call(visits.Guest(proofs=proofs, code=code, link=link, mark=mark), str)
         except Refused:
             return ""
 
-    async def _is_good(self, proof: str) -> bool:
+    async def _is_valid(self, proof: str) -> bool:
         """Return whether a proof is still valid. It is unless the peer RPC service rejects it, so a restart of that
         service signs nobody out.
         """
         try:
-            await self._asked(visits.Judge(proof=proof), Judged)
-        except Refused as refused:
-            return refused.status == 503
+            await self._call(visits.Judge(proof=proof), Judged)
+        except Refused as refusal:
+            return refusal.status == 503
         return True
 
     def _cookies(self, request: Request) -> list[str]:
         """Return the request's cookies as proofs: the user's own session, and the session from an alert link."""
-        given = (request.cookies.get(self.cookie + kind, "") for kind in ("", _ON_DUTY))
-        return [f"{SESSION} {each}" for each in given if each]
+        values = (request.cookies.get(self.cookie + kind, "") for kind in ("", _ON_DUTY))
+        return [f"{SESSION} {value}" for value in values if value]
 
-    async def _best(self, proofs: list[str]) -> str:
+    async def _first_valid(self, proofs: list[str]) -> str:
         """Return the first valid proof of up to two, or the first one if none is valid."""
-        for each in proofs if len(proofs) > 1 else ():
-            if await self._is_good(each):
-                return each
+        for proof in proofs if len(proofs) > 1 else ():
+            if await self._is_valid(proof):
+                return proof
         return proofs[0]
 
-    async def look(self, code: str) -> None:
+    async def check_link(self, code: str) -> None:
         """Check the code of a link without using it up. Raises Refused if the link is invalid."""
-        await self._asked(visits.CheckLink(code=code))
+        await self._call(visits.CheckLink(code=code))
 
     async def enter(self, code: str) -> str:
         """Redeem the code of a link, and return the Set-Cookie header for the new session. Raises Refused."""
-        return self._cookie(await self._asked(visits.Enter(code=code), Entered))
+        return self._format_cookie(await self._call(visits.Enter(code=code), Entered))
 
     async def duty(self, link: str) -> Duty:
         """Return what the alert with this link was about. Raises Refused."""
-        return await self._asked(visits.OnDuty(link=link), Duty)
+        return await self._call(visits.OnDuty(link=link), Duty)
 
     async def begin_duty(self, link: str, incident: str) -> str:
         """Start a session as `enter` does, but limited to one incident. It coexists with any session that the browser
         already has.
         """
-        return self._cookie(await self._asked(visits.OnDuty(link=link, incident=incident), Entered), _ON_DUTY)
+        return self._format_cookie(await self._call(visits.OnDuty(link=link, incident=incident), Entered), _ON_DUTY)
 
     async def leave(self, request: Request) -> str:
         """End the session, including for any copy of the cookie. Return the Set-Cookie header that deletes the cookie."""
-        proof = await self._best(self._cookies(request))
-        await self._asked(visits.Leave(proof=proof))
+        proof = await self._first_valid(self._cookies(request))
+        await self._call(visits.Leave(proof=proof))
         is_own = proof == f"{SESSION} {request.cookies.get(self.cookie, '')}"
-        return self._cookie(Entered(cookie="", seconds=0), "" if is_own else _ON_DUTY)
+        return self._format_cookie(Entered(cookie="", seconds=0), "" if is_own else _ON_DUTY)
 
-    def _cookie(self, entered: Entered, kind: str = "") -> str:
+    def _format_cookie(self, entered: Entered, kind: str = "") -> str:
         secure = "" if self.is_plain else "; Secure"
         return f"{self.cookie}{kind}={entered.cookie}; Path=/; Max-Age={entered.seconds}; HttpOnly; SameSite=Strict{secure}"
 
-    async def _asked(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
+    async def _call(self, request: visits.Request, kind: type[T] = type(None)) -> T:  # type: ignore[assignment]
         """Send a request to the peer RPC service, and return its reply as a `kind`. Raises Refused."""
         try:
             answer = await self.ask(request)
-        except ManagerSilent as silence:
-            raise unheard(silence) from None
+        except ManagerUnavailable as silence:
+            raise manager_unavailable_error(silence) from None
         assert isinstance(answer, protocol.Reply)
         if answer.rc == 0:
             return msgspec.convert(answer.data, kind)
         code = answer.data["code"] if isinstance(answer.data, dict) else ""
         if not code:
-            raise unheard(ManagerSilent(answer.message))
-        raise Refused(_STATUSES.get(code, 401), code, _said(answer), remedy=_REMEDIES.get(code, ""), rc=answer.rc)
+            raise manager_unavailable_error(ManagerUnavailable(answer.message))
+        raise Refused(
+            _STATUSES.get(code, 401), code, _refusal_message(answer), remedy=_REMEDIES.get(code, ""), rc=answer.rc
+        )
 
 
 class _Refusal(msgspec.Struct):
     said: Said = ""
 
 
-def _said(refusal: protocol.Reply) -> Said:
+def _refusal_message(refusal: protocol.Reply) -> Said:
     """Return the localized message of a refusal, or its plain text if this release does not know the message."""
     try:
-        said = msgspec.convert(refusal.data, _Refusal).said
-        return said if in_words(said) == refusal.message else refusal.message
+        message = msgspec.convert(refusal.data, _Refusal).said
+        return message if in_words(message) == refusal.message else refusal.message
     except (msgspec.ValidationError, LookupError):
         return refusal.message
 
@@ -205,31 +207,34 @@ def asking(connection: ManagerConnection) -> Callable[[visits.Request], Awaitabl
     return lambda request: connection.ask(request, ANSWER_SECONDS)
 
 
-def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
+def routes(entry: SessionGate, authority: Path) -> list[BaseRoute]:
     """Return the routes to sign in, to sign out and to fetch the CA certificate. `authority` is its file, which may not
     exist.
     """
 
-    async def look(request: Request) -> Response:
+    async def show_enter_page(request: Request) -> Response:
         """Show a page with a button. Chat programs open links for previews, so only the button redeems the code."""
         code = request.query_params.get("code", "")
-        await entry.look(code)
+        await entry.check_link(code)
         hours = SESSION_SECONDS // 3600
-        text = said(request, say("entry.opens", hours=hours))
-        title, hidden = said(request, say("entry.open")), element("input", type="hidden", name="code", value=code)
+        text = localize(request, say("entry.opens", hours=hours))
+        title, hidden = localize(request, say("entry.open")), element("input", type="hidden", name="code", value=code)
         return page(
             request, title, element("p", text), element("form", hidden, button(title), method="post", action="/enter")
         )
 
     async def enter(request: Request) -> Response:
-        code = (await form_of(request)).get("code", "")
+        code = (await read_form(request)).get("code", "")
         return RedirectResponse("/", 303, {"Set-Cookie": await entry.enter(code)})
 
     async def leave(request: Request) -> Response:
         header = {"Set-Cookie": await entry.leave(request)}
-        text = said(request, say("entry.open-again"))
+        text = localize(request, say("entry.open-again"))
         return page(
-            request, said(request, say("entry.left")), element("p", text, " ", element("code", REMEDY)), headers=header
+            request,
+            localize(request, say("entry.left")),
+            element("p", text, " ", element("code", REMEDY)),
+            headers=header,
         )
 
     async def certificate(request: Request) -> Response:
@@ -238,7 +243,7 @@ def routes(entry: Entry, authority: Path) -> list[BaseRoute]:
         return PlainTextResponse(authority.read_text(), media_type="application/x-x509-ca-cert")
 
     return [
-        Route("/enter", look),
+        Route("/enter", show_enter_page),
         Route("/enter", enter, methods=["POST"]),
         Route("/leave", leave, methods=["POST"]),
         Route("/authority.pem", certificate),

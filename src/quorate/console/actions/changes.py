@@ -17,8 +17,8 @@ from pathlib import Path
 import msgspec
 from lxml import etree
 
-from quorate.core.access.changes import crowded
-from quorate.core.replication.stored import carry_out
+from quorate.core.access.changes import attribute_limit_refusal
+from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
@@ -26,12 +26,12 @@ from quorate.model.untrusted import decode_json
 from quorate.tools.failure import CommandFailed
 from quorate.tools.masks import HIDDEN, Masks
 from quorate.tools.shell.obscured import refuse_masked_urls
-from quorate.tools.shell.obscured import reveal as reveal_pairs
+from quorate.tools.shell.obscured import restore_secrets as reveal_pairs
 
 from ..cluster import CommandRefused
-from ..reading.look import document
+from ..reading.look import parse_cib
 from ..values import Change, Effects
-from .plan import Setting, add_sections, effects_of
+from .plan import PlanContext, add_sections, effects_of
 from .trial import change_of, difference_between
 
 # Staged changes survive a restart of the console in a file in the state directory, which is opened with root
@@ -69,66 +69,66 @@ class StagedStore:
     If `path` is None, nothing is persisted. `report_error` is called with the reason when the file cannot be used.
     """
 
-    def __init__(self, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:
-        self.found: dict[str, StagedChange] = {}
-        self._complain = complain
-        self._file = -1
+    def __init__(self, path: Path | None = None, report_error: Callable[[str], None] = lambda text: None) -> None:
+        self.loaded: dict[str, StagedChange] = {}
+        self._report_error = report_error
+        self._fd = -1
         if path is None:
             return
         try:
-            self.found = _read(path)
-            new = path.with_name(f"{path.name}.new")
-            new.unlink(missing_ok=True)
-            self._file = os.open(new, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o600)
-            self.write_anew(self.found.values())
-            if self._file >= 0:  # Otherwise the disk is full, and the old file is more complete.
-                os.replace(new, path)
+            self.loaded = _read_changes(path)
+            temporary_path = path.with_name(f"{path.name}.new")
+            temporary_path.unlink(missing_ok=True)
+            self._fd = os.open(temporary_path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o600)
+            self.rewrite(self.loaded.values())
+            if self._fd >= 0:  # Otherwise the disk is full, and the old file is more complete.
+                os.replace(temporary_path, path)
         except (OSError, ValueError) as error:
-            self._give_up(f"{path}: {error}")
+            self._stop_persisting(f"{path}: {error}")
 
     @property
     def file(self) -> int:
         """The file descriptor, or -1 if there is no file."""
-        return self._file
+        return self._fd
 
     def add(self, staged: StagedChange) -> None:
-        self._write(_Line(staged))
+        self._append_record(_Line(staged))
 
     def drop(self, name: str) -> None:
-        self._write(_Line(dropped=name))
+        self._append_record(_Line(dropped=name))
 
     def is_full(self) -> bool:
-        return self._file >= 0 and os.fstat(self._file).st_size > FILE_BYTES_MAX
+        return self._fd >= 0 and os.fstat(self._fd).st_size > FILE_BYTES_MAX
 
-    def write_anew(self, known: Iterable[StagedChange]) -> None:
+    def rewrite(self, changes: Iterable[StagedChange]) -> None:
         """Replace the content of the file with `changes`."""
-        if self._file >= 0:
-            os.ftruncate(self._file, 0)
-            self._put(f"{_TITLE} {FORMAT}".encode())
-            for each in known:
-                self._write(_Line(each))
+        if self._fd >= 0:
+            os.ftruncate(self._fd, 0)
+            self._append_line(f"{_TITLE} {FORMAT}".encode())
+            for change in changes:
+                self._append_record(_Line(change))
 
-    def _write(self, line: _Line) -> None:
-        self._put(msgspec.json.encode(line))
+    def _append_record(self, line: _Line) -> None:
+        self._append_line(msgspec.json.encode(line))
 
-    def _put(self, text: bytes) -> None:
-        if self._file < 0:
+    def _append_line(self, text: bytes) -> None:
+        if self._fd < 0:
             return
         data = memoryview(text + b"\n")
         try:
             while data:
-                data = data[os.write(self._file, data) :]
+                data = data[os.write(self._fd, data) :]
         except OSError as error:
-            self._give_up(str(error))
+            self._stop_persisting(str(error))
 
-    def _give_up(self, reason: str) -> None:
-        self._complain(f"staged changes end with this console: {reason}")
-        if self._file >= 0:
-            os.close(self._file)
-        self._file = -1
+    def _stop_persisting(self, reason: str) -> None:
+        self._report_error(f"staged changes end with this console: {reason}")
+        if self._fd >= 0:
+            os.close(self._fd)
+        self._fd = -1
 
 
-def _read(path: Path) -> dict[str, StagedChange]:
+def _read_changes(path: Path) -> dict[str, StagedChange]:
     """Read the staged changes from their file, skipping any line that was truncated (by a power failure, for example).
 
     Raises OSError, and ValueError if the file has the format of another release.
@@ -138,16 +138,16 @@ def _read(path: Path) -> dict[str, StagedChange]:
     title, *lines = path.read_bytes().split(b"\n")
     if lines and title != f"{_TITLE} {FORMAT}".encode():
         raise ValueError(f"it begins with {title[:40]!r}, and this release reads format {FORMAT}")
-    found: dict[str, StagedChange] = {}
+    changes: dict[str, StagedChange] = {}
     for text in filter(None, lines):
         try:
             line = decode_json(text, _Line)
         except msgspec.MsgspecError:
             continue
         if line.staged is not None:
-            found[line.staged.id] = line.staged
-        found.pop(line.dropped, None)
-    return found
+            changes[line.staged.id] = line.staged
+        changes.pop(line.dropped, None)
+    return changes
 
 
 KEPT_MAX = 32
@@ -155,80 +155,84 @@ BYTES_MAX = 32 * 1024 * 1024  # The total for all staged changes.
 KEPT_S = 86_400
 
 
-def effects(change: StagedChange, setting: Setting) -> Effects:
+def staged_effects(change: StagedChange, context: PlanContext) -> Effects:
     """Return the effects of a staged change on the cluster in its current state. Raises CommandFailed if the change
     would be refused.
     """
-    return effects_of(setting, change.patch, (), change.lines, (), change.id)
+    return effects_of(context, change.patch, (), change.lines, (), change.id)
 
 
-def applied(change: StagedChange, setting: Setting) -> bytes:
+def cib_with_change(change: StagedChange, context: PlanContext) -> bytes:
     """Return the complete CIB with the change applied. Raises CommandFailed if the cluster would refuse the change."""
-    whole = document(setting.whole)
-    if refused := carry_out(whole, change_of(change.patch, setting.now), is_new=True):
-        raise CommandFailed(ExitCode.CONFIG, refused)
+    whole = parse_cib(context.whole)
+    if refusal := apply_stored_change(whole, change_of(change.patch, context.now), is_new=True):
+        raise CommandFailed(ExitCode.CONFIG, refusal)
     return whole.serialize()
 
 
-def staged(setting: Setting, given: bytes) -> StagedChange:
+def stage_configuration(context: PlanContext, xml: bytes) -> StagedChange:
     """Build a staged change from an uploaded configuration.
 
     Raises CommandFailed if `xml` is not a configuration, changes nothing, or would be refused.
     """
-    present = setting.present()
-    found = difference_between(present, wanted(present, given), setting.now, is_whole=setting.is_whole)
-    if not found.patch:
+    current = context.visible_cib()
+    difference = difference_between(current, target_cib(current, xml), context.now, is_whole=context.can_read_all)
+    if not difference.patch:
         raise CommandRefused(ExitCode.EXISTS, say("reasons.nothing-new"))
     change = StagedChange(
         id=secrets.token_hex(8),
-        by=setting.user,
-        created_at=int(setting.now),
-        patch=found.patch,
-        lines=found.lines,
-        epoch=epoch_of(present),
+        by=context.user,
+        created_at=int(context.now),
+        patch=difference.patch,
+        lines=difference.lines,
+        epoch=epoch_of(current),
     )
-    return msgspec.structs.replace(change, shown=effects(change, setting))
+    return msgspec.structs.replace(change, shown=staged_effects(change, context))
 
 
-class Changes:
+class StagedChanges:
     """The staged changes in memory, with their limits and access checks. Additions and drops are also written to the
     store.
     """
 
     def __init__(self, store: StagedStore) -> None:
         self._staged_store = store
-        self._kept = store.found
+        self._by_id = store.loaded
 
-    def keep(self, change: StagedChange) -> None:
+    def add(self, change: StagedChange) -> None:
         """Add a change, after discarding expired ones and evicting others as needed to make room."""
-        self._kept = {key: each for key, each in self._kept.items() if change.created_at - each.created_at < KEPT_S}
-        while self._kept and _size(change, *self._kept.values()) > BYTES_MAX:
-            self._forget_one()
-        self._kept[change.id] = change
+        self._by_id = {
+            key: other for key, other in self._by_id.items() if change.created_at - other.created_at < KEPT_S
+        }
+        while self._by_id and _size(change, *self._by_id.values()) > BYTES_MAX:
+            self._evict_one()
+        self._by_id[change.id] = change
         if self._staged_store.is_full():
-            self._staged_store.write_anew(self._kept.values())
+            self._staged_store.rewrite(self._by_id.values())
         else:
             self._staged_store.add(change)
 
-    def _forget_one(self) -> None:
+    def _evict_one(self) -> None:
         """Discard the oldest change of the user whose changes take up the most space."""
-        owners = {each.by for each in self._kept.values()}
-        most = max(sorted(owners), key=lambda owner: _size(*(each for each in self._kept.values() if each.by == owner)))
-        del self._kept[next(name for name, each in self._kept.items() if each.by == most)]
+        owners = {change.by for change in self._by_id.values()}
+        heaviest_owner = max(
+            sorted(owners), key=lambda owner: _size(*(change for change in self._by_id.values() if change.by == owner))
+        )
+        del self._by_id[next(name for name, change in self._by_id.items() if change.by == heaviest_owner)]
 
-    def find(self, setting: Setting, name: str) -> StagedChange:
+    def find(self, context: PlanContext, name: str) -> StagedChange:
         """Return the staged change with this id. Raises CommandFailed if it does not exist or the user may not see it."""
-        found = self._kept.get(name)
-        if found is None or not self.is_open(setting, name):
+        change = self._by_id.get(name)
+        if change is None or not self.is_visible(context, name):
             raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-change", change=name))
-        return found
+        return change
 
-    def is_open(self, setting: Setting, name: str) -> bool:
+    def is_visible(self, context: PlanContext, name: str) -> bool:
         """Return whether the change exists and the user either staged it or may read the whole CIB."""
-        return name in self._kept and (self._kept[name].by == setting.user or setting.is_whole)
+        return name in self._by_id and (self._by_id[name].by == context.user or context.can_read_all)
 
     def drop(self, name: str) -> None:
-        if self._kept.pop(name, None) is not None:
+        if self._by_id.pop(name, None) is not None:
             self._staged_store.drop(name)
 
 
@@ -237,55 +241,57 @@ def _size(*changes: StagedChange) -> int:
 
     Each counts for at least `BYTES_MAX // KEPT_MAX`, which also limits their number to `KEPT_MAX`.
     """
-    return sum(max(BYTES_MAX // KEPT_MAX, len(each.patch) + sum(map(len, each.lines))) for each in changes)
+    return sum(max(BYTES_MAX // KEPT_MAX, len(change.patch) + sum(map(len, change.lines))) for change in changes)
 
 
 def epoch_of(cib: Cib) -> tuple[int, int]:
     return cib.version.admin_epoch, cib.version.epoch
 
 
-def wanted(present: Cib, given: bytes) -> Cib:
+def target_cib(current: Cib, xml: bytes) -> Cib:
     """Return a copy of the current CIB with the configuration from `xml`, a `<cib>` or `<configuration>` element.
 
     Secrets that are masked in `xml` keep their current values.
     """
-    if refused := crowded(given):  # The manager would refuse it anyway, and processing it until then is slow.
-        raise CommandRefused(refused.rc, refused.message)
+    if refusal := attribute_limit_refusal(
+        xml
+    ):  # The manager would refuse it anyway, and processing it until then is slow.
+        raise CommandRefused(refusal.rc, refusal.message)
     try:
-        top = parse_fragment(given)
+        top = parse_fragment(xml)
     except CibError as error:
         raise CommandFailed(ExitCode.DATAERR, f"This is no XML that a configuration can be: {error}") from None
     configuration = top if top.tag == "configuration" else top.find("configuration") if top.tag == "cib" else None
     if configuration is None:
         raise CommandFailed(ExitCode.DATAERR, f"Give a <cib> or a <configuration>, not <{top.tag}>")
     add_sections(
-        configuration, present.configuration, only_empty=True
+        configuration, current.configuration, only_empty=True
     )  # A user who may see nothing in a section never received that section.
-    target = present.copy()
+    target = current.copy()
     if schema := top.get("validate-with"):
         target.root.set("validate-with", schema)
     target.root.replace(target.configuration, configuration)
-    _reveal(configuration, present)
-    refuse_masked_urls(configuration, present)
+    _restore_secrets(configuration, current)
+    refuse_masked_urls(configuration, current)
     target.touch()
     return target
 
 
-def fresh(change: StagedChange) -> Change:
+def new_change_value(change: StagedChange) -> Change:
     """Return the API value for a change that has just been staged."""
     assert change.shown is not None
     return Change(id=change.id, by=change.by, created_at=change.created_at, effects=change.shown, is_stale=False)
 
 
-def as_value(change: StagedChange, setting: Setting) -> Change:
+def change_value(change: StagedChange, context: PlanContext) -> Change:
     """Return the API value for a staged change, with its current effects.
 
     A stale change (the configuration has changed since) can no longer be committed, so it keeps the effects that it had
     when it was staged.
     """
-    is_stale = epoch_of(setting.present()) != change.epoch
-    found = change.shown if is_stale and change.shown is not None else effects(change, setting)
-    return Change(id=change.id, by=change.by, created_at=change.created_at, effects=found, is_stale=is_stale)
+    is_stale = epoch_of(context.visible_cib()) != change.epoch
+    current_effects = change.shown if is_stale and change.shown is not None else staged_effects(change, context)
+    return Change(id=change.id, by=change.by, created_at=change.created_at, effects=current_effects, is_stale=is_stale)
 
 
 # Secrets are masked when the configuration is downloaded. When the masks come back in an upload, they are replaced with
@@ -294,7 +300,7 @@ def as_value(change: StagedChange, setting: Setting) -> Change:
 
 
 Element = etree._Element
-Place = tuple[str, ...]
+ValueKey = tuple[str, ...]
 _PIECES_MAX = 8  # The most masks in one value that are restored when the text around them has changed.
 
 
@@ -318,28 +324,28 @@ class _Value:
             self._element.text = text
 
     @property
-    def place(self) -> Place:
+    def key(self) -> ValueKey:
         """The tag and id of the enclosing element and the attribute name, which identify this value across documents."""
         parent = self._element.getparent()
         holder = self._element if self._name or parent is None else parent
         return str(holder.tag), holder.get("id") or "", self._name
 
 
-def _reveal(configuration: Element, present: Cib) -> None:
+def _restore_secrets(configuration: Element, current: Cib) -> None:
     """Replace the masks in `configuration` with the values from `current`, wherever those would be masked again."""
-    known: dict[Place, list[tuple[str, str]]] = {}
-    for value, shown in zip(_values(present.configuration), _masked(present.configuration), strict=True):
+    secrets_by_key: dict[ValueKey, list[tuple[str, str]]] = {}
+    for value, shown in zip(_values(current.configuration), _masked_texts(current.configuration), strict=True):
         if value.text != shown:
-            known.setdefault(value.place, []).append((value.text, shown))
+            secrets_by_key.setdefault(value.key, []).append((value.text, shown))
     values = list(_values(configuration))
-    given = [value.text for value in values]
-    for value, text in zip(values, given, strict=True):
-        for original, shown in known.get(value.place, ()) if HIDDEN in text else ():
-            if (found := _restored(text, original, shown)) != text:
-                value.text = found
+    uploaded_texts = [value.text for value in values]
+    for value, text in zip(values, uploaded_texts, strict=True):
+        for original, shown in secrets_by_key.get(value.key, ()) if HIDDEN in text else ():
+            if (restored := _unmask(text, original, shown)) != text:
+                value.text = restored
                 break
-    reveal_pairs(configuration, present)  # Handles attribute sets whose ids have changed.
-    for value, text, shown in zip(values, given, _masked(configuration), strict=True):
+    reveal_pairs(configuration, current)  # Handles attribute sets whose ids have changed.
+    for value, text, shown in zip(values, uploaded_texts, _masked_texts(configuration), strict=True):
         if value.text != text != shown:
             value.text = text
 
@@ -352,17 +358,17 @@ def _values(root: Element) -> Iterator[_Value]:
             yield from (_Value(element, str(name)) for name in element.attrib)
 
 
-def _masked(root: Element) -> list[str]:
+def _masked_texts(root: Element) -> list[str]:
     return [value.text for value in _values(etree.fromstring(Masks().xml(etree.tostring(root, with_tail=False))))]
 
 
-def _restored(text: str, original: str, shown: str) -> str:
+def _unmask(text: str, original: str, shown: str) -> str:
     """Return `text` with its masks filled in from `original`. `shown` is the masked form of `original`."""
     if text == shown:
         return original
     count = shown.count(HIDDEN)
     if not 0 < count <= _PIECES_MAX or text.count(HIDDEN) != count:
         return text
-    found = re.fullmatch("(.*)".join(map(re.escape, shown.split(HIDDEN))), original, re.DOTALL)
-    pieces = iter(found.groups() if found is not None else (HIDDEN,) * count)
+    match = re.fullmatch("(.*)".join(map(re.escape, shown.split(HIDDEN))), original, re.DOTALL)
+    pieces = iter(match.groups() if match is not None else (HIDDEN,) * count)
     return re.sub(re.escape(HIDDEN), lambda _: next(pieces), text)

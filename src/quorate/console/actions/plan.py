@@ -16,20 +16,20 @@ import msgspec
 from lxml import etree
 
 from quorate.core.access import changes
-from quorate.core.access.visible import RESOURCES, hidden_names, names_any, resources_of
+from quorate.core.access.visible import RESOURCES, hidden_names, mentions_any, resources_of
 from quorate.core.doctor import Facts, Finding, Running, Severity, examine
 from quorate.core.doctor.departure import quorum_without
-from quorate.core.replication.stored import carry_out
+from quorate.core.replication.stored import apply_stored_change
 from quorate.core.scheduler import schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, acl, options_at, status
 from quorate.model.cib.clearing import clear_history
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from quorate.model.fencing.advice import unfenceable_nodes
 from quorate.model.fencing.devices import read_devices
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.patterns import lazy_pattern
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
@@ -42,11 +42,11 @@ from quorate.tools.simulate.summary import SummaryLine, node_changes, resource_c
 from quorate.tools.simulate.timetable import Timetable
 
 from ..cluster import CommandRefused
-from ..reading.look import document
+from ..reading.look import parse_cib
 from ..reading.status import digest
-from ..reading.texts import effect, masked, of_sentence, plain
-from ..values import Act, Answer, ConfirmOff, Effects, Fence, Level, Maintenance, Move, Text
-from .trial import Beside, change_of, cleared, command_of, difference_between, tried
+from ..reading.texts import effect_text, mask_secrets, message_text, plain
+from ..values import Answer, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text
+from .trial import ExtraRequest, change_of, command_of, difference_between, history_cleared_entry, try_command
 
 # Findings that the doctor (the configuration checker) would report for the new configuration but not for the current
 # one.
@@ -56,13 +56,15 @@ _LEVELS: Mapping[Severity, Level] = {Severity.ADVICE: "notice", Severity.WARNING
 
 
 def _new_findings(settings: Settings, reply: StatusReply, before: Cib, after: Cib, now: int) -> list[Text]:
-    known = [(each.code, each.what) for each in _found(settings, reply, before, now)]
+    known = [(finding.code, finding.what) for finding in _doctor_findings(settings, reply, before, now)]
     return [
-        _text_of_finding(each) for each in _found(settings, reply, after, now) if (each.code, each.what) not in known
+        _text_of_finding(finding)
+        for finding in _doctor_findings(settings, reply, after, now)
+        if (finding.code, finding.what) not in known
     ]
 
 
-def _found(settings: Settings, reply: StatusReply, cib: Cib, now: int) -> tuple[Finding, ...]:
+def _doctor_findings(settings: Settings, reply: StatusReply, cib: Cib, now: int) -> tuple[Finding, ...]:
     return examine(Facts(settings=settings, cib=cib, now=now, running=Running(status=reply), is_planned=True)).findings
 
 
@@ -80,10 +82,10 @@ def _text_of_finding(finding: Finding) -> Text:
 # durations come from `tools/simulate/timetable`.
 
 
-_ENDS, _BEGINS = ("stop", "migrate_to"), ("start", "migrate_from")
+_STOPPING_OPERATIONS, _STARTING_OPERATIONS = ("stop", "migrate_to"), ("start", "migrate_from")
 
 
-class Foreseen(msgspec.Struct, frozen=True, kw_only=True):
+class Prediction(msgspec.Struct, frozen=True, kw_only=True):
     """What the scheduler would do with a CIB."""
 
     actions: tuple[Text, ...]
@@ -92,54 +94,54 @@ class Foreseen(msgspec.Struct, frozen=True, kw_only=True):
     started: tuple[str, ...] = ()  # Resources that are started and were not running anywhere.
 
 
-def foreseen(root: etree._Element, now: LocalTime, ended_at_once: Collection[str] = ()) -> Foreseen:
+def predict(root: etree._Element, now: LocalTime, lost_with_node: Collection[str] = ()) -> Prediction:
     """Return what the scheduler would do with a CIB, and how long services would be down.
 
     `lost_with_node` names the resources that go down with their node before anything else happens. The transition has
     no stop action for them, so they count as stopped unless it starts them elsewhere.
     """
-    done = schedule(root, now)
-    ws = done.working_set
+    result = schedule(root, now)
+    ws = result.working_set
     assert ws is not None
-    times = Timetable(done.graph, ws)
-    began, ended = times.first_beginnings(_ENDS), times.last_ends(_BEGINS)
+    times = Timetable(result.graph, ws)
+    down_at, up_at = times.first_start_times(_STOPPING_OPERATIONS), times.last_end_times(_STARTING_OPERATIONS)
     # A short outage of a fence device affects no user.
     devices = {rsc.id for rsc in ws.all_resources if rsc.is_fencing_device}
-    changes = sorted(resource_changes(ws), key=lambda change: began.get(change.resource.partition(":")[0], 0))
+    changes = sorted(resource_changes(ws), key=lambda change: down_at.get(change.resource.partition(":")[0], 0))
     for change in changes:  # These go down at once, without a stop action.
-        if change.resource in ended and (change.resource in ended_at_once or change.verb in ("Move", "Recover")):
-            began[change.resource] = 0
-    stopped = [each.resource for each in changes if each.verb == "Stop"]
-    stopped += [name for name in ended_at_once if name not in ended and name not in stopped]
+        if change.resource in up_at and (change.resource in lost_with_node or change.verb in ("Move", "Recover")):
+            down_at[change.resource] = 0
+    stopped = [change.resource for change in changes if change.verb == "Stop"]
+    stopped += [name for name in lost_with_node if name not in up_at and name not in stopped]
     fencings = node_changes(ws)
-    return Foreseen(
-        actions=(*(of_sentence(each, "warning") for each in fencings), *map(_text_of_action, changes)),
+    return Prediction(
+        actions=(*(message_text(fencing, "warning") for fencing in fencings), *map(_text_of_action, changes)),
         away_s={
-            name: round((ended[name] - at) / 1000, 1)
-            for name, at in sorted(began.items())
-            if name in ended.keys() - devices
+            name: round((up_at[name] - at) / 1000, 1)
+            for name, at in sorted(down_at.items())
+            if name in up_at.keys() - devices
         },
         stopped=tuple(name for name in stopped if name not in devices),
         started=tuple(
-            each.resource
-            for each in changes
-            if each.verb == "Start" and each.resource in ended.keys() - devices - began.keys()
+            change.resource
+            for change in changes
+            if change.verb == "Start" and change.resource in up_at.keys() - devices - down_at.keys()
         ),
     )
 
 
 def _text_of_action(change: SummaryLine) -> Text:
-    reason = masked(change.reason.strip())
-    text = effect("notice", f"verb-{change.verb.lower()}", resource=change.resource, details=change.details)
+    reason = mask_secrets(change.reason.strip())
+    text = effect_text("notice", f"verb-{change.verb.lower()}", resource=change.resource, details=change.details)
     return msgspec.structs.replace(text, text=f"{text.text} {reason}".strip())
 
 
-NOTHING = Foreseen(actions=(), away_s={}, stopped=())
+NO_ACTIONS = Prediction(actions=(), away_s={}, stopped=())
 # The expiry of a temporary move. It depends on when the move is executed, so the ETag ignores it.
-_END = lazy_pattern(r'\bdate lt "[^"]*"')
+_MOVE_EXPIRY = lazy_pattern(r'\bdate lt "[^"]*"')
 
 
-class Setting(msgspec.Struct, frozen=True, kw_only=True):
+class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster state and the user for which an action is planned."""
 
     whole: protocol.StatusReply  # The manager's complete status reply.
@@ -150,292 +152,328 @@ class Setting(msgspec.Struct, frozen=True, kw_only=True):
     settings: Settings | None = None  # This node's settings, for the doctor. None skips the doctor.
 
     @property
-    def is_whole(self) -> bool:
+    def can_read_all(self) -> bool:
         """Whether the user may read the whole CIB."""
         return self.seen is self.whole
 
-    def hidden(self) -> frozenset[str]:
+    def hidden_names(self) -> frozenset[str]:
         """Return the names of the nodes and resources that the user may not see."""
-        if self.is_whole:
+        if self.can_read_all:
             return frozenset()
-        return hidden_names(self.whole, document(self.seen), resources_of(document(self.whole)))
+        return hidden_names(self.whole, parse_cib(self.seen), resources_of(parse_cib(self.whole)))
 
-    def present(self) -> Cib:
+    def visible_cib(self) -> Cib:
         """Return a private copy of the CIB as the user sees it, with the schema version and all sections so that
         commands can run on it.
         """
-        found = document(self.seen)
-        if not self.is_whole:
-            whole = document(self.whole)
-            for name, value in whole.root.attrib.items():
-                found.root.set(name, value)
-            add_sections(found.configuration, whole.configuration)
-        return found
+        cib = parse_cib(self.seen)
+        if not self.can_read_all:
+            full_cib = parse_cib(self.whole)
+            for name, value in full_cib.root.attrib.items():
+                cib.root.set(name, value)
+            add_sections(cib.configuration, full_cib.configuration)
+        return cib
 
 
-def add_sections(configuration: etree._Element, like: etree._Element, *, only_empty: bool = False) -> None:
+def add_sections(configuration: etree._Element, template: etree._Element, *, only_empty: bool = False) -> None:
     """Add an empty section to `configuration` for each section of `template` that it lacks.
 
     With `only_empty`, add only the sections that are also empty in `template`.
     """
-    for place, section in enumerate(like.iterchildren(etree.Element)):
+    for index, section in enumerate(template.iterchildren(etree.Element)):
         if configuration.find(section.tag) is None and not (only_empty and len(section)):
-            configuration.insert(place, etree.Element(section.tag))
+            configuration.insert(index, etree.Element(section.tag))
 
 
-class ActPlan(msgspec.Struct, frozen=True, kw_only=True):
+class ActionPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The requests that execute an action, and its predicted effects."""
 
     effects: Effects
     patch: bytes = b""  # The configuration patch, or b"" if there is none.
-    beside: tuple[protocol.Request, ...] = ()  # Requests other than the patch.
-    words: str = ""  # The equivalent command, for the change history.
+    extra_requests: tuple[protocol.Request, ...] = ()  # Requests other than the patch.
+    command_line: str = ""  # The equivalent command, for the change history.
     confirm: str = ""  # The text that the user must type to confirm the action.
 
 
-def plan(setting: Setting, act: Act) -> ActPlan:
+def plan_action(context: PlanContext, action: ConsoleAction) -> ActionPlan:
     """Plan an action. Raises CommandFailed if it cannot be executed."""
-    present = setting.present()
-    act = _known(present, act)
-    command = command_of(act)
+    current = context.visible_cib()
+    action = _resolve_names(current, action)
+    command = command_of(action)
     if command is None:
-        return _of_word(setting, act)
-    done = tried(command, present, setting.seen, setting.now)
-    target = present.copy()
-    target.root.replace(target.configuration, done.cib.copy().configuration)
+        return _plan_operator_decision(context, action)
+    trial = try_command(command, current, context.seen, context.now)
+    target = current.copy()
+    target.root.replace(target.configuration, trial.cib.copy().configuration)
     target.touch()
-    found = difference_between(present, target, setting.now, is_whole=setting.is_whole)
-    patch, lines = found.patch, found.lines
-    words = " ".join(command)
+    difference = difference_between(current, target, context.now, is_whole=context.can_read_all)
+    patch, lines = difference.patch, difference.lines
+    command_line = " ".join(command)
     effects = effects_of(
-        setting, patch, done.beside, lines, [plain(masked(text), "warning") for text in done.warnings], repr(act)
+        context,
+        patch,
+        trial.extra_requests,
+        lines,
+        [plain(mask_secrets(text), "warning") for text in trial.warnings],
+        repr(action),
     )
-    return ActPlan(
-        effects=msgspec.structs.replace(effects, leaves=_left(setting, act, lines)),
+    return ActionPlan(
+        effects=msgspec.structs.replace(effects, leaves=_leftover_notes(context, action, lines)),
         patch=patch,
-        beside=done.beside,
-        words=words,
+        extra_requests=trial.extra_requests,
+        command_line=command_line,
     )
 
 
-def _known(cib: Cib, act: Act) -> Act:
+def _resolve_names(cib: Cib, action: ConsoleAction) -> ConsoleAction:
     """Return the action with its node name spelled as in the CIB. Raises CommandRefused if the node or resource does
     not exist.
     """
-    node, resource = getattr(act, "node", ""), getattr(act, "resource", "")
+    node, resource = getattr(action, "node", ""), getattr(action, "resource", "")
     if node:
-        known = (
+        node_elements = (
             *cib.configuration.iterfind("nodes/node"),
             *cib.status.iterfind("node_state"),
         )  # A remote node may have only a node_state element.
-        names = [each.get("uname") or "" for each in known]
-        spelt = as_known(node, names)
-        if spelt not in names:
+        names = [entry.get("uname") or "" for entry in node_elements]
+        cib_name = canonical_name(node, names)
+        if cib_name not in names:
             raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-node", node=node))
-        act = msgspec.structs.replace(act, node=spelt)
-    found = cib.find_id(resource) if resource else None
-    if resource and (found is None or found.tag not in RESOURCES):
+        action = msgspec.structs.replace(action, node=cib_name)
+    element = cib.find_id(resource) if resource else None
+    if resource and (element is None or element.tag not in RESOURCES):
         raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-resource", resource=resource))
-    return act
+    return action
 
 
 def effects_of(
-    setting: Setting,
+    context: PlanContext,
     patch: bytes,
-    beside: Sequence[Beside],
+    extra_requests: Sequence[ExtraRequest],
     lines: Sequence[str],
     findings: Sequence[Text],
     subject: str,
 ) -> Effects:
     """Return the effects of a configuration change. Raises CommandFailed if the user may not make it."""
-    whole = document(setting.whole)
-    _judge(setting, whole, patch, beside)
+    full_cib = parse_cib(context.whole)
+    _check_change(context, full_cib, patch, extra_requests)
     if patch:
-        before = whole.copy()
-        if refused := carry_out(whole, change_of(patch, setting.now), is_new=True):
-            raise CommandFailed(ExitCode.CONFIG, refused)
-        if setting.settings is not None and setting.is_whole:
-            findings = [*findings, *_new_findings(setting.settings, setting.whole, before, whole, setting.now)]
-    for request in beside:
+        before = full_cib.copy()
+        if refusal := apply_stored_change(full_cib, change_of(patch, context.now), is_new=True):
+            raise CommandFailed(ExitCode.CONFIG, refusal)
+        if context.settings is not None and context.can_read_all:
+            findings = [*findings, *_new_findings(context.settings, context.whole, before, full_cib, context.now)]
+    for request in extra_requests:
         if isinstance(request, protocol.AttributeSet):
-            status.set_attribute(whole, request.node or setting.whole.node, request.name, request.value)
+            status.set_attribute(full_cib, request.node or context.whole.node, request.name, request.value)
         else:
-            clear_history(whole, cleared(request))
-    return _shown(setting, foreseen(whole.root, setting.now), lines, findings, subject)
+            clear_history(full_cib, history_cleared_entry(request))
+    return _visible_effects(context, predict(full_cib.root, context.now), lines, findings, subject)
 
 
-def _judge(setting: Setting, whole: Cib, patch: bytes, beside: Sequence[Beside]) -> None:
+def _check_change(context: PlanContext, full_cib: Cib, patch: bytes, extra_requests: Sequence[ExtraRequest]) -> None:
     """Raise CommandRefused if the manager would refuse the change.
 
     The checks are the manager's own functions, so a dry run is refused just like the real request.
     """
-    user, groups, now = setting.user, setting.groups, setting.now
-    refused: changes.ChangeRefusal | entries.Change | None = None
+    user, groups, now = context.user, context.groups, context.now
+    refusal: changes.ChangeRefusal | entries.Change | None = None
     if patch:
         request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
-        refused = changes.refusal(whole, request, user, groups, now) or changes.settled(
-            whole, change_of(patch, now, user, groups)
+        refusal = changes.refusal(full_cib, request, user, groups, now) or changes.settled(
+            full_cib, change_of(patch, now, user, groups)
         )
-    for each in beside:
-        if isinstance(refused, changes.ChangeRefusal):
+    for extra_request in extra_requests:
+        if isinstance(refusal, changes.ChangeRefusal):
             break
-        if isinstance(each, protocol.ClearHistory):
-            refused = changes.clearing_refused(whole, cleared(each), user, groups, now)
-        elif acl.is_restricted(whole, user, now):
-            refused = changes.ChangeRefusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
-    if isinstance(refused, changes.ChangeRefusal) and refused.rc:
-        raise CommandRefused(refused.rc, refused.message)
+        if isinstance(extra_request, protocol.ClearHistory):
+            refusal = changes.cleanup_refusal(full_cib, history_cleared_entry(extra_request), user, groups, now)
+        elif acl.is_restricted(full_cib, user, now):
+            refusal = changes.ChangeRefusal(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=user))
+    if isinstance(refusal, changes.ChangeRefusal) and refusal.rc:
+        raise CommandRefused(refusal.rc, refusal.message)
 
 
-def _shown(
-    setting: Setting, found: Foreseen, lines: Sequence[str], findings: Sequence[Text], subject: str, back: str = ""
+def _visible_effects(
+    context: PlanContext,
+    prediction: Prediction,
+    lines: Sequence[str],
+    findings: Sequence[Text],
+    subject: str,
+    rebooting_node: str = "",
 ) -> Effects:
     """Return the effects as shown to the user, without anything that ACLs hide from them.
 
     `subject` identifies the action in the ETag. `rebooting_node` is a node that will come back by itself.
     """
-    hidden = setting.hidden()
-    actions = tuple(shown for text in found.actions if (shown := _without(text, hidden)) is not None)
-    away = {name: seconds for name, seconds in found.away_s.items() if not names_any(name, hidden)}
-    stopped = tuple(name for name in found.stopped if not names_any(name, hidden))
-    started = tuple(dict.fromkeys(name.partition(":")[0] for name in found.started if not names_any(name, hidden)))
+    hidden = context.hidden_names()
+    actions = tuple(shown for text in prediction.actions if (shown := _redact(text, hidden)) is not None)
+    downtime_s = {name: seconds for name, seconds in prediction.away_s.items() if not mentions_any(name, hidden)}
+    stopped = tuple(name for name in prediction.stopped if not mentions_any(name, hidden))
+    started = tuple(
+        dict.fromkeys(name.partition(":")[0] for name in prediction.started if not mentions_any(name, hidden))
+    )
     return Effects(
-        etag=digest((subject, _because_of_it(setting, actions), [_END.sub("", line) for line in lines])),
-        text=_summary(actions, away, stopped, started, sees_all=not hidden, back=back),
+        etag=digest((subject, _caused_actions(context, actions), [_MOVE_EXPIRY.sub("", line) for line in lines])),
+        text=_summary(actions, downtime_s, stopped, started, sees_all=not hidden, rebooting_node=rebooting_node),
         actions=actions,
         difference=tuple(lines),
-        stopped_s=away,
-        findings=(*findings, effect("notice", "unseen")) if hidden else tuple(findings),
+        stopped_s=downtime_s,
+        findings=(*findings, effect_text("notice", "unseen")) if hidden else tuple(findings),
     )
 
 
-def _because_of_it(setting: Setting, actions: Sequence[Text]) -> list[str]:
+def _caused_actions(context: PlanContext, actions: Sequence[Text]) -> list[str]:
     """Return the actions that the cluster would not take anyway. Their reasons are omitted, because they may contain
     fail counts.
     """
     if not actions:
         return []
-    anyway = {_bare(text) for text in foreseen(document(setting.whole).root, setting.now).actions}
-    return [found for text in actions if (found := _bare(text)) not in anyway]
+    baseline = {_without_reason(text) for text in predict(parse_cib(context.whole).root, context.now).actions}
+    return [action for text in actions if (action := _without_reason(text)) not in baseline]
 
 
-def _bare(text: Text) -> str:
+def _without_reason(text: Text) -> str:
     return in_words(text.said) if text.said is not None else text.text
 
 
-def _without(text: Text, hidden: frozenset[str]) -> Text | None:
+def _redact(text: Text, hidden: frozenset[str]) -> Text | None:
     """Remove the reason from an action's text if it names something hidden. Return None if the action itself does."""
-    if not names_any(text.text, hidden):
+    if not mentions_any(text.text, hidden):
         return text
-    action = _bare(text)
-    return None if names_any(action, hidden) else msgspec.structs.replace(text, text=action)
+    action = _without_reason(text)
+    return None if mentions_any(action, hidden) else msgspec.structs.replace(text, text=action)
 
 
 def _summary(
     actions: Sequence[Text],
-    away: dict[str, float],
+    downtime_s: dict[str, float],
     stopped: tuple[str, ...],
     started: tuple[str, ...],
     *,
     sees_all: bool,
-    back: str,
+    rebooting_node: str,
 ) -> Text:
-    if stopped and back:
-        return effect("error", "stops-until-back", names=stopped, node=back)
+    if stopped and rebooting_node:
+        return effect_text("error", "stops-until-back", names=stopped, node=rebooting_node)
     if stopped:
-        return effect("error", "stops", names=stopped)
-    if away:
-        return effect("warning", "away", names=tuple(away), longest_ms=int(max(away.values()) * 1000))
+        return effect_text("error", "stops", names=stopped)
+    if downtime_s:
+        return effect_text("warning", "away", names=tuple(downtime_s), longest_ms=int(max(downtime_s.values()) * 1000))
     if started:
-        return effect("notice", "starts", names=started)
+        return effect_text("notice", "starts", names=started)
     if not sees_all:
-        return effect("notice", "some-seen", count=len(actions)) if actions else effect("notice", "none-seen")
-    return effect("notice", "some", count=len(actions)) if actions else effect("ok", "none")
+        return effect_text("notice", "some-seen", count=len(actions)) if actions else effect_text("notice", "none-seen")
+    return effect_text("notice", "some", count=len(actions)) if actions else effect_text("ok", "none")
 
 
-def _left(setting: Setting, act: Act, lines: Sequence[str]) -> tuple[Text, ...]:
+def _leftover_notes(context: PlanContext, action: ConsoleAction, lines: Sequence[str]) -> tuple[Text, ...]:
     """Return notes on what remains after the action: the constraints of a move, or cluster-wide maintenance mode."""
-    if isinstance(act, Maintenance) and not act.on and (act.resource or act.node):
-        is_above = options_at(document(setting.whole), setting.now).maintenance_mode
-        return (effect("warning", "stays-maintained", command="crm maintenance off"),) if is_above else ()
-    if not isinstance(act, Move):
-        return ()
-    made = [line.split()[2] for line in lines if line.startswith("+ location cli-")]
-    command = f"crm resource clear {act.resource}"
-    if act.minutes:
-        return tuple(
-            effect("notice", "left-for-a-while", name=name, minutes=act.minutes, command=command) for name in made
+    if isinstance(action, Maintenance) and not action.on and (action.resource or action.node):
+        is_cluster_in_maintenance = options_at(parse_cib(context.whole), context.now).maintenance_mode
+        return (
+            (effect_text("warning", "stays-maintained", command="crm maintenance off"),)
+            if is_cluster_in_maintenance
+            else ()
         )
-    return tuple(effect("warning", "left", name=name, command=command) for name in made)
+    if not isinstance(action, Move):
+        return ()
+    constraint_ids = [line.split()[2] for line in lines if line.startswith("+ location cli-")]
+    command = f"crm resource clear {action.resource}"
+    if action.minutes:
+        return tuple(
+            effect_text("notice", "left-for-a-while", name=name, minutes=action.minutes, command=command)
+            for name in constraint_ids
+        )
+    return tuple(effect_text("warning", "left", name=name, command=command) for name in constraint_ids)
 
 
-def _of_word(setting: Setting, act: Act) -> ActPlan:
+def _plan_operator_decision(context: PlanContext, action: ConsoleAction) -> ActionPlan:
     """Plan a fencing request, a fencing confirmation or an answer to a question, by simulating the cluster's state
     afterwards.
     """
-    if acl.is_restricted(document(setting.whole), setting.user, setting.now):
-        raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=setting.user))
-    match act:
-        case Fence(node=node, action=action):
-            asked = protocol.FenceAsked(serial=0, request="", target=node, action=action)
-            return ActPlan(effects=_of_fencing(setting, node, action), beside=(asked,), confirm=node)
+    if acl.is_restricted(parse_cib(context.whole), context.user, context.now):
+        raise CommandRefused(ExitCode.INSUFFICIENT_PRIV, say("refusals.restricted", user=context.user))
+    match action:
+        case Fence(node=node, action=fence_action):
+            request = protocol.FenceAsked(serial=0, request="", target=node, action=fence_action)
+            return ActionPlan(
+                effects=_fencing_effects(context, node, fence_action), extra_requests=(request,), confirm=node
+            )
         case ConfirmOff(node=node):
-            return _of_off(setting, node)
+            return _plan_confirm_off(context, node)
         case Answer():
-            return _of_answer(setting, act)
-    raise AssertionError(act)
+            return _plan_answer(context, action)
+    raise AssertionError(action)
 
 
-def _of_fencing(setting: Setting, node: str, action: str) -> Effects:
+def _fencing_effects(context: PlanContext, node: str, action: str) -> Effects:
     """Return the effects of fencing a node.
 
     The remaining nodes may lose quorum, and a node that reboots takes its services back. Without a fence device nothing
     happens.
     """
-    cib = document(setting.whole)
-    has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in setting.whole.promises)
-    unfenceable = unfenceable_nodes(cib, setting.now, has_watchdogs=has_watchdogs)
-    why = next((each.why for each in unfenceable if each.node == node), None)
-    if why is None and not has_watchdogs and not read_devices(cib):
-        why = say("effects.no-device")
-    if why is not None:
-        return _shown(
-            setting, NOTHING, (), (effect("error", "cannot-fence", node=node, why=why),), f"fence {action} {node}"
+    cib = parse_cib(context.whole)
+    has_watchdogs = any(entry.node == node and entry.promise.resets_when_idle for entry in context.whole.promises)
+    unfenceable = unfenceable_nodes(cib, context.now, has_watchdogs=has_watchdogs)
+    reason = next((candidate.why for candidate in unfenceable if candidate.node == node), None)
+    if reason is None and not has_watchdogs and not read_devices(cib):
+        reason = say("effects.no-device")
+    if reason is not None:
+        return _visible_effects(
+            context,
+            NO_ACTIONS,
+            (),
+            (effect_text("error", "cannot-fence", node=node, why=reason),),
+            f"fence {action} {node}",
         )
-    return _after(setting, "node-fail", node, f"fence {action}", back=node if action == "reboot" else "")
+    return _node_event_effects(
+        context, "node-fail", node, f"fence {action}", rebooting_node=node if action == "reboot" else ""
+    )
 
 
-def _of_off(setting: Setting, node: str) -> ActPlan:
-    asked = protocol.FenceConfirmed(serial=0, request="", target=node)
-    return ActPlan(effects=_after(setting, "node-down", node, "off"), beside=(asked,), confirm=node)
+def _plan_confirm_off(context: PlanContext, node: str) -> ActionPlan:
+    request = protocol.FenceConfirmed(serial=0, request="", target=node)
+    return ActionPlan(
+        effects=_node_event_effects(context, "node-down", node, "off"), extra_requests=(request,), confirm=node
+    )
 
 
-def _of_answer(setting: Setting, act: Answer) -> ActPlan:
-    question = next((each for each in setting.whole.questions if each.id == act.question), None)
+def _plan_answer(context: PlanContext, action: Answer) -> ActionPlan:
+    question = next((candidate for candidate in context.whole.questions if candidate.id == action.question), None)
     if question is None:
-        raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=act.question))
-    if act.word not in question.words:
+        raise CommandRefused(ExitCode.NOSUCH, say("reasons.no-question", question=action.question))
+    if action.word not in question.words:
         raise CommandRefused(
-            ExitCode.USAGE, say("reasons.no-answer-to-this", word=act.word, words=tuple(question.words))
+            ExitCode.USAGE, say("reasons.no-answer-to-this", word=action.word, words=tuple(question.words))
         )
     node = question.node
-    if act.word == "off":
-        return _of_off(setting, node)
-    word = protocol.TakeoverAsked(
-        serial=0, request="", node=node, word=act.word, boot_id=question.boot_id, loss=question.loss
+    if action.word == "off":
+        return _plan_confirm_off(context, node)
+    request = protocol.TakeoverAsked(
+        serial=0, request="", node=node, word=action.word, boot_id=question.boot_id, loss=question.loss
     )
-    return ActPlan(effects=_after(setting, "node-down" if act.word == "now" else "", node, act.word), beside=(word,))
+    return ActionPlan(
+        effects=_node_event_effects(context, "node-down" if action.word == "now" else "", node, action.word),
+        extra_requests=(request,),
+    )
 
 
-def _after(setting: Setting, event: str, node: str, subject: str, back: str = "") -> Effects:
+def _node_event_effects(context: PlanContext, event: str, node: str, subject: str, rebooting_node: str = "") -> Effects:
     """Return the effects of a node event, such as a failure. `rebooting_node` is set if the node will come back by
     itself.
     """
-    whole, status = document(setting.whole), setting.whole
-    ended = held(whole, node) if event == "node-fail" else ()
+    full_cib, status = parse_cib(context.whole), context.whole
+    lost_resources = possibly_active(full_cib, node) if event == "node-fail" else ()
     if event:
-        inject([(event, node)], whole.root, setting.now)
-    if event == "node-fail" and status.quorate and any(each.manager and each.name == node for each in status.nodes):
-        is_quorate, _ = quorum_without(whole, status, setting.settings, [node], setting.now)
-        whole.root.set("have-quorum", "1" if is_quorate else "0")
-    return _shown(setting, foreseen(whole.root, setting.now, ended), (), (), f"{subject} {node}", back)
+        inject([(event, node)], full_cib.root, context.now)
+    if (
+        event == "node-fail"
+        and status.quorate
+        and any(member.manager and member.name == node for member in status.nodes)
+    ):
+        is_quorate, _ = quorum_without(full_cib, status, context.settings, [node], context.now)
+        full_cib.root.set("have-quorum", "1" if is_quorate else "0")
+    return _visible_effects(
+        context, predict(full_cib.root, context.now, lost_resources), (), (), f"{subject} {node}", rebooting_node
+    )

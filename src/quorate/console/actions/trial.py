@@ -13,8 +13,8 @@ import msgspec
 from lxml import etree
 
 from quorate.core.replication.apply import operation_of
-from quorate.core.replication.guard import guarded
-from quorate.core.replication.stored import carry_out
+from quorate.core.replication.guard import apply_guarded
+from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, diff, query, status
 from quorate.model.cib.clearing import clear_history
@@ -28,7 +28,7 @@ from quorate.tools.history.difference import difference
 from quorate.tools.invocation import Invocation
 from quorate.tools.pacemaker_commands import execute
 
-from ..values import Act, Cleanup, Clear, Maintenance, Move, Run, Standby
+from ..values import Cleanup, Clear, ConsoleAction, Maintenance, Move, Run, Standby
 
 # The command line (argv) for each action. Names come from the configuration, so they can be any word. `forever` follows
 # a node name because `crm node` would otherwise take a last argument such as `reboot` for a lifetime. Resources are
@@ -38,13 +38,13 @@ from ..values import Act, Cleanup, Clear, Maintenance, Move, Run, Standby
 Command = tuple[str, ...]
 
 
-def command_of(act: Act) -> Command | None:
+def command_of(action: ConsoleAction) -> Command | None:
     """Return the command line that executes an action.
 
     Return None if the action changes neither configuration nor status but is a direct request to the manager, such as
     fencing.
     """
-    match act:
+    match action:
         case Standby(node=node, on=on):
             return ("crm", "node", "standby" if on else "online", node, "forever")
         case Maintenance(node=node, on=on) if node:
@@ -78,8 +78,8 @@ def command_of(act: Act) -> Command | None:
     return None
 
 
-Beside = protocol.AttributeSet | protocol.ClearHistory
-_MARK = re.compile(r"^(?:\w+: )?(?:error|warning|note|info): ", re.IGNORECASE)
+ExtraRequest = protocol.AttributeSet | protocol.ClearHistory
+_SEVERITY_PREFIX = re.compile(r"^(?:\w+: )?(?:error|warning|note|info): ", re.IGNORECASE)
 
 
 class TrialWire:
@@ -93,7 +93,7 @@ class TrialWire:
         self.client = "console"
         self.user = "root"  # The real user's permissions are checked when the action is executed.
         self.cib = cib
-        self.beside: list[Beside] = []
+        self.extra_requests: list[ExtraRequest] = []
         self._reply = reply
         self._now = now
         self._serial = 0
@@ -109,42 +109,45 @@ class TrialWire:
         pass
 
     def ask(self, request: protocol.Request, answer: type[AnswerT], *, timeout: float = ANSWER_SECONDS) -> AnswerT:
-        found = self._answer(request)
-        if isinstance(found, answer):
-            return found
+        reply = self._on_request(request)
+        if isinstance(reply, answer):
+            return reply
         raise CommandFailed(ExitCode.UNIMPLEMENT_FEATURE, f"{type(request).__name__} cannot be tried")
 
     def change(self, request: protocol.Request, request_key: str, *, timeout: float = ANSWER_SECONDS) -> protocol.Reply:
         return self.ask(request, protocol.Reply)
 
-    def _answer(self, request: protocol.Request) -> protocol.Answer:
+    def _on_request(self, request: protocol.Request) -> protocol.Answer:
         serial = request.serial
         match request:
             case protocol.StatusQuery(cib=with_document):
                 document = self.cib.serialize() if with_document else None
                 return msgspec.structs.replace(self._reply, serial=serial, cib=document)
             case protocol.CibQuery():
-                return self._query(request)
+                return self._on_query(request)
             case protocol.AttributeQuery(name=name, node=node):
                 names = status.node_names(self.cib) if node == "" else [node or self._reply.node]
-                known = ((each, known_attribute(self.cib, each, name, "instance_attributes")) for each in names)
+                node_values = (
+                    (node_name, known_attribute(self.cib, node_name, name, "instance_attributes"))
+                    for node_name in names
+                )
                 values = tuple(
-                    protocol.AttributeValue(node=each, name=name, value=text)
-                    for each, text in known
+                    protocol.AttributeValue(node=node_name, name=name, value=text)
+                    for node_name, text in node_values
                     if text is not None
                 )
                 return protocol.AttributeReply(serial=serial, rc=0 if values else ExitCode.NOSUCH, values=values)
             case protocol.CibChange():
-                return self._change(request)
+                return self._on_change(request)
             case protocol.AttributeSet(name=name, value=value):
                 node = request.node or self._reply.node
                 if known_attribute(self.cib, node, name, request.set_type) != value:
                     status.set_attribute(self.cib, node, name, value)
-                    self.beside.append(request)
+                    self.extra_requests.append(request)
                 return protocol.Reply(serial=serial)
             case protocol.ClearHistory():
-                if clear_history(self.cib, cleared(request)):
-                    self.beside.append(request)
+                if clear_history(self.cib, history_cleared_entry(request)):
+                    self.extra_requests.append(request)
                 return protocol.Reply(serial=serial)
             case protocol.WaitIdle():
                 return protocol.Reply(serial=serial)
@@ -152,14 +155,14 @@ class TrialWire:
             serial=serial, rc=ExitCode.UNIMPLEMENT_FEATURE, message=f"{type(request).__name__} cannot be tried"
         )
 
-    def _query(self, request: protocol.CibQuery) -> protocol.Reply:
+    def _on_query(self, request: protocol.CibQuery) -> protocol.Reply:
         try:
             data = query(self.cib, section=request.section, xpath=request.xpath, no_children=request.no_children)
         except (CibError, ValueError) as error:
             return protocol.Reply(serial=request.serial, rc=ExitCode.USAGE, message=str(error))
         return protocol.Reply(serial=request.serial, rc=ExitCode.OK if data is not None else ExitCode.NOSUCH, data=data)
 
-    def _change(self, request: protocol.CibChange) -> protocol.Reply:
+    def _on_change(self, request: protocol.CibChange) -> protocol.Reply:
         entry = entries.Change(
             request=request.request,
             origin="",
@@ -172,11 +175,11 @@ class TrialWire:
             allow_create=request.allow_create,
             at=self._now,
         )
-        outcome = guarded(self.cib, operation_of(entry))
+        outcome = apply_guarded(self.cib, operation_of(entry))
         return protocol.Reply(serial=request.serial, rc=outcome.rc, message=outcome.message)
 
 
-def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
+def history_cleared_entry(request: protocol.ClearHistory) -> entries.HistoryCleared:
     """Return the log entry that the manager would create for a request to clear the operation history."""
     return entries.HistoryCleared(
         request=request.request,
@@ -188,25 +191,27 @@ def cleared(request: protocol.ClearHistory) -> entries.HistoryCleared:
     )
 
 
-class Tried(msgspec.Struct, frozen=True, kw_only=True):
+class TrialResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a command's dry run."""
 
     cib: Cib  # The CIB after the command.
-    beside: tuple[Beside, ...]
+    extra_requests: tuple[ExtraRequest, ...]
     warnings: tuple[str, ...]  # The lines that the command wrote to standard error.
 
 
-def tried(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> Tried:
+def try_command(command: Command, cib: Cib, reply: protocol.StatusReply, now: LocalTime) -> TrialResult:
     """Run a command against a copy of `cib`. Raises CommandFailed if the command fails."""
     wire = TrialWire(cib.copy(), reply, now)
     out, err = io.StringIO(), io.StringIO()
     name, *args = command
     call = Invocation(name=name, args=args, out=out, err=err, user="root", wall=lambda: float(now), wire=wire)
     code = execute(call)
-    said = tuple(_MARK.sub("", line.removeprefix(f"{name}: ")) for line in err.getvalue().splitlines() if line.strip())
+    messages = tuple(
+        _SEVERITY_PREFIX.sub("", line.removeprefix(f"{name}: ")) for line in err.getvalue().splitlines() if line.strip()
+    )
     if code != 0:
-        raise CommandFailed(code, " ".join(said) or f"`{' '.join(command)}` ended with {code}")
-    return Tried(cib=wire.cib, beside=tuple(wire.beside), warnings=said)
+        raise CommandFailed(code, " ".join(messages) or f"`{' '.join(command)}` ended with {code}")
+    return TrialResult(cib=wire.cib, extra_requests=tuple(wire.extra_requests), warnings=messages)
 
 
 # The difference between the current and a target configuration, as a patch for the manager and as readable lines.
@@ -222,20 +227,20 @@ class Difference(msgspec.Struct, frozen=True, kw_only=True):
     lines: tuple[str, ...] = ()
 
 
-def difference_between(present: Cib, target: Cib, now: int, *, is_whole: bool) -> Difference:
+def difference_between(current: Cib, target: Cib, now: int, *, is_whole: bool) -> Difference:
     """Return the difference between two CIBs. Raises CommandFailed if the cluster would refuse the change.
 
     `is_whole` means that ACLs hide nothing in them. Otherwise the change is not validated here: references to hidden
     objects would look like errors, so only the complete CIB can decide.
     """
-    patch = etree.fromstring(diff(present, target))
+    patch = etree.fromstring(diff(current, target))
     for source in patch.iterfind("version/source"):
         source.attrib.pop("num_updates", "")
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
-    result = present.copy() if is_whole else target
-    if is_whole and (refused := carry_out(result, change_of(xml, now), is_new=True)):
-        raise CommandFailed(ExitCode.CONFIG, refused)
-    lines = difference(present, result)  # Also omits what the cluster would put back.
+    result = current.copy() if is_whole else target
+    if is_whole and (refusal := apply_stored_change(result, change_of(xml, now), is_new=True)):
+        raise CommandFailed(ExitCode.CONFIG, refusal)
+    lines = difference(current, result)  # Also omits what the cluster would put back.
     return Difference(patch=xml, lines=tuple(lines)) if lines else Difference()
 
 

@@ -21,12 +21,12 @@ from quorate.model.time import parse_interval_ms
 from ..cluster import Refused
 from ..live.acts import WAIT_SECONDS_MAX
 from ..values import (
-    Act,
     Answer,
     Change,
     Cleanup,
     Clear,
     ConfirmOff,
+    ConsoleAction,
     Done,
     Effects,
     Fence,
@@ -36,47 +36,49 @@ from ..values import (
     Run,
     Standby,
 )
-from .row import ApiCall, Endpoint, Given, Handler, tags_of
+from .row import ApiCall, ApiResult, Endpoint, Handler, parse_etags
 
 KEY_CHARACTERS_MAX = 200
-LOOK_SECONDS = 1.0  # How often to check whether the client is still connected.
+DISCONNECT_POLL_SECONDS = 1.0  # How often to check whether the client is still connected.
 T = TypeVar("T")
 _JSON = msgspec.json.Decoder()
 _TRUE, _FALSE = ("true", "1", "yes"), ("false", "0", "no", "")
 
 
-def _act(kind: type[Act], of: str = "") -> Handler:
+def _action_handler(kind: type[ConsoleAction], path_field: str = "") -> Handler:
     """Return the handler for one kind of action. `path_field` names the action's field that is taken from the URL path."""
 
-    async def handler(call: ApiCall) -> Given:
-        act = _read(call, kind, await call.request.body(), of)
-        if _flag(call, "dry_run"):
-            effects = await _while_there(call, call.cluster.effects(call.visitor, act))
-            return Given(value=effects, etag=effects.etag)
-        done = await call.cluster.do(call.visitor, act, etag=condition(call), request=_key(call), wait_s=wait_s(call))
-        return Given(value=done)
+    async def handler(call: ApiCall) -> ApiResult:
+        action = _parse_action(call, kind, await call.request.body(), path_field)
+        if _query_flag(call, "dry_run"):
+            effects = await _run_while_connected(call, call.cluster.effects(call.principal, action))
+            return ApiResult(value=effects, etag=effects.etag)
+        done = await call.cluster.do(
+            call.principal, action, etag=required_etag(call), request=_idempotency_key(call), wait_s=wait_s(call)
+        )
+        return ApiResult(value=done)
 
     return handler
 
 
-def fields_of(kind: type[Act], of: str) -> tuple[str, ...]:
+def body_fields(kind: type[ConsoleAction], path_field: str) -> tuple[str, ...]:
     """Return the names of the fields that the request body may contain."""
     # Maintenance takes a node or a resource, each with its own URL path.
-    elsewhere = ("node", "resource") if kind is Maintenance else (of,)
-    return tuple(name for name in kind.__struct_fields__ if name not in elsewhere)
+    path_fields = ("node", "resource") if kind is Maintenance else (path_field,)
+    return tuple(name for name in kind.__struct_fields__ if name not in path_fields)
 
 
-def _read(call: ApiCall, kind: type[Act], body: bytes, of: str) -> Act:
+def _parse_action(call: ApiCall, kind: type[ConsoleAction], body: bytes, path_field: str) -> ConsoleAction:
     body = body.removeprefix(codecs.BOM_UTF8)  # RFC 8259, section 8.1: a reader may ignore it
     try:
-        given = decoded(_JSON, body) if body.strip() else {}
+        fields = decoded(_JSON, body) if body.strip() else {}
     except msgspec.DecodeError as error:
         raise Refused(400, "no-json", f"The body is no JSON: {error}", rc=65) from None
-    if not isinstance(given, dict):
+    if not isinstance(fields, dict):
         raise Refused(400, "no-object", "The body must be a JSON object, such as {}", rc=65)
-    known = fields_of(kind, of)
-    if unknown := [name for name in given if name not in known]:
-        remedy = f"It may have {', '.join(known)}" if known else "It needs no fields"
+    allowed_fields = body_fields(kind, path_field)
+    if unknown := [name for name in fields if name not in allowed_fields]:
+        remedy = f"It may have {', '.join(allowed_fields)}" if allowed_fields else "It needs no fields"
         raise Refused(
             422,
             "unknown-field",
@@ -84,29 +86,29 @@ def _read(call: ApiCall, kind: type[Act], body: bytes, of: str) -> Act:
             remedy=remedy,
             rc=65,
         )
-    blank = {"confirm": ""} if "confirm" in known else {}  # A dry run needs no typed confirmation.
-    return _converted(blank | given | ({of: call.name(of)} if of else {}), kind)
+    blank = {"confirm": ""} if "confirm" in allowed_fields else {}  # A dry run needs no typed confirmation.
+    return _to_action(blank | fields | ({path_field: call.path_parameter(path_field)} if path_field else {}), kind)
 
 
-def _converted(given: dict[str, Any], kind: type[Act]) -> Act:
+def _to_action(fields: dict[str, Any], kind: type[ConsoleAction]) -> ConsoleAction:
     try:
-        act = msgspec.convert(given | {"act": kind.__struct_config__.tag}, kind)
+        action = msgspec.convert(fields | {"act": kind.__struct_config__.tag}, kind)
     except msgspec.ValidationError as error:
         raise Refused(422, "invalid", f"The body does not fit: {error}", rc=65) from None
-    if isinstance(act, Move) and act.minutes < 0:
+    if isinstance(action, Move) and action.minutes < 0:
         raise Refused(422, "invalid", "minutes cannot be negative", rc=65)
-    return act
+    return action
 
 
-def condition(call: ApiCall) -> str:
+def required_etag(call: ApiCall) -> str:
     """Return the ETag from `If-Match` that the action is conditional on, or "" if there is none."""
-    tags = [tag for tag in tags_of(call.request.headers.get("if-match", "")) if tag]
+    tags = [tag for tag in parse_etags(call.request.headers.get("if-match", "")) if tag]
     if len(tags) > 1:
         raise Refused(400, "one-etag", "Give one ETag in If-Match: that of the effects", rc=64)
     return "" if not tags or tags[0] == "*" else tags[0].strip('"')
 
 
-def _key(call: ApiCall) -> str:
+def _idempotency_key(call: ApiCall) -> str:
     key = call.request.headers.get("idempotency-key", "")
     if len(key) > KEY_CHARACTERS_MAX:
         raise Refused(400, "long-key", f"An Idempotency-Key has at most {KEY_CHARACTERS_MAX} characters", rc=64)
@@ -116,24 +118,24 @@ def _key(call: ApiCall) -> str:
 def wait_s(call: ApiCall) -> float:
     """Return the `wait` query parameter in seconds, or 0 if it is absent."""
     text = call.request.query_params.get("wait", "")
-    found = parse_interval_ms(text, -1) if text else 0
-    if found is None or not 0 <= found <= WAIT_SECONDS_MAX * 1000:
+    wait_ms = parse_interval_ms(text, -1) if text else 0
+    if wait_ms is None or not 0 <= wait_ms <= WAIT_SECONDS_MAX * 1000:
         raise Refused(400, "bad-wait", f"wait={text} is no time up to {WAIT_SECONDS_MAX:g}s, such as 30s", rc=64)
-    return found / 1000
+    return wait_ms / 1000
 
 
-def _flag(call: ApiCall, name: str) -> bool:
+def _query_flag(call: ApiCall, name: str) -> bool:
     text = call.request.query_params.get(name, "").lower()
     if text not in (*_TRUE, *_FALSE):
         raise Refused(400, "bad-option", f"{name}={text} is neither true nor false", rc=64)
     return text in _TRUE
 
 
-async def _while_there(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
+async def _run_while_connected(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
     """Await `work`, which must have no side effects, and cancel it if the client disconnects."""
     task = asyncio.ensure_future(work)
     try:
-        while not (await asyncio.wait([task], timeout=LOOK_SECONDS))[0]:
+        while not (await asyncio.wait([task], timeout=DISCONNECT_POLL_SECONDS))[0]:
             if await call.request.is_disconnected():
                 raise Refused(503, "gone", "Nobody waits for this any more")
         return task.result()
@@ -141,118 +143,126 @@ async def _while_there(call: ApiCall, work: Coroutine[Any, Any, T]) -> T:
         task.cancel()
 
 
-async def _stage(call: ApiCall) -> Given:
+async def _on_stage(call: ApiCall) -> ApiResult:
     body = await call.request.body()
     if not body.strip():
         raise Refused(
             400, "no-body", "The body must be the new configuration: XML, as GET configuration gives it", rc=65
         )
-    change = await _while_there(call, call.cluster.stage(call.visitor, body))
-    return Given(
+    change = await _run_while_connected(call, call.cluster.stage(call.principal, body))
+    return ApiResult(
         value=change, etag=change.effects.etag, status=201, location=f"{call.request.url.path.rstrip('/')}/{change.id}"
     )
 
 
-async def _change(call: ApiCall) -> Given:
-    change = await _while_there(call, call.cluster.change(call.visitor, call.name("change")))
-    return Given(value=change, etag=change.effects.etag)
+async def _on_get_change(call: ApiCall) -> ApiResult:
+    change = await _run_while_connected(call, call.cluster.change(call.principal, call.path_parameter("change")))
+    return ApiResult(value=change, etag=change.effects.etag)
 
 
-async def _effects(call: ApiCall) -> Given:
-    effects = (await call.cluster.change(call.visitor, call.name("change"))).effects
-    return Given(value=effects, etag=effects.etag)
+async def _on_get_effects(call: ApiCall) -> ApiResult:
+    effects = (await call.cluster.change(call.principal, call.path_parameter("change"))).effects
+    return ApiResult(value=effects, etag=effects.etag)
 
 
-async def _commit(call: ApiCall) -> Given:
-    return Given(
-        value=await call.cluster.commit(call.visitor, call.name("change"), etag=condition(call), wait_s=wait_s(call))
+async def _on_commit(call: ApiCall) -> ApiResult:
+    return ApiResult(
+        value=await call.cluster.commit(
+            call.principal, call.path_parameter("change"), etag=required_etag(call), wait_s=wait_s(call)
+        )
     )
 
 
-async def _drop(call: ApiCall) -> Given:
-    await call.cluster.drop(call.visitor, call.name("change"))
-    return Given(value=None)
+async def _on_drop(call: ApiCall) -> ApiResult:
+    await call.cluster.drop(call.principal, call.path_parameter("change"))
+    return ApiResult(value=None)
 
 
-async def _proofs(call: ApiCall) -> Given:
-    return Given(value=await call.cluster.proofs(call.visitor))
+async def _on_get_proofs(call: ApiCall) -> ApiResult:
+    return ApiResult(value=await call.cluster.proofs(call.principal))
 
 
-async def _prove(call: ApiCall) -> Given:
-    proof = await call.cluster.prove(call.visitor, call.request.path_params.get("change", ""))
-    return Given(value=proof, status=202)
+async def _on_prove(call: ApiCall) -> ApiResult:
+    proof = await call.cluster.prove(call.principal, call.request.path_params.get("change", ""))
+    return ApiResult(value=proof, status=202)
 
 
-def _post(path: str, summary: str, kind: type[Act], of: str = "") -> Endpoint:
+def _action_endpoint(path: str, summary: str, kind: type[ConsoleAction], path_field: str = "") -> Endpoint:
     return Endpoint(
         method="POST",
         path=path,
         summary=summary,
-        gives=Done,
-        takes=kind,
-        of=of,
+        response_type=Done,
+        request_type=kind,
+        path_field=path_field,
         scope="operate",
-        is_act=True,
-        handler=_act(kind, of),
+        is_action=True,
+        handler=_action_handler(kind, path_field),
     )
 
 
 ROWS: Collection[Endpoint] = (
-    _post(
+    _action_endpoint(
         "/nodes/{node}/standby", "Put a node into standby, so that its services move away, or end this", Standby, "node"
     ),
-    _post("/nodes/{node}/maintenance", "Begin or end the maintenance of a node", Maintenance, "node"),
-    _post("/nodes/{node}/fence", "Switch a node off, or restart it", Fence, "node"),
-    _post("/nodes/{node}/confirm", "Confirm that a node is off", ConfirmOff, "node"),
-    _post("/resources/{resource}/move", "Move a resource to a node, or away from its present node", Move, "resource"),
-    _post("/resources/{resource}/clear", "Delete the constraints that earlier moves have left", Clear, "resource"),
-    _post("/resources/{resource}/cleanup", "Clean up the failures of a resource", Cleanup, "resource"),
-    _post("/resources/{resource}/maintenance", "Begin or end the maintenance of a resource", Maintenance, "resource"),
-    _post("/resources/{resource}/run", "Start a resource, or stop it", Run, "resource"),
-    _post("/cleanup", "Clean up the failures of all resources", Cleanup),
-    _post("/maintenance", "Begin or end the maintenance of the whole cluster", Maintenance),
-    _post("/questions/{question}/answer", "Answer a question", Answer, "question"),
+    _action_endpoint("/nodes/{node}/maintenance", "Begin or end the maintenance of a node", Maintenance, "node"),
+    _action_endpoint("/nodes/{node}/fence", "Switch a node off, or restart it", Fence, "node"),
+    _action_endpoint("/nodes/{node}/confirm", "Confirm that a node is off", ConfirmOff, "node"),
+    _action_endpoint(
+        "/resources/{resource}/move", "Move a resource to a node, or away from its present node", Move, "resource"
+    ),
+    _action_endpoint(
+        "/resources/{resource}/clear", "Delete the constraints that earlier moves have left", Clear, "resource"
+    ),
+    _action_endpoint("/resources/{resource}/cleanup", "Clean up the failures of a resource", Cleanup, "resource"),
+    _action_endpoint(
+        "/resources/{resource}/maintenance", "Begin or end the maintenance of a resource", Maintenance, "resource"
+    ),
+    _action_endpoint("/resources/{resource}/run", "Start a resource, or stop it", Run, "resource"),
+    _action_endpoint("/cleanup", "Clean up the failures of all resources", Cleanup),
+    _action_endpoint("/maintenance", "Begin or end the maintenance of the whole cluster", Maintenance),
+    _action_endpoint("/questions/{question}/answer", "Answer a question", Answer, "question"),
     Endpoint(
         method="POST",
         path="/changes",
         summary="Stage a new configuration, given as XML",
-        gives=Change,
-        takes=bytes,
+        response_type=Change,
+        request_type=bytes,
         scope="configure",
-        handler=_stage,
+        handler=_on_stage,
         status=201,
     ),
     Endpoint(
         method="GET",
         path="/changes/{change}",
         summary="A staged change",
-        gives=Change,
+        response_type=Change,
         scope="configure",
-        handler=_change,
+        handler=_on_get_change,
     ),
     Endpoint(
         method="GET",
         path="/changes/{change}/effects",
         summary="What a staged change would do now",
-        gives=Effects,
+        response_type=Effects,
         scope="configure",
-        handler=_effects,
+        handler=_on_get_effects,
     ),
     Endpoint(
         method="POST",
         path="/changes/{change}/commit",
         summary="Carry out a staged change",
-        gives=Done,
+        response_type=Done,
         scope="configure",
-        handler=_commit,
+        handler=_on_commit,
     ),
     Endpoint(
         method="POST",
         path="/changes/{change}/proof",
         summary="Simulate every single fault with a staged change, and compare",
-        gives=Proof,
+        response_type=Proof,
         scope="configure",
-        handler=_prove,
+        handler=_on_prove,
         status=202,
     ),
     Endpoint(
@@ -260,23 +270,23 @@ ROWS: Collection[Endpoint] = (
         path="/changes/{change}",
         summary="Delete a staged change",
         scope="configure",
-        handler=_drop,
+        handler=_on_drop,
         status=204,
     ),
     Endpoint(
         method="GET",
         path="/proofs",
         summary="The results of the simulated faults",
-        gives=tuple[Proof, ...],
-        handler=_proofs,
+        response_type=tuple[Proof, ...],
+        handler=_on_get_proofs,
     ),
     Endpoint(
         method="POST",
         path="/proofs",
         summary="Simulate every single fault with the present configuration",
-        gives=Proof,
+        response_type=Proof,
         scope="operate",
-        handler=_prove,
+        handler=_on_prove,
         status=202,
     ),
 )

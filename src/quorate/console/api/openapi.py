@@ -16,13 +16,13 @@ import msgspec
 from ..cluster import Scope
 from ..live.acts import WAIT_SECONDS_MAX
 from ..web.page import Problem
-from .acts import fields_of
+from .acts import body_fields
 from .row import ROOT, Endpoint
 
 Schema = dict[str, Any]
 _REFERENCE = "#/components/schemas/{name}"
 JSON = "application/json"
-_IN_PATH = re.compile(r"\{(\w+)\}")
+_PATH_PARAMETER = re.compile(r"\{(\w+)\}")
 _SCOPES: dict[Scope, str] = {
     "read": "",
     "operate": "Needs the scope operate. ",
@@ -41,16 +41,22 @@ EVENTS = {
 }
 
 
-def description(rows: Sequence[Endpoint]) -> Schema:
+def description(endpoints: Sequence[Endpoint]) -> Schema:
     """Return the OpenAPI document for these endpoints."""
-    kinds = {_name_of(row): row.gives for row in rows if row.gives is not None} | {"Problem": Problem}
-    found, components = msgspec.json.schema_components(list(kinds.values()), ref_template=_REFERENCE)
-    schemas = dict(zip(kinds, found, strict=True))
-    bodies = {row.takes for row in rows if row.is_act}
-    _, acts = msgspec.json.schema_components(sorted(bodies, key=lambda kind: kind.__name__), ref_template=_REFERENCE)
+    kinds = {
+        _name_of(endpoint): endpoint.response_type for endpoint in endpoints if endpoint.response_type is not None
+    } | {"Problem": Problem}
+    references, components = msgspec.json.schema_components(list(kinds.values()), ref_template=_REFERENCE)
+    schemas = dict(zip(kinds, references, strict=True))
+    bodies = {endpoint.request_type for endpoint in endpoints if endpoint.is_action}
+    _, action_schemas = msgspec.json.schema_components(
+        sorted(bodies, key=lambda kind: kind.__name__), ref_template=_REFERENCE
+    )
     paths: dict[str, Schema] = {}
-    for row in rows:
-        paths.setdefault(ROOT + row.path, {})[row.method.lower()] = _operation(row, schemas, acts)
+    for endpoint in endpoints:
+        paths.setdefault(ROOT + endpoint.path, {})[endpoint.method.lower()] = _operation(
+            endpoint, schemas, action_schemas
+        )
     paths[f"{ROOT}/events"] = copy.deepcopy(EVENTS)
     return {
         "openapi": "3.1.0",
@@ -68,74 +74,88 @@ def description(rows: Sequence[Endpoint]) -> Schema:
     }
 
 
-def _name_of(row: Endpoint) -> str:
-    return f"{row.method} {row.path}"
+def _name_of(endpoint: Endpoint) -> str:
+    return f"{endpoint.method} {endpoint.path}"
 
 
-def _operation(row: Endpoint, schemas: dict[str, Schema], acts: dict[str, Schema]) -> Schema:
-    found: Schema = {"operationId": _identifier(row), "summary": row.summary}
-    if text := _SCOPES[row.scope]:
-        found["description"] = text.strip()
-    if parameters := [*_parameters(row)]:
-        found["parameters"] = parameters
-    if row.is_act:
-        found["requestBody"] = {"content": {"application/json": {"schema": _body(row, acts[row.takes.__name__])}}}
-    elif row.takes is bytes:
-        found["requestBody"] = {"required": True, "content": {"application/xml": {"schema": {"type": "string"}}}}
-    found["responses"] = {str(row.status): _answer(row, schemas), "default": _problem(schemas)}
-    return found
+def _operation(endpoint: Endpoint, schemas: dict[str, Schema], action_schemas: dict[str, Schema]) -> Schema:
+    operation: Schema = {"operationId": _operation_id(endpoint), "summary": endpoint.summary}
+    if text := _SCOPES[endpoint.scope]:
+        operation["description"] = text.strip()
+    if parameters := [*_parameters(endpoint)]:
+        operation["parameters"] = parameters
+    if endpoint.is_action:
+        operation["requestBody"] = {
+            "content": {
+                "application/json": {"schema": _body_schema(endpoint, action_schemas[endpoint.request_type.__name__])}
+            }
+        }
+    elif endpoint.request_type is bytes:
+        operation["requestBody"] = {"required": True, "content": {"application/xml": {"schema": {"type": "string"}}}}
+    operation["responses"] = {
+        str(endpoint.status): _success_response(endpoint, schemas),
+        "default": _error_response(schemas),
+    }
+    return operation
 
 
-def _identifier(row: Endpoint) -> str:
-    words = [word for word in re.split(r"[/{}]+", row.path) if word]
-    return "-".join((row.method.lower(), *words))
+def _operation_id(endpoint: Endpoint) -> str:
+    segments = [segment for segment in re.split(r"[/{}]+", endpoint.path) if segment]
+    return "-".join((endpoint.method.lower(), *segments))
 
 
-def _parameters(row: Endpoint) -> Iterable[Schema]:
-    for name in _IN_PATH.findall(row.path):
+def _parameters(endpoint: Endpoint) -> Iterable[Schema]:
+    for name in _PATH_PARAMETER.findall(endpoint.path):
         yield {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
-    if row.is_act:
-        told = "Change nothing, and only answer with the effects"
-        yield {"name": "dry_run", "in": "query", "description": told, "schema": {"type": "boolean", "default": False}}
-        told = "If a request is sent again with the same key, it is done only once"
-        yield {"name": "Idempotency-Key", "in": "header", "description": told, "schema": _TEXT}
-    if row.is_act or row.path.endswith("/commit"):
-        told = f"How long to wait until the cluster has nothing left to do, such as 30s; at most {WAIT_SECONDS_MAX:g}s"
-        yield {"name": "wait", "in": "query", "description": told, "schema": _TEXT}
-        told = "The ETag of the effects. If the effects would be different now, the request is refused (412)"
-        yield {"name": "If-Match", "in": "header", "description": told, "schema": _TEXT}
+    if endpoint.is_action:
+        help_text = "Change nothing, and only answer with the effects"
+        yield {
+            "name": "dry_run",
+            "in": "query",
+            "description": help_text,
+            "schema": {"type": "boolean", "default": False},
+        }
+        help_text = "If a request is sent again with the same key, it is done only once"
+        yield {"name": "Idempotency-Key", "in": "header", "description": help_text, "schema": _TEXT}
+    if endpoint.is_action or endpoint.path.endswith("/commit"):
+        help_text = (
+            f"How long to wait until the cluster has nothing left to do, such as 30s; at most {WAIT_SECONDS_MAX:g}s"
+        )
+        yield {"name": "wait", "in": "query", "description": help_text, "schema": _TEXT}
+        help_text = "The ETag of the effects. If the effects would be different now, the request is refused (412)"
+        yield {"name": "If-Match", "in": "header", "description": help_text, "schema": _TEXT}
 
 
 _TEXT = {"type": "string"}
 
 
-def _body(row: Endpoint, whole: Schema) -> Schema:
+def _body_schema(endpoint: Endpoint, action_schema: Schema) -> Schema:
     """Return the schema of the request body: the action's fields except those in the URL path."""
-    names = fields_of(row.takes, row.of)
-    found: Schema = {
+    names = body_fields(endpoint.request_type, endpoint.path_field)
+    schema: Schema = {
         "type": "object",
-        "properties": {name: whole["properties"][name] for name in names},
+        "properties": {name: action_schema["properties"][name] for name in names},
         "additionalProperties": False,
     }
     required = [
-        name for name in whole.get("required", ()) if name in names and name != "confirm"
+        name for name in action_schema.get("required", ()) if name in names and name != "confirm"
     ]  # A dry run needs no confirmation.
-    return found | ({"required": required} if required else {})
+    return schema | ({"required": required} if required else {})
 
 
-def _answer(row: Endpoint, schemas: dict[str, Schema]) -> Schema:
-    if row.gives is None and row.status == 204:
+def _success_response(endpoint: Endpoint, schemas: dict[str, Schema]) -> Schema:
+    if endpoint.response_type is None and endpoint.status == 204:
         return {"description": "Done"}
-    content: Schema = {} if row.media == JSON else {row.media: {"schema": _TEXT}}
-    if row.gives is not None:
-        schema = schemas[_name_of(row)]
+    content: Schema = {} if endpoint.media == JSON else {endpoint.media: {"schema": _TEXT}}
+    if endpoint.response_type is not None:
+        schema = schemas[_name_of(endpoint)]
         content[JSON] = {
-            "schema": {"anyOf": [schema, schemas["GET /changes/{change}/effects"]]} if row.is_act else schema
+            "schema": {"anyOf": [schema, schemas["GET /changes/{change}/effects"]]} if endpoint.is_action else schema
         }
     return {"description": "The answer", "headers": {"ETag": {"schema": _TEXT}}, "content": content}
 
 
-def _problem(schemas: dict[str, Schema]) -> Schema:
+def _error_response(schemas: dict[str, Schema]) -> Schema:
     return {
         "description": "It was refused, and changed nothing",
         "content": {"application/problem+json": {"schema": schemas["Problem"]}},

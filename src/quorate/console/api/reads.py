@@ -15,63 +15,65 @@ from lxml import etree
 from starlette.requests import Request
 from starlette.responses import StreamingResponse
 
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 
 from ..cluster import Cluster, Refused
-from ..reading.incidents import within
+from ..reading.incidents import with_descendants
 from ..values import Arbiter, Fencing, Incident, Link, Node, Question, Resource, Status, TimeLine, Why
-from .row import ApiCall, Endpoint, Given, Handler
+from .row import ApiCall, ApiResult, Endpoint, Handler
 
 T = TypeVar("T")
 XML = "application/xml"
 
 
-def _part(choose: Callable[[Status, ApiCall], object]) -> Handler:
+def _status_handler(choose: Callable[[Status, ApiCall], object]) -> Handler:
     """Return a handler that responds with the part of the status that `choose` selects."""
 
-    async def handler(call: ApiCall) -> Given:
-        status = await call.cluster.status(call.visitor)
-        return Given(value=choose(status, call), etag=status.etag)
+    async def handler(call: ApiCall) -> ApiResult:
+        status = await call.cluster.status(call.principal)
+        return ApiResult(value=choose(status, call), etag=status.etag)
 
     return handler
 
 
-def _named(found: Iterable[T], name_of: Callable[[T], str], name: str, what: str) -> T:
-    for each in found:
-        if name_of(each) == name:
-            return each
-    raise Refused(404, "nosuch", f"There is no {what} {name}", rc=105)
+def _find_by_name(items: Iterable[T], name_of: Callable[[T], str], name: str, kind: str) -> T:
+    for item in items:
+        if name_of(item) == name:
+            return item
+    raise Refused(404, "nosuch", f"There is no {kind} {name}", rc=105)
 
 
 def _node(status: Status, call: ApiCall) -> Node:
-    name = as_known(call.name("node"), (each.name for each in status.nodes))
-    return _named(status.nodes, lambda each: each.name, name, "node")
+    name = canonical_name(call.path_parameter("node"), (node.name for node in status.nodes))
+    return _find_by_name(status.nodes, lambda node: node.name, name, "node")
 
 
 def _resource(status: Status, call: ApiCall) -> Resource:
-    return _named(within(status.resources), lambda each: each.id, call.name("resource"), "resource")
+    return _find_by_name(
+        with_descendants(status.resources), lambda resource: resource.id, call.path_parameter("resource"), "resource"
+    )
 
 
-async def _why(call: ApiCall) -> Given:
-    return Given(value=await call.cluster.why(call.visitor, call.name("resource")))
+async def _on_get_why(call: ApiCall) -> ApiResult:
+    return ApiResult(value=await call.cluster.why(call.principal, call.path_parameter("resource")))
 
 
-async def _fencing(call: ApiCall) -> Given:
-    return Given(value=await call.cluster.fencing(call.visitor))
+async def _on_get_fencing(call: ApiCall) -> ApiResult:
+    return ApiResult(value=await call.cluster.fencing(call.principal))
 
 
-async def _incident(call: ApiCall) -> Given:
-    return Given(value=await call.cluster.incident(call.visitor, call.name("incident")))
+async def _on_get_incident(call: ApiCall) -> ApiResult:
+    return ApiResult(value=await call.cluster.incident(call.principal, call.path_parameter("incident")))
 
 
-async def _configuration(call: ApiCall) -> Given:
+async def _on_get_configuration(call: ApiCall) -> ApiResult:
     """Return the configuration as XML, or as JSON if the client accepts only that."""
-    xml = await call.cluster.configuration(call.visitor)
+    xml = await call.cluster.configuration(call.principal)
     accepted = call.request.headers.get("accept", "")
     if "json" not in accepted or "xml" in accepted:
-        return Given(value=xml)
+        return ApiResult(value=xml)
     # Converting a large CIB is slow.
-    return Given(value=await asyncio.to_thread(lambda: _plain(etree.fromstring(xml))))
+    return ApiResult(value=await asyncio.to_thread(lambda: _to_xml_element(etree.fromstring(xml))))
 
 
 class XmlElement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -82,10 +84,12 @@ class XmlElement(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     children: tuple[XmlElement, ...] = ()
 
 
-def _plain(element: etree._Element) -> XmlElement:
+def _to_xml_element(element: etree._Element) -> XmlElement:
     attributes = {str(key): str(value) for key, value in element.attrib.items()}
     return XmlElement(
-        name=str(element.tag), attributes=attributes, children=tuple(map(_plain, element.iterchildren(etree.Element)))
+        name=str(element.tag),
+        attributes=attributes,
+        children=tuple(map(_to_xml_element, element.iterchildren(etree.Element))),
     )
 
 
@@ -94,83 +98,89 @@ ROWS = (
         method="GET",
         path="/status",
         summary="Everything about the cluster, as it was at one moment",
-        gives=Status,
-        handler=_part(lambda status, _: status),
+        response_type=Status,
+        handler=_status_handler(lambda status, _: status),
     ),
     Endpoint(
         method="GET",
         path="/nodes",
         summary="The nodes",
-        gives=tuple[Node, ...],
-        handler=_part(lambda status, _: status.nodes),
+        response_type=tuple[Node, ...],
+        handler=_status_handler(lambda status, _: status.nodes),
     ),
-    Endpoint(method="GET", path="/nodes/{node}", summary="One node", gives=Node, handler=_part(_node)),
+    Endpoint(
+        method="GET", path="/nodes/{node}", summary="One node", response_type=Node, handler=_status_handler(_node)
+    ),
     Endpoint(
         method="GET",
         path="/resources",
         summary="The resources, each with the resources inside it",
-        gives=tuple[Resource, ...],
-        handler=_part(lambda status, _: status.resources),
+        response_type=tuple[Resource, ...],
+        handler=_status_handler(lambda status, _: status.resources),
     ),
     Endpoint(
-        method="GET", path="/resources/{resource}", summary="One resource", gives=Resource, handler=_part(_resource)
+        method="GET",
+        path="/resources/{resource}",
+        summary="One resource",
+        response_type=Resource,
+        handler=_status_handler(_resource),
     ),
     Endpoint(
         method="GET",
         path="/resources/{resource}/why",
         summary="Why a resource runs where it does, and what would move it",
-        gives=Why,
-        handler=_why,
+        response_type=Why,
+        handler=_on_get_why,
     ),
     Endpoint(
         method="GET",
         path="/links",
         summary="The heartbeat links of the node that answers",
-        gives=tuple[Link, ...],
-        handler=_part(lambda status, _: status.links),
+        response_type=tuple[Link, ...],
+        handler=_status_handler(lambda status, _: status.links),
     ),
     Endpoint(
         method="GET",
         path="/arbiters",
         summary="The arbiters and their last answers",
-        gives=tuple[Arbiter, ...],
-        handler=_part(lambda status, _: status.arbiters),
+        response_type=tuple[Arbiter, ...],
+        handler=_status_handler(lambda status, _: status.arbiters),
     ),
     Endpoint(
         method="GET",
         path="/fencing",
         summary="The history of fencing, the newest first",
-        gives=tuple[Fencing, ...],
-        handler=_fencing,
+        response_type=tuple[Fencing, ...],
+        handler=_on_get_fencing,
     ),
     Endpoint(
         method="GET",
         path="/questions",
         summary="Questions that only a person can answer",
-        gives=tuple[Question, ...],
-        handler=_part(lambda status, _: status.questions),
+        response_type=tuple[Question, ...],
+        handler=_status_handler(lambda status, _: status.questions),
     ),
     Endpoint(
         method="GET",
         path="/incidents",
         summary="What went wrong in the last days, the newest first",
-        gives=tuple[Incident, ...],
-        handler=_part(lambda status, _: status.incidents),
+        response_type=tuple[Incident, ...],
+        handler=_status_handler(lambda status, _: status.incidents),
     ),
     Endpoint(
         method="GET",
         path="/incidents/{incident}",
         summary="One incident as a time line",
-        gives=TimeLine,
-        handler=_incident,
+        response_type=TimeLine,
+        handler=_on_get_incident,
     ),
     Endpoint(
         method="GET",
         path="/configuration",
         summary="The CIB without the values of secrets, as XML or JSON",
-        handler=_configuration,
+        handler=_on_get_configuration,
         media=XML,
-        gives=XmlElement,
+        response_type=XmlElement,
     ),
 )
 
@@ -179,37 +189,37 @@ ROWS = (
 # cannot miss a change.
 
 
-ALIVE_SECONDS = 15.0  # Proxies close idle connections.
+KEEPALIVE_SECONDS = 15.0  # Proxies close idle connections.
 RETRY_MS = 1_000
 
 
 async def events(cluster: Cluster, request: Request) -> StreamingResponse:
     """Return the event stream for the requesting user. A refusal is raised before the stream begins."""
-    found = cluster.events(request.state.visitor)
-    first = await anext(found)
+    etags = cluster.events(request.state.visitor)
+    first = await anext(etags)
     headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-    return StreamingResponse(_lines(first, found), headers=headers, media_type="text/event-stream")
+    return StreamingResponse(_event_stream(first, etags), headers=headers, media_type="text/event-stream")
 
 
-async def _lines(first: str, found: AsyncIterator[str]) -> AsyncIterator[bytes]:
-    yield f"retry: {RETRY_MS}\n\n".encode() + _event(first)
-    async with aclosing(found):  # type: ignore[type-var]  # an asynchronous generator
-        following = asyncio.ensure_future(anext(found))
+async def _event_stream(first: str, etags: AsyncIterator[str]) -> AsyncIterator[bytes]:
+    yield f"retry: {RETRY_MS}\n\n".encode() + _format_event(first)
+    async with aclosing(etags):  # type: ignore[type-var]  # an asynchronous generator
+        next_etag = asyncio.ensure_future(anext(etags))
         try:
             while True:
-                done, _ = await asyncio.wait([following], timeout=ALIVE_SECONDS)
+                done, _ = await asyncio.wait([next_etag], timeout=KEEPALIVE_SECONDS)
                 if not done:
                     yield b":\n\n"
                     continue
                 try:
-                    yield _event(following.result())
+                    yield _format_event(next_etag.result())
                 except (StopAsyncIteration, Refused):  # The user may no longer see the cluster.
                     return
-                following = asyncio.ensure_future(anext(found))
+                next_etag = asyncio.ensure_future(anext(etags))
         finally:
-            following.cancel()
-            await asyncio.wait([following])
+            next_etag.cancel()
+            await asyncio.wait([next_etag])
 
 
-def _event(etag: str) -> bytes:
+def _format_event(etag: str) -> bytes:
     return b"event: changed\ndata: " + msgspec.json.encode({"etag": etag}) + b"\n\n"

@@ -20,32 +20,36 @@ SCOPES = ("read", "operate", "configure")
 _HEAD = ("Route", "What it does", *SCOPES)
 
 
-def is_open(row: Endpoint, scope: str) -> bool:
-    return SCOPES.index(scope) >= SCOPES.index(row.scope)
+def is_allowed(endpoint: Endpoint, scope: str) -> bool:
+    return SCOPES.index(scope) >= SCOPES.index(endpoint.scope)
 
 
-def table() -> str:
+def format_table() -> str:
     lines = [_HEAD, ("---",) * len(_HEAD)]
-    for row in ROWS:
+    for endpoint in ROWS:
         lines.append(
-            (f"`{row.method} {row.path}`", row.summary, *("yes" if is_open(row, scope) else "no" for scope in SCOPES))
+            (
+                f"`{endpoint.method} {endpoint.path}`",
+                endpoint.summary,
+                *("yes" if is_allowed(endpoint, scope) else "no" for scope in SCOPES),
+            )
         )
     lines.append(("`GET /events`", "A stream of events, one after each change", *("yes",) * len(SCOPES)))
     return "".join(f"| {' | '.join(line)} |\n" for line in lines)
 
 
-def page(text: str) -> str:
+def updated_page(text: str) -> str:
     """Return the text of the documentation page with its route table regenerated."""
     before, _, rest = text.partition(BEGIN)
     _, _, after = rest.partition(END)
-    return f"{before}{BEGIN}{table()}{END}{after}"
+    return f"{before}{BEGIN}{format_table()}{END}{after}"
 
 
-def document() -> bytes:
+def openapi_json() -> bytes:
     return msgspec.json.format(msgspec.json.encode(description(ROWS)), indent=1) + b"\n"
 
 
 if __name__ == "__main__":
-    Path(sys.argv[1]).write_bytes(document())
+    Path(sys.argv[1]).write_bytes(openapi_json())
     path = Path(sys.argv[2])
-    path.write_text(page(path.read_text(encoding="utf-8")), encoding="utf-8")
+    path.write_text(updated_page(path.read_text(encoding="utf-8")), encoding="utf-8")

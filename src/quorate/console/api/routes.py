@@ -15,22 +15,24 @@ from ..reading.status import digest
 from . import acts, reads
 from .openapi import description
 from .reads import events
-from .row import ROOT, ApiCall, Endpoint, Given, tags_of
+from .row import ROOT, ApiCall, ApiResult, Endpoint, parse_etags
 
 ROWS = (*reads.ROWS, *acts.ROWS)
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
-    found: list[BaseRoute] = [Route(ROOT + row.path, _endpoint(cluster, row), methods=[row.method]) for row in ROWS]
+    table_routes: list[BaseRoute] = [
+        Route(ROOT + row.path, _endpoint(cluster, row), methods=[row.method]) for row in ROWS
+    ]
     return [
-        *found,
+        *table_routes,
         Route(f"{ROOT}/events", partial(events, cluster), methods=["GET"]),
-        Route(f"{ROOT}/openapi.json", _described, methods=["GET"]),
+        Route(f"{ROOT}/openapi.json", _on_get_openapi, methods=["GET"]),
     ]
 
 
-async def _described(request: Request) -> Response:
-    return _response(request, Given(value=_description()))
+async def _on_get_openapi(request: Request) -> Response:
+    return _response(request, ApiResult(value=_description()))
 
 
 @cache
@@ -40,19 +42,19 @@ def _description() -> dict[str, object]:
 
 def _endpoint(cluster: Cluster, row: Endpoint) -> Callable[[Request], Awaitable[Response]]:
     async def endpoint(request: Request) -> Response:
-        call = ApiCall(cluster=cluster, visitor=request.state.visitor, request=request)
+        call = ApiCall(cluster=cluster, principal=request.state.visitor, request=request)
         return _response(request, await row.handler(call))
 
     return endpoint
 
 
-def _response(request: Request, given: Given) -> Response:
-    is_xml = isinstance(given.value, bytes)
-    etag = f'"{given.etag or digest(given.value)}"'
-    headers = {"ETag": etag, "Vary": "Accept"} | ({"Location": given.location} if given.location else {})
-    if request.method in ("GET", "HEAD") and etag in tags_of(request.headers.get("if-none-match", "")):
+def _response(request: Request, result: ApiResult) -> Response:
+    is_xml = isinstance(result.value, bytes)
+    etag = f'"{result.etag or digest(result.value)}"'
+    headers = {"ETag": etag, "Vary": "Accept"} | ({"Location": result.location} if result.location else {})
+    if request.method in ("GET", "HEAD") and etag in parse_etags(request.headers.get("if-none-match", "")):
         return Response(status_code=304, headers=headers)
-    if given.value is None:
+    if result.value is None:
         return Response(status_code=204)
-    body = given.value if isinstance(given.value, bytes) else msgspec.json.encode(given.value)
-    return Response(body, given.status, headers, reads.XML if is_xml else "application/json")
+    body = result.value if isinstance(result.value, bytes) else msgspec.json.encode(result.value)
+    return Response(body, result.status, headers, reads.XML if is_xml else "application/json")

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 from starlette.requests import Request
 
-from ..cluster import Cluster, Scope, Visitor
+from ..cluster import Cluster, Principal, Scope
 
 ROOT = "/api/v1"
 
@@ -17,15 +17,15 @@ class ApiCall(msgspec.Struct, frozen=True, kw_only=True):
     """The argument of a handler: the HTTP request, the authenticated user and the cluster."""
 
     cluster: Cluster
-    visitor: Visitor
+    principal: Principal
     request: Request
 
-    def name(self, of: str) -> str:
+    def path_parameter(self, name: str) -> str:
         """Return the value of a parameter in the URL path."""
-        return str(self.request.path_params[of])
+        return str(self.request.path_params[name])
 
 
-class Given(msgspec.Struct, frozen=True, kw_only=True):
+class ApiResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a handler."""
 
     value: object
@@ -34,7 +34,7 @@ class Given(msgspec.Struct, frozen=True, kw_only=True):
     location: str = ""
 
 
-Handler = Callable[[ApiCall], Awaitable[Given]]
+Handler = Callable[[ApiCall], Awaitable[ApiResult]]
 
 
 class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,15 +44,15 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     path: str
     summary: str
     handler: Handler
-    gives: Any = None  # The type of the JSON response. None means no body, or only one of type `media`.
-    takes: Any = None  # The type of the request body, which omits the field `path_field`.
-    of: str = ""  # The action's field that is taken from the URL path.
+    response_type: Any = None  # The type of the JSON response. None means no body, or only one of type `media`.
+    request_type: Any = None  # The type of the request body, which omits the field `path_field`.
+    path_field: str = ""  # The action's field that is taken from the URL path.
     scope: Scope = "read"  # The scope that a token needs.
-    is_act: bool = False  # Whether it accepts `dry_run`, `wait`, `If-Match` and `Idempotency-Key`.
+    is_action: bool = False  # Whether it accepts `dry_run`, `wait`, `If-Match` and `Idempotency-Key`.
     media: str = "application/json"
     status: int = 200
 
 
-def tags_of(header: str) -> list[str]:
+def parse_etags(header: str) -> list[str]:
     """Return the ETags in a conditional header. Weak and strong ETags are treated alike."""
     return [tag.strip().removeprefix("W/") for tag in header.split(",")]

@@ -15,28 +15,52 @@ import msgspec
 
 from quorate.host import clock
 from quorate.model.messages import protocol
-from quorate.model.node_names import same
+from quorate.model.node_names import is_same_name
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
-from quorate.model.words import said_by
+from quorate.model.words import error_message
 from quorate.tools.client import request_id
 from quorate.tools.failure import CommandFailed
 
-from ..actions.changes import Changes, StagedChange, StagedStore, applied, as_value, epoch_of, fresh, staged
-from ..actions.changes import effects as effects_of
-from ..actions.plan import ActPlan, Setting, plan
+from ..actions.changes import (
+    StagedChange,
+    StagedChanges,
+    StagedStore,
+    change_value,
+    cib_with_change,
+    epoch_of,
+    new_change_value,
+    stage_configuration,
+)
+from ..actions.changes import staged_effects as effects_of
+from ..actions.plan import ActionPlan, PlanContext, plan_action
 from ..actions.trial import command_of
-from ..cluster import ANSWERS_BY_LINK, Refused, Visitor
+from ..cluster import ANSWERS_BY_LINK, Principal, Refused
 from ..proving.task import Task
 from ..reading.incidents import incident_of
-from ..reading.look import document
+from ..reading.look import parse_cib
 from ..reading.status import digest
-from ..reading.texts import effect
-from ..values import Act, Answer, Change, Done, Effects, Proof
-from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused, refused_with
-from .visible_status import StatusViewer, VisibleStatus, local_now, only_its_incident, person, require, seconds
-from .workers import Bench, Proofs, Workers
+from ..reading.texts import effect_text
+from ..values import Answer, Change, ConsoleAction, Done, Effects, Proof
+from .connection import (
+    CLIENT,
+    CONSOLE_USER,
+    ManagerConnection,
+    ManagerUnavailable,
+    refusal_for_answer,
+    refusal_for_code,
+)
+from .visible_status import (
+    StatusViewer,
+    VisibleStatus,
+    incident_only_error,
+    local_now,
+    monotonic_seconds,
+    queue_key_of,
+    require_scope,
+)
+from .workers import Proofs, Workers, WorkQueue
 
 # Each planned request is executed by the manager at most once. Its id is derived from the user and the idempotency key.
 # If the reply is lost, the manager is asked for the outcome, and the request is sent again only if the manager does not
@@ -55,29 +79,31 @@ class Submitter:
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
 
-    async def patch(self, id: str, patch: bytes, words: str, who: VisibleStatus) -> None:
+    async def patch(self, id: str, patch: bytes, command_line: str, view: VisibleStatus) -> None:
         """Apply a patch to the configuration atomically. Raises Refused."""
         await self.send(
-            id, protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=words[:COMMAND_MAX]), who
+            id,
+            protocol.CibChange(serial=0, request=id, kind="patch", xml=patch, command=command_line[:COMMAND_MAX]),
+            view,
         )
 
-    async def send(self, id: str, request: protocol.Request, who: VisibleStatus) -> None:
-        request = msgspec.structs.replace(request, request=id, user=who.user, groups=who.groups, client=CLIENT)
+    async def send(self, id: str, request: protocol.Request, view: VisibleStatus) -> None:
+        request = msgspec.structs.replace(request, request=id, user=view.user, groups=view.groups, client=CLIENT)
         seconds = FENCING_SECONDS if isinstance(request, protocol.FenceAsked) else CHANGE_SECONDS
         deadline = asyncio.get_running_loop().time() + LOST_SECONDS
         while True:
             try:
-                answer = await self._connection.ask(request, seconds, who.proof)
+                answer = await self._connection.ask(request, seconds, view.proof)
                 break
-            except ManagerSilent as silence:
-                if await self.fate(id, who.proof, deadline):
+            except ManagerUnavailable as error:
+                if await self.was_executed(id, view.proof, deadline):
                     return
                 if asyncio.get_running_loop().time() > deadline:
-                    raise _unknown(silence) from None
+                    raise _outcome_unknown_error(error) from None
         if not isinstance(answer, protocol.Reply) or answer.rc:
-            raise refused(answer)
+            raise refusal_for_answer(answer)
 
-    async def fate(self, id: str, proof: str, deadline: float = 0.0) -> bool:
+    async def was_executed(self, id: str, proof: str, deadline: float = 0.0) -> bool:
         """Ask the manager whether it has executed the request with this id.
 
         Raises Refused if the request was refused, or if the manager does not answer by `deadline`.
@@ -85,32 +111,32 @@ class Submitter:
         while True:
             try:
                 answer = await self._connection.ask(
-                    protocol.Fate(serial=0, request=id, user=OWN, client=CLIENT), CHANGE_SECONDS, proof
+                    protocol.Fate(serial=0, request=id, user=CONSOLE_USER, client=CLIENT), CHANGE_SECONDS, proof
                 )
-            except ManagerSilent as silence:
+            except ManagerUnavailable as error:
                 if asyncio.get_running_loop().time() > deadline:
-                    raise _unknown(silence) from None
+                    raise _outcome_unknown_error(error) from None
                 await asyncio.sleep(0.2)
                 continue
-            found: dict[str, Any] = (
+            outcome: dict[str, Any] = (
                 answer.data if isinstance(answer, protocol.Reply) and isinstance(answer.data, dict) else {}
             )
-            if found.get("known") and found.get("rc"):
-                raise refused_with(int(found["rc"]), str(found.get("message", "")))
-            return bool(found.get("known"))
+            if outcome.get("known") and outcome.get("rc"):
+                raise refusal_for_code(int(outcome["rc"]), str(outcome.get("message", "")))
+            return bool(outcome.get("known"))
 
-    async def idle(self, wait_s: float, proof: str) -> bool:
+    async def wait_idle(self, wait_s: float, proof: str) -> bool:
         """Wait up to `wait_s` seconds for the cluster to become idle, and return whether it did."""
         try:
-            wait = protocol.WaitIdle(serial=0, timeout_ms=int(wait_s * 1000), user=OWN, client=CLIENT)
+            wait = protocol.WaitIdle(serial=0, timeout_ms=int(wait_s * 1000), user=CONSOLE_USER, client=CLIENT)
             answer = await self._connection.ask(wait, wait_s + 5, proof)
-        except ManagerSilent:
+        except ManagerUnavailable:
             return False  # The action has been executed regardless.
         return isinstance(answer, protocol.Reply) and answer.rc == 0
 
 
-def _unknown(silence: ManagerSilent) -> Refused:
-    why = say("reasons.not-known", why=said_by(silence))
+def _outcome_unknown_error(error: ManagerUnavailable) -> Refused:
+    why = say("reasons.not-known", why=error_message(error))
     return Refused(504, "indeterminate", why, remedy=say("reasons.same-key"), rc=ExitCode.INDETERMINATE)
 
 
@@ -118,12 +144,12 @@ T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
 KEYS_MAX = 1_000
 WAIT_SECONDS_MAX = 300.0
-OVERTAKEN = 412
+PRECONDITION_FAILED = 412
 # How often an action is tried if the configuration changes concurrently but its effects stay the same.
 ATTEMPTS = 4
 
 
-class Acts:
+class ActionService:
     """Previews and executes actions, staged changes and proofs (fault simulations) on behalf of console users."""
 
     def __init__(
@@ -138,224 +164,244 @@ class Acts:
         self._submitter = submitter
         self._workers = workers
         self._settings = settings
-        self._changes = Changes(store)
+        self._changes = StagedChanges(store)
         self._proofs = Proofs(clock.wall)
         # Request id -> (what it is about, the task that executes it).
-        self._asked: dict[str, tuple[str, asyncio.Task[Done]]] = {}
+        self._requests: dict[str, tuple[str, asyncio.Task[Done]]] = {}
 
     async def close(self) -> None:
         await self._proofs.close()
 
-    async def effects(self, who: Visitor, act: Act) -> Effects:
-        _may_act(who, act)
-        setting = self._setting(await self._sight(who))
-        return (await self._worked_out(who, self._bench(act), plan, setting, act)).effects
+    async def effects(self, principal: Principal, action: ConsoleAction) -> Effects:
+        _require_permission(principal, action)
+        context = self._plan_context(await self._fresh_view(principal))
+        return (await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)).effects
 
-    async def do(self, who: Visitor, act: Act, *, etag: str, request: str, wait_s: float) -> Done:
+    async def do(self, principal: Principal, action: ConsoleAction, *, etag: str, request: str, wait_s: float) -> Done:
         """Execute an action. Once started, it runs to completion even if the caller disconnects."""
-        _may_act(who, act)
-        id = digest((who.user, who.incident, request or request_id()))
-        return await self._once(
-            id, digest(repr(act)), lambda: self._do(who, act, etag, id, is_again=bool(request)), wait_s, who
+        _require_permission(principal, action)
+        id = digest((principal.user, principal.incident, request or request_id()))
+        return await self._run_once(
+            id,
+            digest(repr(action)),
+            lambda: self._execute(principal, action, etag, id, may_be_retry=bool(request)),
+            wait_s,
+            principal,
         )
 
-    async def _do(self, who: Visitor, act: Act, etag: str, id: str, *, is_again: bool) -> None:
-        sight = await self._sight(who)  # If the manager is down, this reports it as such.
-        if is_again and await self._is_done(id, who.proof):
+    async def _execute(
+        self, principal: Principal, action: ConsoleAction, etag: str, id: str, *, may_be_retry: bool
+    ) -> None:
+        view = await self._fresh_view(principal)  # If the manager is down, this reports it as such.
+        if may_be_retry and await self._is_done(id, principal.proof):
             return
-        for attempt in _attempts(id):
-            setting = self._setting(sight)
-            found = await self._worked_out(who, self._bench(act), plan, setting, act)
-            if found.confirm and not same(getattr(act, "confirm", ""), found.confirm):
-                raise refused_with(107, say("reasons.type-name", node=found.confirm))
+        for attempt in _attempt_ids(id):
+            context = self._plan_context(view)
+            action_plan = await self._run_in_worker(principal, self._queue_for(action), plan_action, context, action)
+            if action_plan.confirm and not is_same_name(getattr(action, "confirm", ""), action_plan.confirm):
+                raise refusal_for_code(107, say("reasons.type-name", node=action_plan.confirm))
             if not (
-                is_again and any(fence.id == id for fence in sight.whole.fences)
+                may_be_retry and any(fence.id == id for fence in view.whole.fences)
             ):  # If this fencing has already begun, the manager reports its outcome.
-                _compare(etag, found.effects)
+                _check_etag(etag, action_plan.effects)
             try:
-                return await self._carry_out(
-                    found, sight, attempt, by=f"the link of {who.incident}" if who.incident else ""
+                return await self._submit_plan(
+                    action_plan, view, attempt, by=f"the link of {principal.incident}" if principal.incident else ""
                 )
-            except Refused as refused:
-                if refused.status != OVERTAKEN or attempt == _attempts(id)[-1]:
+            except Refused as refusal:
+                if refusal.status != PRECONDITION_FAILED or attempt == _attempt_ids(id)[-1]:
                     raise
-            sight = await self._sight(who)
+            view = await self._fresh_view(principal)
 
     async def _is_done(self, id: str, proof: str) -> bool:
         """Return whether any attempt of this request was executed. Raises Refused."""
-        for attempt in _attempts(id):
+        for attempt in _attempt_ids(id):
             try:
-                return await self._submitter.fate(attempt, proof)
-            except Refused as refused:
-                if refused.status != OVERTAKEN:
+                return await self._submitter.was_executed(attempt, proof)
+            except Refused as refusal:
+                if refusal.status != PRECONDITION_FAILED:
                     raise
         return False
 
-    async def _carry_out(self, found: ActPlan, sight: VisibleStatus, id: str, by: str) -> None:
+    async def _submit_plan(self, action_plan: ActionPlan, view: VisibleStatus, id: str, by: str) -> None:
         """Send the requests of a plan. The last one gets `id` itself, so if the manager knows that id, the whole plan
         was executed.
         """
-        left = len(found.beside)
-        if found.patch:
-            await self._submitter.patch(f"{id}-{left}" if left else id, found.patch, found.words, sight)
-        for each in found.beside:
-            left -= 1
-            own = f"{id}-{left}" if left else id
-            if isinstance(each, protocol.TakeoverAsked) and by:
-                each = msgspec.structs.replace(each, by=by)
-            await self._submitter.send(own, each, sight)
+        remaining = len(action_plan.extra_requests)
+        if action_plan.patch:
+            await self._submitter.patch(
+                f"{id}-{remaining}" if remaining else id, action_plan.patch, action_plan.command_line, view
+            )
+        for request in action_plan.extra_requests:
+            remaining -= 1
+            step_id = f"{id}-{remaining}" if remaining else id
+            if isinstance(request, protocol.TakeoverAsked) and by:
+                request = msgspec.structs.replace(request, by=by)
+            await self._submitter.send(step_id, request, view)
 
-    async def _once(self, id: str, subject: str, work: Work, wait_s: float, who: Visitor) -> Done:
+    async def _run_once(self, id: str, subject: str, work: Work, wait_s: float, principal: Principal) -> Done:
         """Run `work` unless it has already been started under this id, and return its result. Optionally wait for the
         cluster to be idle.
         """
-        known = self._asked.get(id)
-        if known is not None and known[0] != subject:
+        entry = self._requests.get(id)
+        if entry is not None and entry[0] != subject:
             raise Refused(
                 422,
                 "key-used",
                 "This Idempotency-Key was used for something else already: take a new one for each act",
                 rc=64,
             )
-        if known is None:
-            while len(self._asked) >= KEYS_MAX:
-                del self._asked[next(iter(self._asked))]
-            known = self._asked[id] = (subject, asyncio.create_task(self._worked(id, work, who)))
-        done = await asyncio.shield(known[1])
+        if entry is None:
+            while len(self._requests) >= KEYS_MAX:
+                del self._requests[next(iter(self._requests))]
+            entry = self._requests[id] = (subject, asyncio.create_task(self._run_work(id, work, principal)))
+        done = await asyncio.shield(entry[1])
         if not wait_s:
             return done
-        is_idle = await self._submitter.idle(min(wait_s, WAIT_SECONDS_MAX), who.proof)
-        text = effect("ok", "done-idle") if is_idle else effect("notice", "done-busy")
+        is_idle = await self._submitter.wait_idle(min(wait_s, WAIT_SECONDS_MAX), principal.proof)
+        text = effect_text("ok", "done-idle") if is_idle else effect_text("notice", "done-busy")
         return msgspec.structs.replace(done, is_idle=is_idle, text=text)
 
-    async def _worked(self, id: str, work: Work, who: Visitor) -> Done:
+    async def _run_work(self, id: str, work: Work, principal: Principal) -> Done:
         try:
             await work()
         except BaseException:
-            self._asked.pop(id, None)  # The next request with this key tries again.
+            self._requests.pop(id, None)  # The next request with this key tries again.
             raise
-        version = document((await self._sight(who)).whole).version
+        version = parse_cib((await self._fresh_view(principal)).whole).version
         return Done(
             request=id,
-            text=effect("ok", "done"),
+            text=effect_text("ok", "done"),
             version=f"{version.admin_epoch}.{version.epoch}.{version.num_updates}",
         )
 
-    async def stage(self, who: Visitor, configuration: bytes) -> Change:
-        require(who, "configure")
-        setting = self._setting(await self._sight(who))
-        change = await self._worked_out(who, self._workers.documents, staged, setting, configuration)
-        self._changes.keep(change)
-        return fresh(change)
+    async def stage(self, principal: Principal, configuration: bytes) -> Change:
+        require_scope(principal, "configure")
+        context = self._plan_context(await self._fresh_view(principal))
+        change = await self._run_in_worker(
+            principal, self._workers.documents, stage_configuration, context, configuration
+        )
+        self._changes.add(change)
+        return new_change_value(change)
 
-    async def change(self, who: Visitor, name: str) -> Change:
-        require(who, "configure")
-        setting = self._setting(await self._sight(who))
-        return await self._worked_out(who, self._workers.documents, as_value, self._found(setting, name), setting)
+    async def change(self, principal: Principal, name: str) -> Change:
+        require_scope(principal, "configure")
+        context = self._plan_context(await self._fresh_view(principal))
+        return await self._run_in_worker(
+            principal, self._workers.documents, change_value, self._find_change(context, name), context
+        )
 
-    def _found(self, setting: Setting, name: str) -> StagedChange:
+    def _find_change(self, context: PlanContext, name: str) -> StagedChange:
         """Return the staged change with this id. Raises Refused."""
         try:
-            return self._changes.find(setting, name)
+            return self._changes.find(context, name)
         except CommandFailed as failure:
-            raise refused_with(failure.code, said_by(failure)) from None
+            raise refusal_for_code(failure.code, error_message(failure)) from None
 
-    async def commit(self, who: Visitor, name: str, *, etag: str, wait_s: float) -> Done:
-        require(who, "configure")
+    async def commit(self, principal: Principal, name: str, *, etag: str, wait_s: float) -> Done:
+        require_scope(principal, "configure")
 
         id = digest(("change", name))
 
         async def work() -> None:
-            sight = await self._sight(who)
-            setting = self._setting(sight)
-            found = self._found(setting, name)
-            if not await self._submitter.fate(id, who.proof):
+            view = await self._fresh_view(principal)
+            context = self._plan_context(view)
+            change = self._find_change(context, name)
+            if not await self._submitter.was_executed(id, principal.proof):
                 if etag:
-                    _compare(etag, await self._worked_out(who, self._workers.documents, effects_of, found, setting))
-                await self._submitter.patch(id, found.patch, f"staged change {name}", sight)
+                    _check_etag(
+                        etag, await self._run_in_worker(principal, self._workers.documents, effects_of, change, context)
+                    )
+                await self._submitter.patch(id, change.patch, f"staged change {name}", view)
             self._changes.drop(name)
 
-        return await self._once(id, name, work, wait_s, who)
+        return await self._run_once(id, name, work, wait_s, principal)
 
-    async def drop(self, who: Visitor, name: str) -> None:
-        require(who, "configure")
-        setting = self._setting(await self._sight(who))
-        self._found(setting, name)
+    async def drop(self, principal: Principal, name: str) -> None:
+        require_scope(principal, "configure")
+        context = self._plan_context(await self._fresh_view(principal))
+        self._find_change(context, name)
         self._changes.drop(name)
 
-    async def proofs(self, who: Visitor) -> tuple[Proof, ...]:
+    async def proofs(self, principal: Principal) -> tuple[Proof, ...]:
         """Return the known proofs. A proof of a staged change is included only if the user may see that change."""
-        require(who, "read")
-        setting = await self._seeing_all(who)
-        epoch = _epoch(setting)
+        require_scope(principal, "read")
+        context = await self._unrestricted_context(principal)
+        epoch = _epoch(context)
         return tuple(
             msgspec.structs.replace(proof, is_stale=proof.version != epoch)
             for proof in self._proofs.known()
-            if not proof.change or (who.scope == "configure" and self._changes.is_open(setting, proof.change))
+            if not proof.change or (principal.scope == "configure" and self._changes.is_visible(context, proof.change))
         )
 
-    async def prove(self, who: Visitor, name: str) -> Proof:
-        require(who, "configure" if name else "operate")
-        setting = await self._seeing_all(who)
-        if setting.settings is None:
+    async def prove(self, principal: Principal, name: str) -> Proof:
+        require_scope(principal, "configure" if name else "operate")
+        context = await self._unrestricted_context(principal)
+        if context.settings is None:
             raise Refused(409, "no-settings", say("reasons.no-settings"), rc=78)
-        present = setting.whole.cib or b""
-        cib = present
+        current_cib = context.whole.cib or b""
+        cib = current_cib
         if name:
-            cib = await self._worked_out(who, self._workers.documents, applied, self._found(setting, name), setting)
-        task = Task(settings=setting.settings, cib=cib, present=present if name else b"")
-        return self._proofs.begin(task, name, _epoch(setting), person(who))
+            cib = await self._run_in_worker(
+                principal, self._workers.documents, cib_with_change, self._find_change(context, name), context
+            )
+        task = Task(settings=context.settings, cib=cib, present=current_cib if name else b"")
+        return self._proofs.begin(task, name, _epoch(context), queue_key_of(principal))
 
-    async def _seeing_all(self, who: Visitor) -> Setting:
+    async def _unrestricted_context(self, principal: Principal) -> PlanContext:
         """Return the planning context. Raises Refused if ACLs hide any node or resource from the user."""
-        setting = self._setting(await self._viewer.sight(who))
-        if await asyncio.to_thread(setting.hidden):
+        context = self._plan_context(await self._viewer.visible_status(principal))
+        if await asyncio.to_thread(context.hidden_names):
             raise Refused(403, "insufficient-priv", say("reasons.sees-no-proof"), rc=4)
-        return setting
+        return context
 
-    def _bench(self, act: Act) -> Bench:
-        return self._workers.words if command_of(act) is None else self._workers.acts
+    def _queue_for(self, action: ConsoleAction) -> WorkQueue:
+        return self._workers.decisions if command_of(action) is None else self._workers.actions
 
-    async def _worked_out(self, who: Visitor, bench: Bench, work: Callable[..., T], *given: object) -> T:
+    async def _run_in_worker(self, principal: Principal, queue: WorkQueue, work: Callable[..., T], *args: object) -> T:
         try:
-            return await self._workers.do(bench, person(who), work, *given)
+            return await self._workers.do(queue, queue_key_of(principal), work, *args)
         except CommandFailed as failure:
-            raise refused_with(failure.code, said_by(failure)) from None
+            raise refusal_for_code(failure.code, error_message(failure)) from None
 
-    async def _sight(self, who: Visitor) -> VisibleStatus:
+    async def _fresh_view(self, principal: Principal) -> VisibleStatus:
         """Return the cluster as the user sees it, from a status that is no older than this call."""
-        return await self._viewer.sight(who, since=seconds(), of_incident=True)
+        return await self._viewer.visible_status(principal, since=monotonic_seconds(), allow_alert_link=True)
 
-    def _setting(self, sight: VisibleStatus) -> Setting:
-        return Setting(
-            whole=sight.whole,
-            seen=sight.seen,
-            user=sight.user,
-            groups=sight.groups,
+    def _plan_context(self, view: VisibleStatus) -> PlanContext:
+        return PlanContext(
+            whole=view.whole,
+            seen=view.seen,
+            user=view.user,
+            groups=view.groups,
             now=local_now(),
             settings=self._settings,
         )
 
 
-def _epoch(setting: Setting) -> str:
-    return ".".join(map(str, epoch_of(document(setting.whole))))
+def _epoch(context: PlanContext) -> str:
+    return ".".join(map(str, epoch_of(parse_cib(context.whole))))
 
 
-def _attempts(id: str) -> list[str]:
+def _attempt_ids(id: str) -> list[str]:
     """Return a distinct request id for each attempt, because the manager remembers the ids that it has refused."""
     return [id, *(f"{id}+{number}" for number in range(1, ATTEMPTS))]
 
 
-def _may_act(who: Visitor, act: Act) -> None:
+def _require_permission(principal: Principal, action: ConsoleAction) -> None:
     """Raise Refused unless the user may execute this action. The signed link in an alert may only answer the question
     about its node.
     """
-    if not who.incident:
-        require(who, "operate")
-    elif not isinstance(act, Answer) or act.word not in ANSWERS_BY_LINK or who.incident != incident_of(act.question):
-        raise only_its_incident(who)
+    if not principal.incident:
+        require_scope(principal, "operate")
+    elif (
+        not isinstance(action, Answer)
+        or action.word not in ANSWERS_BY_LINK
+        or principal.incident != incident_of(action.question)
+    ):
+        raise incident_only_error(principal)
 
 
-def _compare(etag: str, effects: Effects) -> None:
+def _check_etag(etag: str, effects: Effects) -> None:
     if etag and etag != effects.etag:
         raise Refused(412, "old", say("reasons.overtaken"), remedy=say("reasons.look-again"), rc=103)

@@ -23,14 +23,14 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
 from ..cluster import Refused
-from ..reading.texts import quoted
+from ..reading.texts import mask_message
 
 CLIENT = "console"
-OWN = "root"  # The user as which the console itself reads the status. It still receives no secrets.
+CONSOLE_USER = "root"  # The user as which the console itself reads the status. It still receives no secrets.
 CONNECT_SECONDS = 5.0
 
 
-class ManagerSilent(Exception):
+class ManagerUnavailable(Exception):
     """The manager does not answer. `said` is the reason, as one sentence for the user."""
 
     def __init__(self, said: Said) -> None:
@@ -44,14 +44,14 @@ class ManagerConnection:
     `on_change` is called after each change in the cluster, when the connection is established, and when it is lost.
     """
 
-    def __init__(self, socket: Path, changed: Callable[[], None]) -> None:
+    def __init__(self, socket: Path, on_change: Callable[[], None]) -> None:
         self._path = socket
-        self._changed = changed
+        self._on_change = on_change
         self._serial = 0
-        self._waiting: dict[int, asyncio.Future[protocol.Answer]] = {}
+        self._pending: dict[int, asyncio.Future[protocol.Answer]] = {}
         self._writer: asyncio.StreamWriter | None = None
-        self._reading: asyncio.Task[None] | None = None
-        self._opening = asyncio.Lock()
+        self._reader_task: asyncio.Task[None] | None = None
+        self._open_lock = asyncio.Lock()
 
     @property
     def is_open(self) -> bool:
@@ -68,48 +68,48 @@ class ManagerConnection:
         self._serial += 1
         serial = self._serial
         future: asyncio.Future[protocol.Answer] = asyncio.get_running_loop().create_future()
-        self._waiting[serial] = future
+        self._pending[serial] = future
         try:
             async with asyncio.timeout(seconds):
                 writer.write(frames.frame(visits.encode(msgspec.structs.replace(request, serial=serial))))
                 await writer.drain()
                 return await future
         except TimeoutError:
-            raise ManagerSilent(say("reasons.no-answer", seconds=f"{seconds:g}")) from None
+            raise ManagerUnavailable(say("reasons.no-answer", seconds=f"{seconds:g}")) from None
         except OSError as error:
-            raise ManagerSilent(_lost(error)) from None
+            raise ManagerUnavailable(_connection_lost_message(error)) from None
         finally:
-            self._waiting.pop(serial, None)
+            self._pending.pop(serial, None)
 
     async def close(self) -> None:
-        if self._reading is not None:
-            self._reading.cancel()
+        if self._reader_task is not None:
+            self._reader_task.cancel()
             with suppress(asyncio.CancelledError):
-                await self._reading
+                await self._reader_task
 
     async def _open(self) -> asyncio.StreamWriter:
-        async with self._opening:
+        async with self._open_lock:
             if self._writer is not None:
                 return self._writer
             try:
                 async with asyncio.timeout(CONNECT_SECONDS):
                     reader, writer = await asyncio.open_unix_connection(str(self._path))
             except (OSError, TimeoutError) as error:
-                why = getattr(error, "strerror", None) or "no answer"
-                raise ManagerSilent(say("reasons.not-here", why=why)) from None
+                reason = getattr(error, "strerror", None) or "no answer"
+                raise ManagerUnavailable(say("reasons.not-here", why=reason)) from None
             self._writer = writer
-            self._reading = asyncio.create_task(self._read(reader, writer))
+            self._reader_task = asyncio.create_task(self._read_answers(reader, writer))
             self._serial += 1
             writer.write(
-                frames.frame(protocol.encode(protocol.Subscribe(serial=self._serial, user=OWN, client=CLIENT)))
+                frames.frame(protocol.encode(protocol.Subscribe(serial=self._serial, user=CONSOLE_USER, client=CLIENT)))
             )
             return writer
 
-    async def _read(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        cause = _lost(None)
+    async def _read_answers(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        cause = _connection_lost_message(None)
         try:
             while True:
-                self._take(protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX)))
+                self._on_answer(protocol.decode_answer(await frames.read(reader, protocol.FRAME_BYTES_MAX)))
         except (OSError, asyncio.IncompleteReadError):
             pass  # The manager is exiting or has exited.
         except msgspec.MsgspecError as error:
@@ -117,29 +117,29 @@ class ManagerConnection:
         finally:
             self._writer = None
             writer.close()
-            for future in self._waiting.values():
+            for future in self._pending.values():
                 if not future.done():
-                    future.set_exception(ManagerSilent(cause))
-            self._changed()
+                    future.set_exception(ManagerUnavailable(cause))
+            self._on_change()
 
-    def _take(self, answer: protocol.Answer) -> None:
+    def _on_answer(self, answer: protocol.Answer) -> None:
         if isinstance(answer, protocol.Changed):
-            self._changed()
+            self._on_change()
             return
-        future = self._waiting.get(answer.serial)
+        future = self._pending.get(answer.serial)
         if future is not None and not future.done():
             future.set_result(answer)
         elif (
             isinstance(answer, protocol.Reply) and answer.serial == 0
         ):  # The manager is refusing the connection, and this reply says why.
-            for other in self._waiting.values():
+            for other in self._pending.values():
                 if not other.done():
-                    other.set_exception(ManagerSilent(answer.message))
+                    other.set_exception(ManagerUnavailable(answer.message))
 
 
-def _lost(error: OSError | None) -> Sentence:
-    why = error.strerror if error is not None else ""
-    return say("reasons.manager-lost-why", why=why) if why else say("reasons.manager-lost")
+def _connection_lost_message(error: OSError | None) -> Sentence:
+    reason = error.strerror if error is not None else ""
+    return say("reasons.manager-lost-why", why=reason) if reason else say("reasons.manager-lost")
 
 
 # Refusals by the manager and by commands become HTTP errors. Pacemaker's exit code determines the status code.
@@ -160,7 +160,7 @@ STATUSES: Mapping[int, int] = {
 }  # Any other exit code gives 409: the request cannot be executed now.
 
 
-def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
+def refusal_for_code(rc: int, reason: Said, *, remedy: Said = "") -> Refused:
     """Return the refusal for an exit code and a reason. The reason may quote the refused input, so secrets in it are
     masked.
     """
@@ -168,11 +168,11 @@ def refused_with(rc: int, why: Said, *, remedy: Said = "") -> Refused:
         code = ExitCode(rc).name.lower().replace("_", "-")
     except ValueError:
         code = "error"
-    return Refused(STATUSES.get(rc, 409), code, quoted(why), remedy=remedy, rc=rc or 1)
+    return Refused(STATUSES.get(rc, 409), code, mask_message(reason), remedy=remedy, rc=rc or 1)
 
 
-def refused(answer: protocol.Answer) -> Refused:
+def refusal_for_answer(answer: protocol.Answer) -> Refused:
     """Return the refusal for an answer that reports an error or has an unexpected type."""
     if isinstance(answer, protocol.Reply):
-        return refused_with(answer.rc, answer.said or answer.message or say("reasons.refused"))
+        return refusal_for_code(answer.rc, answer.said or answer.message or say("reasons.refused"))
     return Refused(503, "protocol", say("reasons.no-sense"), rc=76)

@@ -20,25 +20,25 @@ from quorate.model.cib import acl
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import say
-from quorate.model.words import said_by
+from quorate.model.words import error_message
 from quorate.model.zones import LocalTime
 
-from ..cluster import Refused, Scope, Visitor
-from ..reading.look import ClusterSnapshot, look
-from .connection import CLIENT, OWN, ManagerConnection, ManagerSilent, refused
-from .workers import Turns
+from ..cluster import Principal, Refused, Scope
+from ..reading.look import ClusterSnapshot, build_snapshot
+from .connection import CLIENT, CONSOLE_USER, ManagerConnection, ManagerUnavailable, refusal_for_answer
+from .workers import FairQueue
 
 # Users who see the same status share one cache. The manager is queried at most once every `POLL_SECONDS` per cache,
 # however many users there are. A value derived from the status is computed once for each version of it, and again after
 # `MAX_AGE_SECONDS`, because some values depend on the time of day.
 
 
-LOOK_SECONDS = 0.25
-OLD_SECONDS = 60
+POLL_SECONDS = 0.25
+MAX_AGE_SECONDS = 60
 ANSWER_SECONDS = 10.0
 
 T = TypeVar("T")
-_REASONS = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
+_SCHEDULER_THREAD = ThreadPoolExecutor(max_workers=1, thread_name_prefix="reasons")
 
 
 class StatusCache:
@@ -48,16 +48,16 @@ class StatusCache:
     belong to one of the users who share this cache. An empty `proof` means the console's own view.
     """
 
-    def __init__(self, connection: ManagerConnection, reasons: Turns) -> None:
+    def __init__(self, connection: ManagerConnection, scheduler_queue: FairQueue) -> None:
         self._connection = connection
-        self.user, self.proof = OWN, ""
-        self.asked_with = ""  # The credential that was sent with the last query.
+        self.user, self.proof = CONSOLE_USER, ""
+        self.last_proof = ""  # The credential that was sent with the last query.
         self._reply: protocol.StatusReply | None = None
-        self._asked_at = 0.0
-        self._read_at = 0.0
-        self._asking: asyncio.Task[protocol.StatusReply] | None = None
-        self._readings: dict[Hashable, asyncio.Future[Any]] = {}
-        self._reasons = reasons
+        self._queried_at = 0.0
+        self._cached_at = 0.0
+        self._query_task: asyncio.Task[protocol.StatusReply] | None = None
+        self._derived: dict[Hashable, asyncio.Future[Any]] = {}
+        self._scheduler_queue = scheduler_queue
 
     async def reply(self, since: float = 0.0) -> protocol.StatusReply:
         """Return the status. The same object is returned for as long as nothing changes.
@@ -66,66 +66,66 @@ class StatusCache:
         ManagerUnavailable.
         """
         while True:
-            is_young = seconds() - self._asked_at < LOOK_SECONDS and self._asked_at >= since
-            if self._reply is not None and self._connection.is_open and is_young:
+            is_fresh = monotonic_seconds() - self._queried_at < POLL_SECONDS and self._queried_at >= since
+            if self._reply is not None and self._connection.is_open and is_fresh:
                 return self._reply
-            if self._asking is None or self._asking.done():
-                self._asking = asyncio.create_task(self._ask(self.user, self.proof))
-            found = await asyncio.shield(self._asking)
-            if self._asked_at >= since:
-                return found
+            if self._query_task is None or self._query_task.done():
+                self._query_task = asyncio.create_task(self._query(self.user, self.proof))
+            reply = await asyncio.shield(self._query_task)
+            if self._queried_at >= since:
+                return reply
 
-    async def _ask(self, user: str, proof: str) -> protocol.StatusReply:
-        self.asked_with = proof
-        await asyncio.sleep(max(0.0, self._asked_at + LOOK_SECONDS - seconds()))
-        self._asked_at = seconds()
+    async def _query(self, user: str, proof: str) -> protocol.StatusReply:
+        self.last_proof = proof
+        await asyncio.sleep(max(0.0, self._queried_at + POLL_SECONDS - monotonic_seconds()))
+        self._queried_at = monotonic_seconds()
         answer = await self._connection.ask(
             protocol.StatusQuery(serial=0, user=user, client=CLIENT), ANSWER_SECONDS, proof
         )
         if not isinstance(answer, protocol.StatusReply):
-            raise refused(answer)
+            raise refusal_for_answer(answer)
         if answer.cib is None:
             raise Refused(503, "no-configuration", say("reasons.no-configuration"), rc=102)
         fresh = msgspec.structs.replace(answer, serial=0)
-        if self._reply is None or fresh != self._reply or seconds() - self._read_at > OLD_SECONDS:
-            self._reply, self._read_at = fresh, seconds()
-            self._readings = {}
+        if self._reply is None or fresh != self._reply or monotonic_seconds() - self._cached_at > MAX_AGE_SECONDS:
+            self._reply, self._cached_at = fresh, monotonic_seconds()
+            self._derived = {}
         return self._reply
 
-    async def reading(
-        self, reply: protocol.StatusReply, key: Hashable, make: Callable[[], T], *, long_for: str = ""
+    async def derive(
+        self, reply: protocol.StatusReply, key: Hashable, compute: Callable[[], T], *, queue_key: str = ""
     ) -> T:
         """Return the result of `compute` for this reply. It runs in a thread, once for all callers with the same key.
 
         If `compute` runs the scheduler, `queue_key` names the user in whose turn it runs. Raises Refused if that user
         has too many requests waiting.
         """
-        work = partial(self._reasoned, long_for) if long_for else asyncio.to_thread
-        found = self._readings.get(key) if reply is self._reply else None
+        work = partial(self._run_on_scheduler_thread, queue_key) if queue_key else asyncio.to_thread
+        future = self._derived.get(key) if reply is self._reply else None
         if reply is not self._reply:  # A newer reply has arrived in the meantime.
-            return await work(make)
-        if found is None:
-            found = self._readings[key] = asyncio.ensure_future(work(make))
-        return cast(T, await asyncio.shield(found))
+            return await work(compute)
+        if future is None:
+            future = self._derived[key] = asyncio.ensure_future(work(compute))
+        return cast(T, await asyncio.shield(future))
 
-    async def _reasoned(self, person: str, make: Callable[[], T]) -> T:
+    async def _run_on_scheduler_thread(self, queue_key: str, compute: Callable[[], T]) -> T:
         """Run a computation that calls the scheduler many times. These run one at a time, so that they delay neither
         the status nor actions.
         """
-        async with self._reasons.of(person):
-            return await asyncio.get_running_loop().run_in_executor(_REASONS, make)
+        async with self._scheduler_queue.slot(queue_key):
+            return await asyncio.get_running_loop().run_in_executor(_SCHEDULER_THREAD, compute)
 
 
 def local_now() -> LocalTime:
     return LocalTime(clock.wall(), clock.zone())
 
 
-def seconds() -> float:
+def monotonic_seconds() -> float:
     """Return the time in seconds on the clock that status queries are timed by."""
     return clock.now() / 1e9
 
 
-LOOKOUTS_MAX = 32  # Each cache of a restricted user holds its own CIB.
+RESTRICTED_CACHES_MAX = 32  # Each cache of a restricted user holds its own CIB.
 _SCOPES: tuple[Scope, ...] = ("read", "operate", "configure")
 
 
@@ -146,94 +146,101 @@ class StatusViewer:
 
     def __init__(self, connection: ManagerConnection) -> None:
         self._connection = connection
-        self._reasons = Turns(1)
-        self._own, self._unrestricted = StatusCache(connection, self._reasons), StatusCache(connection, self._reasons)
+        self._scheduler_queue = FairQueue(1)
+        self._own, self._unrestricted = (
+            StatusCache(connection, self._scheduler_queue),
+            StatusCache(connection, self._scheduler_queue),
+        )
         self._restricted: dict[tuple[str, tuple[str, ...]], StatusCache] = {}
 
     async def reply(self, since: float = 0.0) -> StatusReply:
         """Return the console's own view of the status, no older than `since` (see `monotonic_seconds`). Raises Refused."""
-        return await _told(self._own, since)
+        return await _cached_status(self._own, since)
 
-    async def shown(self, who: Visitor, since: float) -> StatusReply:
+    async def reply_for(self, principal: Principal, since: float) -> StatusReply:
         """Return the status like `reply`, but as this user sees it."""
-        return await _told(self._cache_of(who), since, who.proof)
+        return await _cached_status(self._cache_of(principal), since, principal.proof)
 
-    async def sight(self, who: Visitor, *, since: float = 0.0, of_incident: bool = False) -> VisibleStatus:
+    async def visible_status(
+        self, principal: Principal, *, since: float = 0.0, allow_alert_link: bool = False
+    ) -> VisibleStatus:
         """Return the status both complete and as the user sees it.
 
         `allow_alert_link` also admits a client that came through the signed link in an alert. Raises Refused if the
         user may read nothing.
         """
-        cache = self._cache_of(who, of_incident=of_incident)
-        user = OWN if cache is self._own else who.user
-        if not _is_restricted(who) or cache is self._own:
-            seen = whole = await _told(cache, since, who.proof)
+        cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
+        user = CONSOLE_USER if cache is self._own else principal.user
+        if not _is_restricted(principal) or cache is self._own:
+            seen = whole = await _cached_status(cache, since, principal.proof)
         else:
             whole = await self.reply(since)
-            seen = await _told(
-                cache, seconds(), who.proof
+            seen = await _cached_status(
+                cache, monotonic_seconds(), principal.proof
             )  # Query this one last: a change that is based on an older CIB would be refused.
-        return VisibleStatus(whole=whole, seen=seen, user=user, groups=who.groups, proof=who.proof)
+        return VisibleStatus(whole=whole, seen=seen, user=user, groups=principal.groups, proof=principal.proof)
 
     async def read(
         self,
-        who: Visitor,
+        principal: Principal,
         key: Hashable,
-        make: Callable[[ClusterSnapshot], T],
+        compute: Callable[[ClusterSnapshot], T],
         *,
-        of_incident: bool = False,
+        allow_alert_link: bool = False,
         is_long: bool = False,
     ) -> T:
         """Return the result of `compute` on the user's view, computed once for each version of the status.
 
         Set `is_long` if `compute` runs the scheduler.
         """
-        cache = self._cache_of(who, of_incident=of_incident)
-        return await _read(cache, key, make, proof=who.proof, long_for=person(who) if is_long else "")
+        cache = self._cache_of(principal, allow_alert_link=allow_alert_link)
+        return await _read(
+            cache, key, compute, proof=principal.proof, queue_key=queue_key_of(principal) if is_long else ""
+        )
 
-    async def read_all(self, key: Hashable, make: Callable[[ClusterSnapshot], T]) -> T:
+    async def read_all(self, key: Hashable, compute: Callable[[ClusterSnapshot], T]) -> T:
         """Work like `read`, but on the console's own view."""
-        return await _read(self._own, key, make)
+        return await _read(self._own, key, compute)
 
-    def _cache_of(self, who: Visitor, *, of_incident: bool = False) -> StatusCache:
+    def _cache_of(self, principal: Principal, *, allow_alert_link: bool = False) -> StatusCache:
         """Return the cache for the user's permissions.
 
         Raises Refused if the client may see only one incident, unless `allow_alert_link` is set.
         """
-        if of_incident and who.incident:
+        if allow_alert_link and principal.incident:
             return self._own
-        if who.incident:
-            raise only_its_incident(who)
-        if not who.user:
+        if principal.incident:
+            raise incident_only_error(principal)
+        if not principal.user:
             raise Refused(403, "insufficient-priv", say("reasons.nobody-asks"), rc=4)
-        found = self._unrestricted
-        if _is_restricted(who):
-            rights = (who.user, who.groups)
-            found = (
-                self._restricted.pop(rights)
-                if rights in self._restricted
-                else StatusCache(self._connection, self._reasons)
+        cache = self._unrestricted
+        if _is_restricted(principal):
+            identity = (principal.user, principal.groups)
+            cache = (
+                self._restricted.pop(identity)
+                if identity in self._restricted
+                else StatusCache(self._connection, self._scheduler_queue)
             )
-            self._restricted[rights] = found  # Move it to the end, as the most recently used.
-            while len(self._restricted) > LOOKOUTS_MAX:
+            self._restricted[identity] = cache  # Move it to the end, as the most recently used.
+            while len(self._restricted) > RESTRICTED_CACHES_MAX:
                 del self._restricted[next(iter(self._restricted))]
-        found.user, found.proof = who.user, who.proof
-        return found
+        cache.user, cache.proof = principal.user, principal.proof
+        return cache
 
 
-def person(who: Visitor) -> str:
+def queue_key_of(principal: Principal) -> str:
     """Return the key under which this user's work is queued. All holders of the same alert link count as one user."""
-    return who.user or f"the link of {who.incident}"
+    return principal.user or f"the link of {principal.incident}"
 
 
 async def _read(
-    cache: StatusCache, key: Hashable, make: Callable[[ClusterSnapshot], T], *, proof: str = "", long_for: str = ""
+    cache: StatusCache, key: Hashable, compute: Callable[[ClusterSnapshot], T], *, proof: str = "", queue_key: str = ""
 ) -> T:
-    seen = await _told(cache, 0.0, proof)
-    return await cache.reading(seen, key, lambda: make(look(seen, local_now())), long_for=long_for)
+    seen = await _cached_status(cache, 0.0, proof)
+    return await cache.derive(seen, key, lambda: compute(build_snapshot(seen, local_now())), queue_key=queue_key)
 
 
-async def _told(cache: StatusCache, since: float, proof: str = "") -> StatusReply:
+async def _cached_status(cache: StatusCache, since: float, proof: str = "") -> StatusReply:
     """Return the status from a cache, which queries the manager if necessary. Raises Refused.
 
     The shared query may have been sent with the credential of another user whose session has just ended. In that case
@@ -243,30 +250,30 @@ async def _told(cache: StatusCache, since: float, proof: str = "") -> StatusRepl
         try:
             return await cache.reply(since)
         except Refused:
-            if cache.asked_with in ("", proof):
+            if cache.last_proof in ("", proof):
                 raise
         cache.proof = proof
         return await cache.reply(since)
-    except ManagerSilent as silence:
-        raise unheard(silence) from None
+    except ManagerUnavailable as error:
+        raise manager_unavailable_error(error) from None
 
 
-def unheard(silence: ManagerSilent) -> Refused:
-    return Refused(503, "disconnect", said_by(silence), remedy=say("reasons.look"), rc=102)
+def manager_unavailable_error(error: ManagerUnavailable) -> Refused:
+    return Refused(503, "disconnect", error_message(error), remedy=say("reasons.look"), rc=102)
 
 
-def _is_restricted(who: Visitor) -> bool:
-    return who.is_restricted and who.user not in acl.UNRESTRICTED
+def _is_restricted(principal: Principal) -> bool:
+    return principal.is_restricted and principal.user not in acl.UNRESTRICTED
 
 
-def require(who: Visitor, scope: Scope) -> None:
+def require_scope(principal: Principal, scope: Scope) -> None:
     """Raise Refused if the user's scope is narrower than `scope`."""
-    if who.incident:
-        raise only_its_incident(who)
-    if _SCOPES.index(who.scope) < _SCOPES.index(scope):
+    if principal.incident:
+        raise incident_only_error(principal)
+    if _SCOPES.index(principal.scope) < _SCOPES.index(scope):
         remedy = say("reasons.take-scope", scope=scope)
-        raise Refused(403, "scope", say("reasons.needs-scope", scope=scope, own=who.scope), remedy=remedy, rc=4)
+        raise Refused(403, "scope", say("reasons.needs-scope", scope=scope, own=principal.scope), remedy=remedy, rc=4)
 
 
-def only_its_incident(who: Visitor) -> Refused:
-    return Refused(403, "insufficient-priv", say("reasons.only-incident", incident=who.incident), rc=4)
+def incident_only_error(principal: Principal) -> Refused:
+    return Refused(403, "insufficient-priv", say("reasons.only-incident", incident=principal.incident), rc=4)

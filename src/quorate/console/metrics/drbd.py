@@ -12,7 +12,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.untrusted import decode_json
 
-from .sheet import Family, Sheet
+from .sheet import Family, Samples
 
 _VOLUME = ("resource", "volume")
 _PEER = ("resource", "peer_node_id", "volume")
@@ -62,7 +62,7 @@ class Drbd(msgspec.Struct, frozen=True, kw_only=True):
     split_brains: tuple[tuple[str, str], ...] = ()
 
 
-def resources_of(output: bytes) -> tuple[DrbdResource, ...] | None:
+def parse_resources(output: bytes) -> tuple[DrbdResource, ...] | None:
     """Parse the output of `drbdsetup status --json`. Return None if it is not the expected JSON."""
     try:
         return decode_json(output, tuple[DrbdResource, ...])
@@ -90,35 +90,35 @@ SPLIT_BRAIN = Family(
 )
 
 
-def _of(name: str, text: str, labels: tuple[str, ...]) -> Family:
+def _family(name: str, text: str, labels: tuple[str, ...]) -> Family:
     return Family(name=f"ha_cluster_drbd_{name}", text=text, labels=labels)
 
 
 DEVICE = {
-    "written": _of("written", "KiB written to the volume", _VOLUME),
-    "read": _of("read", "KiB read from the volume", _VOLUME),
-    "al_writes": _of("al_writes", "Writes to the activity log", _VOLUME),
-    "bm_writes": _of("bm_writes", "Writes to the bitmap", _VOLUME),
-    "upper_pending": _of("upper_pending", "Requests to DRBD without an answer yet", _VOLUME),
-    "lower_pending": _of("lower_pending", "Requests of DRBD to the disk without an answer yet", _VOLUME),
-    "quorum": _of("quorum", "Whether the volume has DRBD's quorum", _VOLUME),
+    "written": _family("written", "KiB written to the volume", _VOLUME),
+    "read": _family("read", "KiB read from the volume", _VOLUME),
+    "al_writes": _family("al_writes", "Writes to the activity log", _VOLUME),
+    "bm_writes": _family("bm_writes", "Writes to the bitmap", _VOLUME),
+    "upper_pending": _family("upper_pending", "Requests to DRBD without an answer yet", _VOLUME),
+    "lower_pending": _family("lower_pending", "Requests of DRBD to the disk without an answer yet", _VOLUME),
+    "quorum": _family("quorum", "Whether the volume has DRBD's quorum", _VOLUME),
 }
 PEER_DEVICE = {
-    "percent_in_sync": _of("connections_sync", "Percentage of the volume that is in sync with the peer", _PEER),
-    "received": _of("connections_received", "KiB received from the peer", _PEER),
-    "sent": _of("connections_sent", "KiB sent to the peer", _PEER),
-    "pending": _of("connections_pending", "Requests to the peer without an answer yet", _PEER),
-    "unacked": _of("connections_unacked", "Requests of the peer that are not answered yet", _PEER),
+    "percent_in_sync": _family("connections_sync", "Percentage of the volume that is in sync with the peer", _PEER),
+    "received": _family("connections_received", "KiB received from the peer", _PEER),
+    "sent": _family("connections_sent", "KiB sent to the peer", _PEER),
+    "pending": _family("connections_pending", "Requests to the peer without an answer yet", _PEER),
+    "unacked": _family("connections_unacked", "Requests of the peer that are not answered yet", _PEER),
 }
 
 
-def fill(sheet: Sheet, drbd: Drbd) -> None:
+def fill(samples: Samples, drbd: Drbd) -> None:
     for name, split_volume in drbd.split_brains:
-        sheet.put(SPLIT_BRAIN, 1, resource=name, volume=split_volume)
+        samples.put(SPLIT_BRAIN, 1, resource=name, volume=split_volume)
     for resource in drbd.resources or ():
         for device in resource.devices:
             volume = str(device.volume)
-            sheet.put(
+            samples.put(
                 RESOURCES,
                 1,
                 resource=resource.name,
@@ -127,16 +127,16 @@ def fill(sheet: Sheet, drbd: Drbd) -> None:
                 disk_state=device.disk_state.lower(),
             )
             for field, family in DEVICE.items():
-                sheet.put(family, getattr(device, field), resource=resource.name, volume=volume)
+                samples.put(family, getattr(device, field), resource=resource.name, volume=volume)
         for connection in resource.connections:
-            _connection(sheet, resource.name, connection)
+            _fill_connection(samples, resource.name, connection)
 
 
-def _connection(sheet: Sheet, resource: str, connection: DrbdConnection) -> None:
+def _fill_connection(samples: Samples, resource: str, connection: DrbdConnection) -> None:
     peer = str(connection.peer_node_id)
     for device in connection.peer_devices:
         volume, state = str(device.volume), device.peer_disk_state.lower()
-        sheet.put(
+        samples.put(
             CONNECTIONS,
             1,
             resource=resource,
@@ -146,9 +146,9 @@ def _connection(sheet: Sheet, resource: str, connection: DrbdConnection) -> None
             peer_disk_state=state,
         )
         if not device.peer_client:
-            sheet.put(REPLICA, state == "uptodate", resource=resource, peer_node_id=peer, volume=volume)
+            samples.put(REPLICA, state == "uptodate", resource=resource, peer_node_id=peer, volume=volume)
         for field, family in PEER_DEVICE.items():
-            sheet.put(family, getattr(device, field), resource=resource, peer_node_id=peer, volume=volume)
+            samples.put(family, getattr(device, field), resource=resource, peer_node_id=peer, volume=volume)
 
 
 # DRBD 8.4, which is in the kernels of Debian and Ubuntu, reports its volumes in /proc/drbd. It has a single peer, which
@@ -168,14 +168,14 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
     if not text.startswith("version: 8"):
         return None
     names = _names(root)
-    found: dict[str, tuple[str, list[DrbdDevice], list[PeerDevice], str]] = {}
+    by_name: dict[str, tuple[str, list[DrbdDevice], list[PeerDevice], str]] = {}
     for match in _DEVICE.finditer(text):
-        minor, told = int(match[1]), dict(_PAIR.findall(match[2]))
+        minor, fields = int(match[1]), dict(_PAIR.findall(match[2]))
         name, volume = names.get(minor, (f"drbd{minor}", 0))
-        (role, peer_role), (disk, peer_disk) = (_pair(told.get(key, "")) for key in ("ro", "ds"))
-        _, devices, peer_devices, _ = found.setdefault(name, (role, [], [], peer_role))
-        devices.append(_device(volume, disk, told))
-        peer_devices.append(_peer_device(volume, peer_disk, told, _kib(root, minor)))
+        (role, peer_role), (disk, peer_disk) = (_split_local_and_peer(fields.get(key, "")) for key in ("ro", "ds"))
+        _, devices, peer_devices, _ = by_name.setdefault(name, (role, [], [], peer_role))
+        devices.append(_device(volume, disk, fields))
+        peer_devices.append(_peer_device(volume, peer_disk, fields, _size_kib(root, minor)))
     return tuple(
         DrbdResource(
             name=name,
@@ -183,49 +183,49 @@ def drbd8_resources(root: Path = Path("/")) -> tuple[DrbdResource, ...] | None:
             devices=tuple(devices),
             connections=(DrbdConnection(peer_role=peer_role, peer_devices=tuple(peers)),),
         )
-        for name, (role, devices, peers, peer_role) in found.items()
+        for name, (role, devices, peers, peer_role) in by_name.items()
     )
 
 
-def _pair(text: str) -> tuple[str, str]:
+def _split_local_and_peer(text: str) -> tuple[str, str]:
     own, _, peer = text.partition("/")
     return own or "Unknown", peer or "Unknown"
 
 
-def _number(told: Mapping[str, str], key: str) -> int:
-    value = told.get(key, "")
+def _number(fields: Mapping[str, str], key: str) -> int:
+    value = fields.get(key, "")
     return int(value) if value.isdecimal() else 0
 
 
-def _device(volume: int, state: str, told: Mapping[str, str]) -> DrbdDevice:
+def _device(volume: int, state: str, fields: Mapping[str, str]) -> DrbdDevice:
     return DrbdDevice(
         volume=volume,
         disk_state=state,
-        written=_number(told, "dw"),
-        read=_number(told, "dr"),
-        al_writes=_number(told, "al"),
-        bm_writes=_number(told, "bm"),
-        upper_pending=_number(told, "ap"),
-        lower_pending=_number(told, "lo"),
+        written=_number(fields, "dw"),
+        read=_number(fields, "dr"),
+        al_writes=_number(fields, "al"),
+        bm_writes=_number(fields, "bm"),
+        upper_pending=_number(fields, "ap"),
+        lower_pending=_number(fields, "lo"),
     )
 
 
-def _peer_device(volume: int, state: str, told: Mapping[str, str], size: int) -> PeerDevice:
+def _peer_device(volume: int, state: str, fields: Mapping[str, str], size: int) -> PeerDevice:
     """Return the state of a volume on the peer. `size` and the out-of-sync amount are in KiB."""
-    behind = _number(told, "oos")
-    in_sync = 100.0 * max(0, size - behind) / size if size else 100.0 * (not behind)
+    out_of_sync = _number(fields, "oos")
+    in_sync = 100.0 * max(0, size - out_of_sync) / size if size else 100.0 * (not out_of_sync)
     return PeerDevice(
         volume=volume,
         peer_disk_state=state,
         percent_in_sync=round(in_sync, 2),
-        received=_number(told, "nr"),
-        sent=_number(told, "ns"),
-        pending=_number(told, "pe"),
-        unacked=_number(told, "ua"),
+        received=_number(fields, "nr"),
+        sent=_number(fields, "ns"),
+        pending=_number(fields, "pe"),
+        unacked=_number(fields, "ua"),
     )
 
 
-def _kib(root: Path, minor: int) -> int:
+def _size_kib(root: Path, minor: int) -> int:
     try:
         return int((root / f"sys/class/block/drbd{minor}/size").read_text(errors="replace")) // 2
     except (OSError, ValueError):
@@ -236,11 +236,11 @@ def _names(root: Path) -> dict[int, tuple[str, int]]:
     """Return (resource, volume) by minor number, from udev's symlinks: by-res/NAME/VOLUME, or by-res/NAME if there is
     only one volume.
     """
-    found = {}
+    by_minor = {}
     for link in sorted((root / "dev/drbd/by-res").glob("**/*")):
         target = os.path.basename(os.readlink(link)) if link.is_symlink() else ""
         if target.startswith("drbd") and target.removeprefix("drbd").isdecimal():
             has_volume = link.parent.name != "by-res"
             name, volume = (link.parent.name, link.name) if has_volume else (link.name, "0")
-            found[int(target.removeprefix("drbd"))] = (name, int(volume) if volume.isdecimal() else 0)
-    return found
+            by_minor[int(target.removeprefix("drbd"))] = (name, int(volume) if volume.isdecimal() else 0)
+    return by_minor

@@ -23,7 +23,7 @@ from quorate.tools.monitor.status import (
 )
 
 from ..reading.status import shown_attributes
-from .sheet import Family, Sheet
+from .sheet import Family, Samples
 
 INFINITY = 1_000_000  # Pacemaker's infinite score.
 
@@ -65,25 +65,25 @@ CONSTRAINTS = Family(
 )
 
 
-def fill(sheet: Sheet, status: ClusterStatus) -> None:
+def fill(samples: Samples, status: ClusterStatus) -> None:
     ws = status.ws
-    sheet.put(STONITH_ENABLED, ws.fencing_enabled)
-    sheet.put(MAINTENANCE, ws.maintenance_mode)
+    samples.put(STONITH_ENABLED, ws.fencing_enabled)
+    samples.put(MAINTENANCE, ws.maintenance_mode)
     dc = status.reply.dc if status.reply is not None else None
     for node in sorted_nodes(ws):
-        _node(sheet, node, dc)
+        _fill_node(samples, node, dc)
     for rsc in ws.resources:
         if not rsc.removed or is_active(rsc, wholly=True):
-            _resource(sheet, rsc)
-    _histories(sheet, status)
+            _fill_resource(samples, rsc)
+    _fill_fail_counts(samples, status)
     for location in status.cib.iterfind("configuration/constraints/rsc_location"):
-        _constraint(sheet, status, location)
-    changed_at = _seconds(status.cib.get("cib-last-written", ""))
+        _fill_constraint(samples, status, location)
+    changed_at = _parse_timestamp(status.cib.get("cib-last-written", ""))
     if changed_at is not None:
-        sheet.put(LAST_CHANGE, changed_at)
+        samples.put(LAST_CHANGE, changed_at)
 
 
-def _node(sheet: Sheet, node: Node, dc: str | None) -> None:
+def _fill_node(samples: Samples, node: Node, dc: str | None) -> None:
     states = {
         "online": node.online,
         "standby": node.standby,
@@ -95,29 +95,29 @@ def _node(sheet: Sheet, node: Node, dc: str | None) -> None:
         "expected_up": node.expected_up,
         "dc": node.name == dc,
     }
-    for state, holds in states.items():
-        sheet.put(NODES, bool(holds), node=node.name, type=node.kind.value, status=state)
+    for state, is_set in states.items():
+        samples.put(NODES, bool(is_set), node=node.name, type=node.kind.value, status=state)
     for name, value in shown_attributes(node if node.online else None).items():
-        sheet.put(NODE_ATTRIBUTES, 1, node=node.name, name=name, value=value)
+        samples.put(NODE_ATTRIBUTES, 1, node=node.name, name=name, value=value)
 
 
-def _resource(sheet: Sheet, rsc: Resource, group: str = "", clone: str = "") -> None:
+def _fill_resource(samples: Samples, rsc: Resource, group: str = "", clone: str = "") -> None:
     """Add the samples of a resource and its descendants. `clone` may also be the id of a bundle."""
     match rsc.kind:
         case ResourceVariant.PRIMITIVE:
-            _primitive(sheet, rsc, group, clone)
+            _fill_primitive(samples, rsc, group, clone)
         case ResourceVariant.GROUP:
             for child in rsc.children:
-                _resource(sheet, child, display_id(rsc), clone)
+                _fill_resource(samples, child, display_id(rsc), clone)
         case ResourceVariant.BUNDLE:
             for part in bundle_parts(rsc):
-                _resource(sheet, part, group, rsc.id)
+                _fill_resource(samples, part, group, rsc.id)
         case _:
             for child in rsc.children:
-                _resource(sheet, child, group, rsc.id)
+                _fill_resource(samples, child, group, rsc.id)
 
 
-def _primitive(sheet: Sheet, rsc: Resource, group: str, clone: str) -> None:
+def _fill_primitive(samples: Samples, rsc: Resource, group: str, clone: str) -> None:
     states = {
         "active": is_active(rsc, wholly=True),
         "orphaned": rsc.removed,
@@ -125,11 +125,11 @@ def _primitive(sheet: Sheet, rsc: Resource, group: str, clone: str) -> None:
         "failed": rsc.failed,
         "failure_ignored": rsc.failure_ignored,
     }
-    for node in [each.name for each in rsc.running_on] or [""]:
-        for state, holds in states.items():
-            sheet.put(
+    for node in [host.name for host in rsc.running_on] or [""]:
+        for state, is_set in states.items():
+            samples.put(
                 RESOURCES,
-                bool(holds),
+                bool(is_set),
                 node=node,
                 resource=display_id(rsc),
                 role=shown_state(rsc).lower(),
@@ -141,30 +141,30 @@ def _primitive(sheet: Sheet, rsc: Resource, group: str, clone: str) -> None:
             )
 
 
-def _histories(sheet: Sheet, status: ClusterStatus) -> None:
+def _fill_fail_counts(samples: Samples, status: ClusterStatus) -> None:
     for node, entries in histories(status, operations=True):
         for entry in entries:
             count = math.inf if entry.fail_count >= INFINITY else entry.fail_count
-            sheet.put(FAIL_COUNT, count, node=node.name, resource=entry.id)
-            sheet.put(MIGRATION_THRESHOLD, entry.threshold, node=node.name, resource=entry.id)
+            samples.put(FAIL_COUNT, count, node=node.name, resource=entry.id)
+            samples.put(MIGRATION_THRESHOLD, entry.threshold, node=node.name, resource=entry.id)
 
 
-def _constraint(sheet: Sheet, status: ClusterStatus, location: etree._Element) -> None:
+def _fill_constraint(samples: Samples, status: ClusterStatus, location: etree._Element) -> None:
     """Add a location constraint. One with rules, resource sets or patterns is added as it currently evaluates."""
     role = (location.get("role") or "").lower()
     resource, node = location.get("rsc"), location.get("node")
     if resource and node:
         score = _score(parse_score(location.get("score"), 0) or 0)
-        sheet.put(CONSTRAINTS, score, constraint=location.get("id", ""), node=node, resource=resource, role=role)
+        samples.put(CONSTRAINTS, score, constraint=location.get("id", ""), node=node, resource=resource, role=role)
         return
     names = [resource] if resource else [rsc.id for rsc in located_resources(status.ws, location)]
-    for id, place, weight, is_promoted in weights_of(status.ws, location):
+    for id, target_node, weight, is_promoted in weights_of(status.ws, location):
         for name in names:
-            sheet.put(
+            samples.put(
                 CONSTRAINTS,
                 _score(weight),
                 constraint=id,
-                node=place.name,
+                node=target_node.name,
                 resource=name,
                 role=role or "promoted" * is_promoted,
             )
@@ -174,11 +174,11 @@ def _score(score: int) -> float:
     return math.copysign(math.inf, score) if abs(score) >= INFINITY else score
 
 
-def _seconds(written: str) -> float | None:
+def _parse_timestamp(text: str) -> float | None:
     """Return the Unix time for a CIB timestamp such as `Sat Nov 21 11:59:11 2026` (local time), or None if it is
     invalid.
     """
     try:
-        return time.mktime(time.strptime(written))
+        return time.mktime(time.strptime(text))
     except (ValueError, OverflowError):
         return None

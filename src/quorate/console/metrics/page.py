@@ -12,7 +12,7 @@ from quorate.tools.monitor.status import ClusterStatus, build
 
 from . import drbd, own, pacemaker, quorum
 from .drbd import Drbd
-from .sheet import Family, Sheet
+from .sheet import Family, Samples
 
 
 class MetricFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,39 +33,39 @@ DURATION = Family(
 )
 
 
-def text(facts: MetricFacts) -> bytes:
-    sheet = Sheet()
+def format_metrics(facts: MetricFacts) -> bytes:
+    samples = Samples()
     reply, settings = facts.reply, facts.settings
     cluster = reply.cluster if reply is not None else settings.cluster if settings is not None else ""
     node = reply.node if reply is not None else settings.node if settings is not None else ""
-    sheet.put(own.UP, reply is not None, cluster=cluster, node=node)
-    sheet.put(SUCCESS, reply is not None, collector="corosync")
-    status = _cluster(facts)
-    sheet.put(SUCCESS, status is not None, collector="pacemaker")
+    samples.put(own.UP, reply is not None, cluster=cluster, node=node)
+    samples.put(SUCCESS, reply is not None, collector="corosync")
+    status = _cluster_status(facts)
+    samples.put(SUCCESS, status is not None, collector="pacemaker")
     if reply is not None:
-        quorum.fill_votes_and_rings(sheet, reply, settings)
-        own.fill(sheet, reply, status)
+        quorum.fill_votes_and_rings(samples, reply, settings)
+        own.fill(samples, reply, status)
     if status is not None:
-        pacemaker.fill(sheet, status)
-        own.fill_resources(sheet, cluster, status)
-        own.fill_storage(sheet, cluster, status.ws)
+        pacemaker.fill(samples, status)
+        own.fill_resources(samples, cluster, status)
+        own.fill_storage(samples, cluster, status.ws)
     if settings is not None:
-        quorum.fill_disks(sheet, settings, reply, facts.missing)
+        quorum.fill_disks(samples, settings, reply, facts.missing)
     if facts.drbd is not None:
-        sheet.put(SUCCESS, facts.drbd.resources is not None, collector="drbd")
-        drbd.fill(sheet, facts.drbd)
-    return sheet.page()
+        samples.put(SUCCESS, facts.drbd.resources is not None, collector="drbd")
+        drbd.fill(samples, facts.drbd)
+    return samples.page()
 
 
-def text_of_durations(durations: dict[str, float]) -> bytes:
+def format_durations(durations: dict[str, float]) -> bytes:
     """Format the time that each collector took, in seconds. The result is appended to the other metrics."""
-    sheet = Sheet()
+    samples = Samples()
     for collector, seconds in durations.items():
-        sheet.put(DURATION, seconds, collector=collector)
-    return sheet.page()
+        samples.put(DURATION, seconds, collector=collector)
+    return samples.page()
 
 
-def _cluster(facts: MetricFacts) -> ClusterStatus | None:
+def _cluster_status(facts: MetricFacts) -> ClusterStatus | None:
     """Return the cluster status as `crm_mon` builds it, or None if there is no readable configuration."""
     if facts.reply is None or not facts.reply.cib:
         return None

@@ -9,7 +9,7 @@ from quorate.model.arbiters import Verdict
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import SerialLink, Settings
 
-from .sheet import Family, Sheet
+from .sheet import Family, Samples
 
 QUORATE = Family(name="ha_cluster_corosync_quorate", text="Whether this node has quorum")
 RINGS = Family(
@@ -30,42 +30,42 @@ QUORUM_VOTES = Family(
 )
 
 
-def fill_votes_and_rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
-    sheet.put(QUORATE, reply.quorate)
+def fill_votes_and_rings(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
+    samples.put(QUORATE, reply.quorate)
     votes = {
         "expected_votes": reply.expected_votes,
         "highest_expected": reply.expected_votes,
         "total_votes": reply.votes,
-        "quorum": _needed(reply, settings),
+        "quorum": _votes_needed(reply, settings),
     }
     for kind, number in votes.items():
-        sheet.put(QUORUM_VOTES, number, type=kind)
+        samples.put(QUORUM_VOTES, number, type=kind)
     for node in reply.nodes:
         if node.in_view:
-            sheet.put(
+            samples.put(
                 MEMBER_VOTES,
                 node.votes,
                 node_id=str(node.id),
                 node=node.name,
                 local="true" if node.id == reply.node_id else "false",
             )
-    _rings(sheet, reply, settings)
+    _fill_rings(samples, reply, settings)
 
 
-def _needed(reply: StatusReply, settings: Settings | None) -> int:
+def _votes_needed(reply: StatusReply, settings: Settings | None) -> int:
     if settings is not None and settings.quorum.two_node and len(reply.nodes) == 2:
         return 1
     return reply.expected_votes // 2 + 1
 
 
-def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
+def _fill_rings(samples: Samples, reply: StatusReply, settings: Settings | None) -> None:
     """Add the state of each link. A link does not count as faulty just because a peer is offline."""
     up = {node.name for node in reply.nodes if node.in_view}
     faulty = {link.link for link in reply.links if not link.up and link.peer in up}
     counter, coordinator, _ = reply.view
     addresses = _addresses(reply, settings)
     for number, (name, address) in enumerate(addresses.items()):
-        sheet.put(
+        samples.put(
             RINGS,
             name not in faulty,
             ring_id=f"{coordinator:x}.{counter:x}",
@@ -73,7 +73,7 @@ def _rings(sheet: Sheet, reply: StatusReply, settings: Settings | None) -> None:
             number=str(number),
             address=address,
         )
-    sheet.put(RING_ERRORS, len(faulty & addresses.keys()))
+    samples.put(RING_ERRORS, len(faulty & addresses.keys()))
 
 
 def _addresses(reply: StatusReply, settings: Settings | None) -> dict[str, str]:
@@ -100,16 +100,16 @@ TIMEOUTS = Family(
 )
 
 
-def fill_disks(sheet: Sheet, settings: Settings, reply: StatusReply | None, missing: frozenset[str]) -> None:
-    told = reply.arbiters if reply is not None else ()
-    silent = {arbiter.name for arbiter in told if arbiter.last == Verdict.SILENT.value}
+def fill_disks(samples: Samples, settings: Settings, reply: StatusReply | None, missing: frozenset[str]) -> None:
+    arbiter_states = reply.arbiters if reply is not None else ()
+    silent = {arbiter.name for arbiter in arbiter_states if arbiter.last == Verdict.SILENT.value}
     for arbiter in settings.arbiters:
         if arbiter.kind != "disk":
             continue
         device = arbiter.options["device"]
         is_healthy = device not in missing and arbiter.name not in silent
-        sheet.put(DEVICES, 1, device=device, status="healthy" if is_healthy else "unhealthy")
+        samples.put(DEVICES, 1, device=device, status="healthy" if is_healthy else "unhealthy")
         times = disk_timing.times_of(settings, arbiter)
         if times.watchdog_ms:
-            sheet.put(TIMEOUTS, times.watchdog_ms / 1000, device=device, type="watchdog")
-            sheet.put(TIMEOUTS, disk_timing.death_ms(times) / 1000, device=device, type="msgwait")
+            samples.put(TIMEOUTS, times.watchdog_ms / 1000, device=device, type="watchdog")
+            samples.put(TIMEOUTS, disk_timing.death_ms(times) / 1000, device=device, type="msgwait")

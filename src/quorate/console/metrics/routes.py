@@ -25,11 +25,11 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.zones import LocalTime
 
 from ..cluster import Cluster, Refused
-from .drbd import Drbd, drbd8_resources, resources_of
-from .page import MetricFacts, text, text_of_durations
+from .drbd import Drbd, drbd8_resources, parse_resources
+from .page import MetricFacts, format_durations, format_metrics
 from .sheet import CONTENT_TYPE
 
-KEPT_NS = SECOND  # How long one page is served to all scrapers.
+CACHE_NS = SECOND  # How long one page is served to all scrapers.
 # Prometheus usually waits ten seconds, and a hung manager must be reported within that time.
 ANSWER_SECONDS = 5.0
 _DATE_SECONDS = 60  # The resolution with which date-based rules are evaluated.
@@ -37,34 +37,34 @@ _DATE_SECONDS = 60  # The resolution with which date-based rules are evaluated.
 T = TypeVar("T")
 
 
-def routes(cluster: Cluster, chosen: Settings) -> list[BaseRoute]:
+def routes(cluster: Cluster, settings: Settings) -> list[BaseRoute]:
     """Return the route `/metrics`. `settings` are those that this node started with."""
-    return [Route("/metrics", _Metrics(cluster, chosen).answer, methods=["GET"])]
+    return [Route("/metrics", _Metrics(cluster, settings).on_scrape, methods=["GET"])]
 
 
 class _Metrics:
-    def __init__(self, cluster: Cluster, chosen: Settings) -> None:
+    def __init__(self, cluster: Cluster, settings: Settings) -> None:
         self._cluster = cluster
-        self._settings = chosen  # This process may lack permission to read the file.
-        self._turn = asyncio.Lock()
+        self._settings = settings  # This process may lack permission to read the file.
+        self._lock = asyncio.Lock()
         self._page = b""
         self._facts: MetricFacts | None = None
         self._text = b""
-        self._made_at: int | None = None
+        self._collected_at: int | None = None
 
-    async def answer(self, _request: Request) -> Response:
-        async with self._turn:
-            if self._made_at is None or clock.now() - self._made_at >= KEPT_NS:
-                self._page = await self._make()
-                self._made_at = clock.now()
+    async def on_scrape(self, _request: Request) -> Response:
+        async with self._lock:
+            if self._collected_at is None or clock.now() - self._collected_at >= CACHE_NS:
+                self._page = await self._collect()
+                self._collected_at = clock.now()
             return Response(self._page, media_type=CONTENT_TYPE)
 
-    async def _make(self) -> bytes:
+    async def _collect(self) -> bytes:
         durations: dict[str, float] = {}
-        reply = await _timed(
+        reply = await _measure(
             _or_none(asyncio.wait_for(self._cluster.reply(), ANSWER_SECONDS)), durations, "corosync", "pacemaker"
         )
-        drbd = await _timed(read_drbd(), durations, "drbd")
+        drbd = await _measure(read_drbd(), durations, "drbd")
         settings = self._settings = _read_settings() or self._settings
         missing = _missing_devices(settings)
         if drbd is None:
@@ -72,31 +72,31 @@ class _Metrics:
         now = LocalTime(clock.wall() // _DATE_SECONDS * _DATE_SECONDS, clock.zone())
         facts = MetricFacts(now=now, reply=reply, settings=settings, missing=missing, drbd=drbd)
         if facts != self._facts:  # Otherwise the text would be the same.
-            self._text = await asyncio.to_thread(text, facts)
+            self._text = await asyncio.to_thread(format_metrics, facts)
             self._facts = facts
-        return self._text + text_of_durations(durations)
+        return self._text + format_durations(durations)
 
 
-async def _or_none(asked: Awaitable[T]) -> T | None:
+async def _or_none(awaitable: Awaitable[T]) -> T | None:
     try:
-        return await asked
+        return await awaitable
     except (Refused, TimeoutError):
         return None
 
 
-async def _timed(asked: Awaitable[T], durations: dict[str, float], *collectors: str) -> T:
+async def _measure(awaitable: Awaitable[T], durations: dict[str, float], *collectors: str) -> T:
     """Await `awaitable`, and record the time that it took under each of `collectors`."""
-    began = clock.now()
-    found = await asked
-    durations.update(dict.fromkeys(collectors, (clock.now() - began) / SECOND))
-    return found
+    start_ns = clock.now()
+    result = await awaitable
+    durations.update(dict.fromkeys(collectors, (clock.now() - start_ns) / SECOND))
+    return result
 
 
 # Local sources that are available even while the cluster is down: quorate.toml, devices and DRBD. None of them needs
 # root privileges.
 
 
-PROGRAM, PROGRAM_PLACES = "drbdsetup", "/usr/sbin:/sbin:/usr/bin:/bin"
+PROGRAM, PROGRAM_PATH = "drbdsetup", "/usr/sbin:/sbin:/usr/bin:/bin"
 PROGRAM_SECONDS = 5
 SPLIT_BRAINS = Path("/run/drbd/splitbrain")  # The same directory that ha_cluster_exporter reads.
 _SPLIT_BRAIN = re.compile(r"drbd-split-brain-detected-([\w-]+)-([\w-]+)")
@@ -112,18 +112,20 @@ def _read_settings() -> Settings | None:
         return None
 
 
-def _missing_devices(chosen: Settings) -> frozenset[str]:
-    devices = (arbiter.options["device"] for arbiter in chosen.arbiters if arbiter.kind == "disk")
+def _missing_devices(settings: Settings) -> frozenset[str]:
+    devices = (arbiter.options["device"] for arbiter in settings.arbiters if arbiter.kind == "disk")
     return frozenset(device for device in devices if not os.path.exists(device))
 
 
 async def read_drbd() -> Drbd | None:
     """Return the state of DRBD on this machine, or None if DRBD is not installed."""
-    program = shutil.which(PROGRAM, path=PROGRAM_PLACES)
+    program = shutil.which(PROGRAM, path=PROGRAM_PATH)
     if program is None:
         return None
     output = await _output(program, "status", "--json")  # DRBD 8.4 does not support this.
-    return Drbd(resources=drbd8_resources() if output is None else resources_of(output), split_brains=_split_brains())
+    return Drbd(
+        resources=drbd8_resources() if output is None else parse_resources(output), split_brains=_split_brains()
+    )
 
 
 def _split_brains() -> tuple[tuple[str, str], ...]:
@@ -132,7 +134,7 @@ def _split_brains() -> tuple[tuple[str, str], ...]:
         names = sorted(os.listdir(SPLIT_BRAINS))
     except OSError:
         return ()
-    return tuple((found[1], found[2]) for name in names if (found := _SPLIT_BRAIN.fullmatch(name)))
+    return tuple((match[1], match[2]) for name in names if (match := _SPLIT_BRAIN.fullmatch(name)))
 
 
 async def _output(*command: str) -> bytes | None:

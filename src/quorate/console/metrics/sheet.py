@@ -28,7 +28,7 @@ class Family(msgspec.Struct, frozen=True, kw_only=True):
     kind: Literal["gauge", "untyped"] = "gauge"
 
 
-class Sheet:
+class Samples:
     """The samples of one scrape."""
 
     def __init__(self) -> None:
@@ -52,20 +52,20 @@ class Sheet:
         return "".join(self._lines()).encode()
 
     def _lines(self) -> Iterator[str]:
-        for family in sorted(self._rows, key=lambda each: each.name):
-            yield f"# HELP {family.name} {_escaped(family.text)}\n# TYPE {family.name} {family.kind}\n"
+        for family in sorted(self._rows, key=lambda metric: metric.name):
+            yield f"# HELP {family.name} {_escape(family.text)}\n# TYPE {family.name} {family.kind}\n"
             for values, value in sorted(self._rows[family].items()):
                 labels = ",".join(
-                    f'{name}="{_escaped(text, also_quotes=True)}"'
+                    f'{name}="{_escape(text, also_quotes=True)}"'
                     for name, text in sorted(zip(family.labels, values, strict=True))
                 )
-                yield f"{family.name}{'{' + labels + '}' if labels else ''} {_number(value)}\n"
+                yield f"{family.name}{'{' + labels + '}' if labels else ''} {_format_number(value)}\n"
 
 
-def _escaped(text: str, *, also_quotes: bool = False) -> str:
+def _escape(text: str, *, also_quotes: bool = False) -> str:
     text = text.replace("\\", r"\\").replace("\n", r"\n")
     return text.replace('"', r"\"") if also_quotes else text
 
 
-def _number(value: float) -> str:
+def _format_number(value: float) -> str:
     return ("-Inf" if value < 0 else "+Inf") if math.isinf(value) else repr(float(value))

@@ -12,12 +12,12 @@ import msgspec
 
 from ..cluster import Refused
 from ..values import (
-    Act,
     Answer,
     Change,
     Cleanup,
     Clear,
     ConfirmOff,
+    ConsoleAction,
     Effects,
     Fence,
     Maintenance,
@@ -29,22 +29,22 @@ from ..values import (
 )
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import PageView, back, button, document, hidden_fields
-from .language import Words
-from .marks import picture
+from .document import PageView, back_link, button, document, hidden_fields
+from .language import Localizer
+from .marks import icon
 
 # Actions that need a typed confirmation, which the URL of their preview page does not have.
-_TYPED = ("fence", "confirm")
+_NEED_CONFIRMATION = ("fence", "confirm")
 
 
-def read_act(kind: str, fields: Mapping[str, str]) -> Act:
+def parse_action(kind: str, fields: Mapping[str, str]) -> ConsoleAction:
     """Return the action that form fields or query parameters describe. Raises Refused if they describe none."""
-    given = {**({"confirm": ""} if kind in _TYPED else {}), **fields, "act": kind}
+    values = {**({"confirm": ""} if kind in _NEED_CONFIRMATION else {}), **fields, "act": kind}
     try:
-        act: Act = msgspec.convert(given, type=Act, strict=False)
+        action: ConsoleAction = msgspec.convert(values, type=ConsoleAction, strict=False)
     except msgspec.ValidationError as error:
         raise Refused(400, "bad-act", f"This address says nothing that can be done: {error}") from None
-    return act
+    return action
 
 
 # The label of each action, and an explanation for users who have never executed it.
@@ -53,89 +53,89 @@ def read_act(kind: str, fields: Mapping[str, str]) -> Act:
 _ANSWERS = {"now": "pages.about-now", "no": "pages.about-no", "off": "pages.about-confirm"}
 
 
-def _name_of(words: Words, act: Act, status: Status) -> Child:
+def _action_label(i18n: Localizer, action: ConsoleAction, status: Status) -> Child:
     """Return the label of an action's button."""
-    match act:
+    match action:
         case Standby(node=node, on=on):
-            return words("pages.act-standby" if on else "pages.act-standby-off", node=node)
+            return i18n("pages.act-standby" if on else "pages.act-standby-off", node=node)
         case Maintenance():
-            return _maintenance(words, act)
+            return _maintenance_label(i18n, action)
         case Move(resource=resource, node=node):
             return (
-                words("pages.act-move", resource=resource, node=node)
+                i18n("pages.act-move", resource=resource, node=node)
                 if node
-                else words("pages.act-move-away", resource=resource)
+                else i18n("pages.act-move-away", resource=resource)
             )
         case Clear(resource=resource):
-            return words("pages.act-clear", resource=resource)
+            return i18n("pages.act-clear", resource=resource)
         case Cleanup(resource=resource):
-            return words("pages.act-cleanup", resource=resource) if resource else words("pages.act-cleanup-all")
+            return i18n("pages.act-cleanup", resource=resource) if resource else i18n("pages.act-cleanup-all")
         case Run(resource=resource, on=on):
-            return words("pages.act-start" if on else "pages.act-stop", resource=resource)
-        case Fence(node=node, action=action):
-            return words("pages.act-reboot" if action == "reboot" else "pages.act-off", node=node)
+            return i18n("pages.act-start" if on else "pages.act-stop", resource=resource)
+        case Fence(node=node, action=fence_action):
+            return i18n("pages.act-reboot" if fence_action == "reboot" else "pages.act-off", node=node)
         case ConfirmOff(node=node):
-            return words("pages.act-confirm", node=node)
+            return i18n("pages.act-confirm", node=node)
         case Answer(question=question, word=word):
             texts = [
                 choice.text
-                for each in status.questions
-                if each.id == question
-                for choice in each.choices
+                for candidate in status.questions
+                if candidate.id == question
+                for choice in candidate.choices
                 if choice.word == word
             ]
-            return words.text(texts[0]) if texts else word
+            return i18n.text(texts[0]) if texts else word
 
 
-def _maintenance(words: Words, act: Maintenance) -> str:
-    if name := act.node or act.resource:
-        return words("pages.act-maintenance" if act.on else "pages.act-maintenance-off", name=name)
-    return words("pages.act-maintenance-all" if act.on else "pages.act-maintenance-all-off")
+def _maintenance_label(i18n: Localizer, action: Maintenance) -> str:
+    if name := action.node or action.resource:
+        return i18n("pages.act-maintenance" if action.on else "pages.act-maintenance-off", name=name)
+    return i18n("pages.act-maintenance-all" if action.on else "pages.act-maintenance-all-off")
 
 
-def _about(words: Words, act: Act, status: Status) -> str | None:
-    match act:
+def _explanation(i18n: Localizer, action: ConsoleAction, status: Status) -> str | None:
+    match action:
         case Answer(question=question, word=word) if word in _ANSWERS:
-            nodes = [each.node for each in status.questions if each.id == question]
-            return words(_ANSWERS[word], node=nodes[0]) if nodes else None
+            nodes = [candidate.node for candidate in status.questions if candidate.id == question]
+            return i18n(_ANSWERS[word], node=nodes[0]) if nodes else None
         case Standby(on=True):
-            return words("pages.about-standby")
+            return i18n("pages.about-standby")
         case Maintenance(on=True):
-            return words("pages.about-maintenance")
+            return i18n("pages.about-maintenance")
         case Cleanup():
-            return words("pages.about-cleanup")
+            return i18n("pages.about-cleanup")
         case Clear():
-            return words("pages.about-clear")
+            return i18n("pages.about-clear")
         case Fence(node=node):
-            return words("pages.about-fence", node=node)
+            return i18n("pages.about-fence", node=node)
         case ConfirmOff(node=node):
-            return words("pages.about-confirm", node=node)
+            return i18n("pages.about-confirm", node=node)
     return None
 
 
-def _to_type(act: Act, status: Status) -> str:
+def _confirmation_text(action: ConsoleAction, status: Status) -> str:
     """Return the text that the user must type to confirm the action, or "" if there is none."""
-    if isinstance(act, Fence | ConfirmOff):
-        return act.node
-    if isinstance(act, Answer):
+    if isinstance(action, Fence | ConfirmOff):
+        return action.node
+    if isinstance(action, Answer):
         choices = (
             choice
-            for each in status.questions
-            if each.id == act.question
-            for choice in each.choices
-            if choice.word == act.word
+            for question in status.questions
+            if question.id == action.question
+            for choice in question.choices
+            if choice.word == action.word
         )
         return next((choice.confirm for choice in choices), "")
     return ""
 
 
-def page_of(act: Act) -> str:
+def page_of(action: ConsoleAction) -> str:
     """Return the URL of the page that shows the action's target. The user returns there after the action, or on
     cancelling it.
     """
-    if isinstance(act, Answer):
+    if isinstance(action, Answer):
         return "/"
-    resource, node = getattr(act, "resource", ""), getattr(act, "node", "")
+    resource, node = getattr(action, "resource", ""), getattr(action, "node", "")
     return paths.resource(resource) if resource else paths.node(node) if node else "/"
 
 
@@ -143,15 +143,15 @@ def page_of(act: Act) -> str:
 # collapsed.
 
 
-def effects(view: PageView, found: Effects) -> Element:
+def effects_summary(view: PageView, effects: Effects) -> Element:
     """Return the summary of the effects, which appears above the buttons."""
     # The doctor also reports what the action leaves behind. Show it only once.
-    known = {each.command for each in found.leaves if each.command}
+    leftover_commands = {note.command for note in effects.leaves if note.command}
     return element(
         "div",
-        element("p", view.words.text(found.text), class_="lead"),
-        _notes(view, [each for each in found.findings if each.command not in known]),
-        _notes(view, found.leaves),
+        element("p", view.i18n.text(effects.text), class_="lead"),
+        _notes(view, [finding for finding in effects.findings if finding.command not in leftover_commands]),
+        _notes(view, effects.leaves),
         class_="effects",
     )
 
@@ -160,11 +160,11 @@ def _notes(view: PageView, texts: Iterable[Text]) -> list[Element]:
     return [
         element(
             "p",
-            picture(each.level),
-            element("span", view.words.text(each), _command(each)),
-            class_=f"note {each.level}",
+            icon(note.level),
+            element("span", view.i18n.text(note), _command(note)),
+            class_=f"note {note.level}",
         )
-        for each in texts
+        for note in texts
     ]
 
 
@@ -172,99 +172,101 @@ def _command(text: Text) -> Child:
     return [" ", element("code", text.command)] if text.command else None
 
 
-def _particulars(view: PageView, found: Effects) -> list[Element]:
+def _effects_details(view: PageView, effects: Effects) -> list[Element]:
     """Return the collapsed details of the effects, which appear below the buttons."""
-    words, shown = view.words, []
-    if len(found.stopped_s) > 1:
-        longest = sorted(found.stopped_s.items(), key=lambda each: -each[1])
-        rows = [element("div", element("dt", name), element("dd", words.span(seconds))) for name, seconds in longest]
-        shown.append(element("details", element("summary", words("pages.each-away")), element("dl", rows)))
-    if found.actions:
-        steps = [element("li", words.text(each)) for each in found.actions]
-        shown.append(
-            element("details", element("summary", words("pages.steps", count=len(steps))), element("ol", steps))
+    i18n, details = view.i18n, []
+    if len(effects.stopped_s) > 1:
+        longest = sorted(effects.stopped_s.items(), key=lambda item: -item[1])
+        rows = [element("div", element("dt", name), element("dd", i18n.span(seconds))) for name, seconds in longest]
+        details.append(element("details", element("summary", i18n("pages.each-away")), element("dl", rows)))
+    if effects.actions:
+        steps = [element("li", i18n.text(action)) for action in effects.actions]
+        details.append(
+            element("details", element("summary", i18n("pages.steps", count=len(steps))), element("ol", steps))
         )
-    if found.difference:
+    if effects.difference:
         lines = [
             element("span", f"{line}\n", class_={"+": "added", "-": "removed"}.get(line[:1]))
-            for line in found.difference
+            for line in effects.difference
         ]
-        shown.append(
+        details.append(
             element(
                 "details",
-                element("summary", words("pages.difference")),
-                element("pre", lines, tabindex=0, role="region", aria_label=words("pages.difference")),
+                element("summary", i18n("pages.difference")),
+                element("pre", lines, tabindex=0, role="region", aria_label=i18n("pages.difference")),
             )
         )
-    return shown
+    return details
 
 
 MINUTES = (0, 60, 480)  # The lifetimes offered for a move. 0 means until it is cleared.
 
 
-def ask(view: PageView, act: Act, found: Effects, refused: Refused | None = None) -> Element:
+def confirmation_page(
+    view: PageView, action: ConsoleAction, effects: Effects, refusal: Refused | None = None
+) -> Element:
     """Return the page that shows an action's effects and asks for confirmation. `refusal` is why the previous attempt
     was refused.
     """
-    words = view.words
-    name = _name_of(words, act, view.status)
+    i18n = view.i18n
+    name = _action_label(i18n, action, view.status)
     return document(
         view,
-        words("pages.ask-title"),
-        back(words, page_of(act), words("pages.back")),
-        _refusal_note(view, refused) if refused else None,
-        element("h1", name, words("pages.ask-behind")),
-        element("p", explained, class_="soft") if (explained := _about(words, act, view.status)) else None,
-        effects(view, found),
-        _how_long(view, act) if isinstance(act, Move) else None,
+        i18n("pages.ask-title"),
+        back_link(i18n, page_of(action), i18n("pages.back")),
+        _refusal_note(view, refusal) if refusal else None,
+        element("h1", name, i18n("pages.ask-behind")),
+        element("p", explained, class_="soft") if (explained := _explanation(i18n, action, view.status)) else None,
+        effects_summary(view, effects),
+        _lifetime_choices(view, action) if isinstance(action, Move) else None,
         element(
             "form",
-            hidden_fields(_fields(view, act, found)),
-            _typed(view, _to_type(act, view.status)),
+            hidden_fields(_form_fields(view, action, effects)),
+            _confirmation_input(view, _confirmation_text(action, view.status)),
             element(
                 "p",
                 element(
                     "button",
                     name,
                     type="submit",
-                    class_=f"button main {'danger' if isinstance(act, Fence) else ''}".strip(),
+                    class_=f"button main {'danger' if isinstance(action, Fence) else ''}".strip(),
                 ),
-                button(words("pages.cancel"), page_of(act)),
+                button(i18n("pages.cancel"), page_of(action)),
                 class_="choices",
             ),
             method="post",
-            action=paths.act(act).partition("?")[0],
+            action=paths.act(action).partition("?")[0],
         ),
-        element("p", words("pages.nothing-yet"), class_="soft"),
-        _particulars(view, found),
-        follows=False,
+        element("p", i18n("pages.nothing-yet"), class_="soft"),
+        _effects_details(view, effects),
+        auto_update=False,
     )
 
 
-def _refusal_note(view: PageView, refused: Refused) -> Element:
-    words = view.words
+def _refusal_note(view: PageView, refusal: Refused) -> Element:
+    i18n = view.i18n
     text: Child = (
-        words("pages.overtaken") if refused.status == 412 else [words("pages.not-done"), " ", words.text(refused.text)]
+        i18n("pages.overtaken") if refusal.status == 412 else [i18n("pages.not-done"), " ", i18n.text(refusal.text)]
     )
-    return element("p", picture("warning"), element("span", text), class_="note warning", role="alert")
+    return element("p", icon("warning"), element("span", text), class_="note warning", role="alert")
 
 
-def _fields(view: PageView, act: Act, found: Effects) -> dict[str, str]:
+def _form_fields(view: PageView, action: ConsoleAction, effects: Effects) -> dict[str, str]:
     """Return the hidden form fields: the action, the ETag of the displayed effects, and a key so that a form sent twice
     executes once.
     """
-    fields = paths.fields_of(act)
+    fields = paths.fields_of(action)
     del fields["act"]
     fields.pop("confirm", None)
-    return {**fields, "etag": found.etag, "request": secrets.token_hex(16), **view.hidden}
+    return {**fields, "etag": effects.etag, "request": secrets.token_hex(16), **view.hidden}
 
 
-def _typed(view: PageView, text: str) -> Element | None:
+def _confirmation_input(view: PageView, text: str) -> Element | None:
     if not text:
         return None
     return element(
         "p",
-        element("label", view.words("pages.type", text=text), for_="confirm"),
+        element("label", view.i18n("pages.type", text=text), for_="confirm"),
         element(
             "input",
             id="confirm",
@@ -278,67 +280,69 @@ def _typed(view: PageView, text: str) -> Element | None:
     )
 
 
-def _how_long(view: PageView, act: Move) -> Element:
-    words = view.words
+def _lifetime_choices(view: PageView, action: Move) -> Element:
+    i18n = view.i18n
     choices = [
         element(
             "a",
-            words("pages.hours", count=minutes // 60) if minutes else words("pages.until-clear"),
-            href=paths.act(msgspec.structs.replace(act, minutes=minutes)),
-            aria_current="true" if minutes == act.minutes else None,
+            i18n("pages.hours", count=minutes // 60) if minutes else i18n("pages.until-clear"),
+            href=paths.act(msgspec.structs.replace(action, minutes=minutes)),
+            aria_current="true" if minutes == action.minutes else None,
         )
         for minutes in MINUTES
     ]
     return element(
-        "p", element("span", words("pages.keep-there" if act.node else "pages.keep-away")), choices, class_="either"
+        "p", element("span", i18n("pages.keep-there" if action.node else "pages.keep-away")), choices, class_="either"
     )
 
 
 COMMIT, DROP = "commit", "drop"
 
 
-def change(view: PageView, found: Change, refused: Refused | None = None, proof: Element | None = None) -> Element:
+def change_page(
+    view: PageView, change: Change, refusal: Refused | None = None, proof: Element | None = None
+) -> Element:
     """Return the page of a staged change. `proof` is the paragraph about its fault simulation."""
-    words = view.words
+    i18n = view.i18n
     stale = (
-        element("p", picture("warning"), element("span", words("pages.stale")), class_="note warning")
-        if found.is_stale
+        element("p", icon("warning"), element("span", i18n("pages.stale")), class_="note warning")
+        if change.is_stale
         else None
     )
     return document(
         view,
-        f"{words('pages.change')} {found.id}",
-        back(words, "/"),
-        _refusal_note(view, refused) if refused else stale,
-        element("h1", words("pages.change-ask", name=found.id)),
-        element("p", words("pages.change-by", user=found.by, at=words.moment(found.created_at)), class_="soft"),
-        effects(view, found.effects),
+        f"{i18n('pages.change')} {change.id}",
+        back_link(i18n, "/"),
+        _refusal_note(view, refusal) if refusal else stale,
+        element("h1", i18n("pages.change-ask", name=change.id)),
+        element("p", i18n("pages.change-by", user=change.by, at=i18n.format_time(change.created_at)), class_="soft"),
+        effects_summary(view, change.effects),
         proof,
-        _form(view, found) if view.may_act else None,
-        _particulars(view, found.effects),
-        follows=False,
+        _form(view, change) if view.may_act else None,
+        _effects_details(view, change.effects),
+        auto_update=False,
     )
 
 
-def _form(view: PageView, found: Change) -> Element:
+def _form(view: PageView, change: Change) -> Element:
     """Return the form that commits or drops a staged change. A change based on an outdated configuration can only be
     dropped.
     """
-    words = view.words
-    fields = {"etag": found.effects.etag, **view.hidden}
+    i18n = view.i18n
+    fields = {"etag": change.effects.etag, **view.hidden}
     return element(
         "form",
         hidden_fields(fields),
         element(
             "p",
             None
-            if found.is_stale
-            else element("button", words("pages.commit"), type="submit", name="do", value=COMMIT, class_="button main"),
-            element("button", words("pages.drop"), type="submit", name="do", value=DROP, class_="button"),
+            if change.is_stale
+            else element("button", i18n("pages.commit"), type="submit", name="do", value=COMMIT, class_="button main"),
+            element("button", i18n("pages.drop"), type="submit", name="do", value=DROP, class_="button"),
             class_="choices",
         ),
         method="post",
-        action=paths.change(found.id),
+        action=paths.change(change.id),
     )
 
 
@@ -346,7 +350,7 @@ def _form(view: PageView, found: Change) -> Element:
 # page offers to end it where it was set.
 
 
-def maintenance_above(status: Status, nodes: Collection[str] = ()) -> Maintenance | None:
+def inherited_maintenance(status: Status, nodes: Collection[str] = ()) -> Maintenance | None:
     """Return the action that ends inherited maintenance mode, or None if there is none. `nodes` are the nodes that the
     service runs on.
     """
@@ -358,11 +362,11 @@ def maintenance_above(status: Status, nodes: Collection[str] = ()) -> Maintenanc
     )
 
 
-def maintenance_explained(view: PageView, act: Maintenance) -> Element:
-    words = view.words
-    text = words("pages.maintained-node", node=act.node) if act.node else words("pages.maintained-all")
+def maintenance_note(view: PageView, action: Maintenance) -> Element:
+    i18n = view.i18n
+    text = i18n("pages.maintained-node", node=action.node) if action.node else i18n("pages.maintained-all")
     return element("p", text, class_="soft")
 
 
-def end_maintenance(view: PageView, act: Maintenance) -> Element:
-    return button(_name_of(view.words, act, view.status), paths.act(act))
+def end_maintenance_button(view: PageView, action: Maintenance) -> Element:
+    return button(_action_label(view.i18n, action, view.status), paths.act(action))

@@ -11,88 +11,88 @@ from collections.abc import Mapping
 
 import msgspec
 
-from ..cluster import Refused, Visitor
+from ..cluster import Principal, Refused
 from ..values import Level, Status
 from ..web.elements import Child, Element, element, remedy
 from ..web.page import TAGS
 from . import files
-from .language import Words
-from .marks import Mark, picture
+from .language import Localizer
+from .marks import Mark, icon
 
 EVENTS = "/api/v1/events"
-_SIGNS = {"error": "\u2715 ", "warning": "! "}  # These make a problem visible on a background tab.
+_TITLE_PREFIXES = {"error": "\u2715 ", "warning": "! "}  # These make a problem visible on a background tab.
 
 
 class PageView(msgspec.Struct, frozen=True):
     """Everything needed to render a page: the user, their language and the cluster status."""
 
-    who: Visitor
-    words: Words
+    principal: Principal
+    i18n: Localizer
     status: Status
     hidden: dict[str, str] = {}  # Hidden fields for every form: the session's form token.
     done: Child = None  # The confirmation of the action that the user has just executed.
 
     @property
     def may_act(self) -> bool:
-        return self.who.scope != "read"
+        return self.principal.scope != "read"
 
 
-def document(view: PageView, title: str, *content: Child, follows: bool = True, level: Level = "ok") -> Element:
+def document(view: PageView, title: str, *content: Child, auto_update: bool = True, level: Level = "ok") -> Element:
     """Return a complete page around `content`.
 
     With `auto_update`, the browser merges in the new state whenever the cluster changes. Pages on which the user makes
     a decision turn this off.
     """
-    words, status = view.words, view.status
+    i18n, status = view.i18n, view.status
     head = element(
         "head",
         element("meta", charset="utf-8"),
         element("meta", name="viewport", content="width=device-width, initial-scale=1"),
         element("meta", name="color-scheme", content="light dark"),
-        element("title", f"{_SIGNS.get(level, '')}{title}"),
-        element("link", rel="icon", href=files.address(files.ICON)),
-        element("link", rel="stylesheet", href=files.address(files.STYLE)),
-        element("script", src=files.address(files.MERGE), defer=True),
-        element("script", src=files.address(files.SCRIPT), defer=True),
+        element("title", f"{_TITLE_PREFIXES.get(level, '')}{title}"),
+        element("link", rel="icon", href=files.url(files.ICON)),
+        element("link", rel="stylesheet", href=files.url(files.STYLE)),
+        element("script", src=files.url(files.MERGE), defer=True),
+        element("script", src=files.url(files.SCRIPT), defer=True),
     )
     body = element(
         "body",
-        element("a", words("pages.skip"), href="#main", class_="skip"),
-        _old(view) if follows else None,
-        _busy(view) if follows else None,
+        element("a", i18n("pages.skip"), href="#main", class_="skip"),
+        _stale_banner(view) if auto_update else None,
+        _rate_limit_banner(view) if auto_update else None,
         element(
             "header",
-            element("a", _picture_of_quorate(), element("span", status.cluster or "quorate"), href="/", class_="home"),
-            element("p", words("pages.seen", node=status.node), " ", words.time(status.at), class_="soft")
+            element("a", _logo(), element("span", status.cluster or "quorate"), href="/", class_="home"),
+            element("p", i18n("pages.seen", node=status.node), " ", i18n.time(status.at), class_="soft")
             if status.node
             else None,
         ),
         element("main", view.done, *content, id="main"),
         element("footer", _footer(view), class_="soft"),
-        data_follow=EVENTS if follows else None,
+        data_follow=EVENTS if auto_update else None,
     )
-    return element("html", head, body, lang=TAGS[words.language])
+    return element("html", head, body, lang=TAGS[i18n.language])
 
 
-def _busy(view: PageView) -> Element:
+def _rate_limit_banner(view: PageView) -> Element:
     """Return the hidden banner that the script shows when the page has been fetched too often."""
-    text = element("p", view.words("pages.busy"))
-    return element("div", picture("warning"), text, id="busy", class_="old mild", role="status", hidden=True)
+    text = element("p", view.i18n("pages.busy"))
+    return element("div", icon("warning"), text, id="busy", class_="old mild", role="status", hidden=True)
 
 
-def _old(view: PageView) -> Element:
+def _stale_banner(view: PageView) -> Element:
     """Return the hidden banner that the script shows when the node that serves the page does not answer."""
-    words, status = view.words, view.status
+    i18n, status = view.i18n, view.status
     return element(
         "div",
-        picture("error"),
+        icon("error"),
         element(
             "p",
-            element("strong", words("pages.old", node=status.node)),
+            element("strong", i18n("pages.old", node=status.node)),
             " ",
-            words("pages.old-since"),
+            i18n("pages.old-since"),
             " ",
-            words.time(status.at),
+            i18n.time(status.at),
         ),
         _other_consoles(view),
         id="old",
@@ -103,25 +103,25 @@ def _old(view: PageView) -> Element:
 
 
 def _other_consoles(view: PageView) -> Element | None:
-    nodes = [node for node in view.status.nodes if not node.is_here and _is_address(node.console)]
+    nodes = [node for node in view.status.nodes if not node.is_here and _is_url(node.console)]
     links = [element("a", node.name, href=node.console, class_="button") for node in nodes]
-    return element("p", view.words("pages.old-others"), " ", links, class_="choices") if links else None
+    return element("p", view.i18n("pages.old-others"), " ", links, class_="choices") if links else None
 
 
-def _is_address(address: str) -> bool:
+def _is_url(address: str) -> bool:
     return address.startswith(("https://", "http://"))
 
 
 def _footer(view: PageView) -> Child:
-    words, status = view.words, view.status
+    i18n, status = view.i18n, view.status
     zone = time.strftime("%Z", time.localtime(status.at))
-    leave = element("button", words("pages.leave"), type="submit", class_="button quiet")
+    logout_button = element("button", i18n("pages.leave"), type="submit", class_="button quiet")
     return [
-        element("noscript", element("p", element("a", words("pages.again"), href=""))),
-        element("form", hidden_fields(view.hidden), leave, method="post", action="/leave")
+        element("noscript", element("p", element("a", i18n("pages.again"), href=""))),
+        element("form", hidden_fields(view.hidden), logout_button, method="post", action="/leave")
         if any(view.hidden.values())
         else None,
-        element("p", words("pages.zone", zone=zone, version=status.version)),
+        element("p", i18n("pages.zone", zone=zone, version=status.version)),
     ]
 
 
@@ -129,7 +129,7 @@ def hidden_fields(fields: Mapping[str, str]) -> list[Element]:
     return [element("input", type="hidden", name=name, value=value) for name, value in fields.items()]
 
 
-def _picture_of_quorate() -> Element:
+def _logo() -> Element:
     """Return the logo: three nodes, two of which agree."""
     return element(
         "svg",
@@ -154,11 +154,11 @@ def row(mark: Mark, title: Child, *below: Child, href: str | None = None) -> Ele
     a link.
     """
     inside = (
-        picture(mark),
+        icon(mark),
         element(
             "span",
             element("strong", title),
-            [element("span", each, class_="soft") for each in below if each is not None and each != ""],
+            [element("span", line, class_="soft") for line in below if line is not None and line != ""],
             class_="what",
         ),
     )
@@ -167,12 +167,12 @@ def row(mark: Mark, title: Child, *below: Child, href: str | None = None) -> Ele
     )
 
 
-def back(words: Words, href: str, name: Child = None) -> Element:
+def back_link(i18n: Localizer, href: str, name: Child = None) -> Element:
     return element(
         "nav",
-        element("a", "\u2039 ", name or words("pages.overview"), href=href),
+        element("a", "\u2039 ", name or i18n("pages.overview"), href=href),
         class_="back",
-        aria_label=words("pages.way"),
+        aria_label=i18n("pages.way"),
     )
 
 
@@ -194,27 +194,27 @@ _TITLES: Mapping[int, str] = {
 }
 
 
-def _remedy(words: Words, refused: Refused) -> Child:
+def _remedy(i18n: Localizer, refusal: Refused) -> Child:
     """Return the remedy. If the outcome is unknown (504), it is to resubmit the form, which carries the same
     idempotency key.
     """
-    return words("pages.send-again") if refused.status == 504 else remedy(words.plain(refused.help))
+    return i18n("pages.send-again") if refusal.status == 504 else remedy(i18n.plain(refusal.help))
 
 
-def refusal(view: PageView, refused: Refused) -> Element:
-    words = view.words
+def refusal_page(view: PageView, refusal: Refused) -> Element:
+    i18n = view.i18n
     return document(
         view,
-        words(_TITLES.get(refused.status, "pages.status-400")),
-        back(words, "/"),
+        i18n(_TITLES.get(refusal.status, "pages.status-400")),
+        back_link(i18n, "/"),
         element(
             "section",
-            picture("warning"),
-            element("h1", words(_TITLES.get(refused.status, "pages.status-400"))),
-            element("p", words.text(refused.text), class_="lead"),
-            element("p", words("pages.remedy"), " ", _remedy(words, refused)) if refused.remedy else None,
-            _other_consoles(view) if refused.status == 503 else None,
+            icon("warning"),
+            element("h1", i18n(_TITLES.get(refusal.status, "pages.status-400"))),
+            element("p", i18n.text(refusal.text), class_="lead"),
+            element("p", i18n("pages.remedy"), " ", _remedy(i18n, refusal)) if refusal.remedy else None,
+            _other_consoles(view) if refusal.status == 503 else None,
             class_="verdict plain",
         ),
-        follows=False,
+        auto_update=False,
     )

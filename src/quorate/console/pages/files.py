@@ -12,18 +12,18 @@ from pathlib import Path
 from starlette.requests import Request
 from starlette.responses import Response
 
-_PLACE = Path(__file__).parent / "static"
+_DIRECTORY = Path(__file__).parent / "static"
 STYLE, SCRIPT, MERGE, ICON = "page.css", "page.js", "idiomorph-0.8.0.min.js", "icon.svg"
-_KINDS = {STYLE: "text/css", SCRIPT: "text/javascript", MERGE: "text/javascript", ICON: "image/svg+xml"}
+_MEDIA_TYPES = {STYLE: "text/css", SCRIPT: "text/javascript", MERGE: "text/javascript", ICON: "image/svg+xml"}
 
 
 @cache
 def _content(name: str) -> bytes:
-    return (_PLACE / name).read_bytes()
+    return (_DIRECTORY / name).read_bytes()
 
 
 @cache
-def _packed(name: str) -> bytes:
+def _gzipped(name: str) -> bytes:
     """Return a static file compressed with gzip. Pages are not compressed, because their length would leak the token in
     their forms.
     """
@@ -32,22 +32,22 @@ def _packed(name: str) -> bytes:
 
 def load() -> None:
     """Load all static files into memory. The serving process may be unable to read files later."""
-    for name in _KINDS:
-        address(name)
-        _packed(name)
+    for name in _MEDIA_TYPES:
+        url(name)
+        _gzipped(name)
 
 
 @cache
-def address(name: str) -> str:
+def url(name: str) -> str:
     return f"/static/{name}?{hashlib.sha256(_content(name)).hexdigest()[:12]}"
 
 
-async def static(request: Request) -> Response:
+async def on_static(request: Request) -> Response:
     name = request.path_params["name"]
-    if name not in _KINDS:
+    if name not in _MEDIA_TYPES:
         return Response(status_code=404)
-    kept = "public, max-age=31536000, immutable" if str(request.url).endswith(address(name)) else "max-age=300"
-    headers = {"Cache-Control": kept, "Vary": "Accept-Encoding"}
+    cache_control = "public, max-age=31536000, immutable" if str(request.url).endswith(url(name)) else "max-age=300"
+    headers = {"Cache-Control": cache_control, "Vary": "Accept-Encoding"}
     if "gzip" not in request.headers.get("accept-encoding", ""):
-        return Response(_content(name), media_type=_KINDS[name], headers=headers)
-    return Response(_packed(name), media_type=_KINDS[name], headers={**headers, "Content-Encoding": "gzip"})
+        return Response(_content(name), media_type=_MEDIA_TYPES[name], headers=headers)
+    return Response(_gzipped(name), media_type=_MEDIA_TYPES[name], headers={**headers, "Content-Encoding": "gzip"})

@@ -8,14 +8,14 @@ import msgspec
 
 from quorate.model import words as tables
 from quorate.model.sentences import Field, Said, Sentence, say
-from quorate.model.time import in_calendar
+from quorate.model.time import clamp_to_calendar
 
 from ..values import Text
 from ..web.elements import Child, Element, element, with_commands
 from ..web.page import ENGLISH, TAGS
 
 _DAY = 86_400
-_PARTS = (
+_MESSAGE_TABLES = (
     "pages",
     "cluster",
     "effects",
@@ -33,7 +33,7 @@ _PARTS = (
 )
 
 
-class Words(msgspec.Struct, frozen=True):
+class Localizer(msgspec.Struct, frozen=True):
     """Formats messages and times in the reader's language. Call it with a message code and fields to get the message's
     text.
     """
@@ -44,38 +44,40 @@ class Words(msgspec.Struct, frozen=True):
     def __call__(self, code: str, /, **fields: Field) -> str:
         return tables.in_words(say(code, **fields), self.language)
 
-    def said(self, said: Said) -> str:
-        return tables.in_words(said, self.language)
+    def format_message(self, format_message: Said) -> str:
+        return tables.in_words(format_message, self.language)
 
     def text(self, text: Text) -> Child:
         """Return a text in the reader's language if a translation exists, and otherwise in English and marked as such."""
-        said = self._own(text)
-        return self.english(text.text) if said is None else with_commands(self.said(said))
+        message = self._translatable_message(text)
+        return self.english(text.text) if message is None else with_commands(self.format_message(message))
 
     def plain(self, text: Text) -> str:
         """Return the same as `text`, but as a plain string, for where no element is allowed."""
-        said = self._own(text)
-        return text.text if said is None else self.said(said)
+        message = self._translatable_message(text)
+        return text.text if message is None else self.format_message(message)
 
-    def _own(self, text: Text) -> Sentence | None:
+    def _translatable_message(self, text: Text) -> Sentence | None:
         """Return the text's localized message if it has a translation in the reader's language, and otherwise None."""
-        return text.said if isinstance(text.said, Sentence) and tables.has_words(text.said, self.language) else None
+        return text.said if isinstance(text.said, Sentence) and tables.can_localize(text.said, self.language) else None
 
     def english(self, text: str) -> Child:
         """Return untranslated text, such as output of an agent or a message from a node of another release, marked as
         English.
         """
-        found = with_commands(text)
-        return found if self.language == ENGLISH else element("span", found, lang="en")
+        content = with_commands(text)
+        return content if self.language == ENGLISH else element("span", content, lang="en")
 
-    def moment(self, at: int) -> str:
+    def format_time(self, at: int) -> str:
         """Format the time of day, with the date if it is not today."""
-        then, now = time.localtime(in_calendar(at)), time.localtime(self.now)
+        then, now = time.localtime(clamp_to_calendar(at)), time.localtime(self.now)
         return time.strftime("%H:%M:%S" if then[:3] == now[:3] else "%Y-%m-%d %H:%M", then)
 
     def time(self, at: int) -> Element:
         return element(
-            "time", self.moment(at), datetime=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(in_calendar(at)))
+            "time",
+            self.format_time(at),
+            datetime=time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(clamp_to_calendar(at))),
         )
 
     def span(self, seconds: float) -> str:
@@ -96,5 +98,5 @@ class Words(msgspec.Struct, frozen=True):
 def load() -> None:
     """Load all message tables that the pages use. The serving process may be unable to read files later."""
     for language in TAGS:
-        for part in _PARTS:
+        for part in _MESSAGE_TABLES:
             tables.table(language, part)

@@ -11,7 +11,7 @@ from typing import Literal
 from ..reading.status import POSTPONING
 from ..values import Arbiter, Failure, Level, Node, Resource, Text
 from ..web.elements import Child, Element, element
-from .language import Words
+from .language import Localizer
 
 Mark = Literal["ok", "notice", "warning", "error", "busy", "off"]
 
@@ -25,7 +25,7 @@ _SHAPES: Mapping[Mark, str] = {
     "busy": _RING + "M9 5h2v4.6l3 3l-1.4 1.4L9 10.4z",
     "off": _RING,
 }
-OF_RESOURCE: Mapping[str, Mark] = {
+RESOURCE_MARKS: Mapping[str, Mark] = {
     "running": "ok",
     "partly": "warning",
     "starting": "busy",
@@ -36,8 +36,14 @@ OF_RESOURCE: Mapping[str, Mark] = {
     "blocked": "error",
     "unknown": "warning",
 }
-OF_NODE: Mapping[str, Mark] = {"online": "ok", "joining": "busy", "absent": "error", "fencing": "error", "off": "off"}
-OF_ARBITER: Mapping[str, Mark] = {
+NODE_MARKS: Mapping[str, Mark] = {
+    "online": "ok",
+    "joining": "busy",
+    "absent": "error",
+    "fencing": "error",
+    "off": "off",
+}
+ARBITER_MARKS: Mapping[str, Mark] = {
     "granted": "ok",
     "free": "ok",
     "refused": "warning",
@@ -51,20 +57,20 @@ def shape(mark: Mark, **attributes: str | int) -> Element:
     return element("path", d=_SHAPES[mark], fill_rule="evenodd", class_=f"mark {mark}", **attributes)
 
 
-def picture(mark: Mark | Level) -> Element:
+def icon(mark: Mark | Level) -> Element:
     return element("svg", shape(mark), class_="mark", viewBox="0 0 20 20", width=20, height=20, aria_hidden="true")
 
 
 def urgency(resource: Resource) -> int:
     """Return a sort key that puts the resources that need attention first."""
-    return _ORDER.index(of_resource(resource))
+    return _ORDER.index(resource_mark(resource))
 
 
-def of_resource(resource: Resource) -> Mark:
+def resource_mark(resource: Resource) -> Mark:
     """Return the icon for a resource. A running one gets a notice if it has recorded failures, is in maintenance or is
     unmanaged.
     """
-    mark = OF_RESOURCE[resource.state]
+    mark = RESOURCE_MARKS[resource.state]
     return (
         "notice"
         if mark == "ok" and (_has_failed(resource) or resource.is_maintenance or not resource.is_managed)
@@ -101,61 +107,61 @@ _ARBITERS: Mapping[str, str] = {
 }
 
 
-def resource_in_words(words: Words, resource: Resource) -> str:
-    found = list(_places(words, resource))
-    places = reduce(lambda one, other: words("pages.also", one=one, other=other), found) if found else ""
+def format_resource_state(i18n: Localizer, resource: Resource) -> str:
+    phrases = list(_location_phrases(i18n, resource))
+    location_text = reduce(lambda first, other: i18n("pages.also", one=first, other=other), phrases) if phrases else ""
     if resource.state in ("starting", "stopping"):
-        nodes = tuple(dict.fromkeys(place.node for place in resource.places))
+        nodes = tuple(dict.fromkeys(location.node for location in resource.places))
         if not nodes:
-            return words("pages.starting" if resource.state == "starting" else "pages.stopping")
-        return words("pages.starts-on" if resource.state == "starting" else "pages.stops-on", nodes=nodes)
-    if resource.state == "running" or (resource.state == "partly" and places):
-        return places if resource.state == "running" else words("pages.partly-on", places=places)
-    return words(_RESOURCES[resource.state])
+            return i18n("pages.starting" if resource.state == "starting" else "pages.stopping")
+        return i18n("pages.starts-on" if resource.state == "starting" else "pages.stops-on", nodes=nodes)
+    if resource.state == "running" or (resource.state == "partly" and location_text):
+        return location_text if resource.state == "running" else i18n("pages.partly-on", places=location_text)
+    return i18n(_RESOURCES[resource.state])
 
 
-def _places(words: Words, resource: Resource) -> Iterator[str]:
+def _location_phrases(i18n: Localizer, resource: Resource) -> Iterator[str]:
     """Yield a phrase for each role that says where the resource runs, starting with the promoted role."""
     by_role: dict[str, list[str]] = {}
-    for place in sorted(resource.places, key=lambda place: place.role != "Promoted"):
-        by_role.setdefault(_ROLES.get(place.role, "pages.runs"), []).append(place.node)
+    for location in sorted(resource.places, key=lambda location: location.role != "Promoted"):
+        by_role.setdefault(_ROLES.get(location.role, "pages.runs"), []).append(location.node)
     for code, nodes in by_role.items():
-        yield words(code, nodes=tuple(nodes))
+        yield i18n(code, nodes=tuple(nodes))
 
 
-def notes(words: Words, resource: Resource, *, with_text: bool = True) -> Iterator[Child]:
+def notes(i18n: Localizer, resource: Resource, *, with_text: bool = True) -> Iterator[Child]:
     """Yield additional notes on a resource. With `with_text`, include the reason why it is not in its desired state."""
     if with_text and resource.text is not None and resource.state != "disabled":
-        yield words.text(resource.text)
+        yield i18n.text(resource.text)
     if resource.is_maintenance:
-        yield words("pages.unwatched")
+        yield i18n("pages.unwatched")
     elif not resource.is_managed:
-        yield words("pages.unmanaged")
+        yield i18n("pages.unmanaged")
     if resource.failures and resource.state == "running":
-        yield words("pages.has-failed", count=len(resource.failures))
+        yield i18n("pages.has-failed", count=len(resource.failures))
 
 
-def node_in_words(words: Words, node: Node) -> str:
+def format_node_state(i18n: Localizer, node: Node) -> str:
     if node.state == "online" and (node.is_standby or node.is_maintenance):
-        return words("pages.node-standby" if node.is_standby else "pages.node-maintenance")
-    return words(_NODES[node.state])
+        return i18n("pages.node-standby" if node.is_standby else "pages.node-maintenance")
+    return i18n(_NODES[node.state])
 
 
-def node_since(words: Words, node: Node) -> str:
-    state = node_in_words(words, node)
+def format_node_state_since(i18n: Localizer, node: Node) -> str:
+    state = format_node_state(i18n, node)
     return (
-        words("pages.node-since", state=state, at=words.moment(node.since))
+        i18n("pages.node-since", state=state, at=i18n.format_time(node.since))
         if node.since and node.state != "online"
         else state
     )
 
 
-def arbiter_in_words(words: Words, arbiter: Arbiter) -> str:
+def format_arbiter_state(i18n: Localizer, arbiter: Arbiter) -> str:
     if arbiter.kind in POSTPONING and arbiter.state == "refused":
-        return words("pages.arbiter-postpones")
-    return words(_ARBITERS[arbiter.state])
+        return i18n("pages.arbiter-postpones")
+    return i18n(_ARBITERS[arbiter.state])
 
 
-def failure_in_words(words: Words, failure: Failure) -> str:
+def format_failure(i18n: Localizer, failure: Failure) -> str:
     """Format the result of a failed operation."""
-    return words.plain(Text(text=failure.reason, said=failure.said_reason))
+    return i18n.plain(Text(text=failure.reason, said=failure.said_reason))

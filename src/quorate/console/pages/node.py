@@ -4,143 +4,145 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.sentences import say
 
 from ..cluster import Refused
-from ..values import Act, ConfirmOff, Fence, Maintenance, Node, Resource, Standby
+from ..values import ConfirmOff, ConsoleAction, Fence, Maintenance, Node, Resource, Standby
 from ..web.elements import Element, element
 from . import acts, paths
-from .document import PageView, back, button, document, row, section
-from .marks import node_since, picture
-from .overview import mark_of, service
+from .document import PageView, back_link, button, document, row, section
+from .marks import format_node_state_since, icon
+from .overview import node_mark, service_row
 
 MENTIONED_MIB = 512  # A service that needs less memory than this is not worth mentioning.
 
 
-def node(view: PageView, name: str) -> Element:
-    words, status = view.words, view.status
-    name = as_known(name, (each.name for each in status.nodes))
-    found = next((each for each in status.nodes if each.name == name), None)
-    if found is None:
+def node_page(view: PageView, name: str) -> Element:
+    i18n, status = view.i18n, view.status
+    name = canonical_name(name, (member.name for member in status.nodes))
+    node = next((member for member in status.nodes if member.name == name), None)
+    if node is None:
         raise Refused(404, "no-such-node", say("reasons.no-node", node=name))
-    here = [each for each in status.resources if name in _nodes_of(each)]
+    local_resources = [resource for resource in status.resources if name in _nodes_of(resource)]
     return document(
         view,
         f"{name} \u00b7 {status.cluster}",
-        back(words, "/"),
+        back_link(i18n, "/"),
         element(
             "section",
-            picture(mark_of(found)),
+            icon(node_mark(node)),
             element("h1", name),
             element(
                 "p",
-                node_since(words, found),
+                format_node_state_since(i18n, node),
                 class_="lead",
             ),
-            [element("p", each, class_="soft") for each in _notes(view, found)],
+            [element("p", note, class_="soft") for note in _notes(view, node)],
             class_="verdict plain",
         ),
         section(
-            words("pages.may-run-here" if here and found.state in ("absent", "fencing") else "pages.runs-here"),
-            element("ul", [service(view, each) for each in here], class_="rows")
-            if here
-            else element("p", words("pages.runs-nothing"), class_="soft"),
+            i18n(
+                "pages.may-run-here" if local_resources and node.state in ("absent", "fencing") else "pages.runs-here"
+            ),
+            element("ul", [service_row(view, resource) for resource in local_resources], class_="rows")
+            if local_resources
+            else element("p", i18n("pages.runs-nothing"), class_="soft"),
             name="services",
         ),
-        _links(view, found),
-        _acts(view, found),
-        _attributes(view, found),
+        _links(view, node),
+        _actions_section(view, node),
+        _attributes(view, node),
     )
 
 
 def _nodes_of(resource: Resource) -> set[str]:
-    return {place.node for place in resource.places}.union(*map(_nodes_of, resource.children))
+    return {location.node for location in resource.places}.union(*map(_nodes_of, resource.children))
 
 
-def _notes(view: PageView, found: Node) -> Iterator[str]:
-    words = view.words
-    if found.kind != "cluster":
-        yield words("pages.is-remote" if found.kind == "remote" else "pages.is-guest")
-    if found.is_standby and found.state != "online":
-        yield words("pages.node-standby")
-    if found.is_maintenance and (found.is_standby or found.state != "online"):
-        yield words("pages.node-maintenance")
-    if found.health != "green":
-        yield words("pages.health-red" if found.health == "red" else "pages.health-yellow")
-    if found.memory_mib:
-        yield words("pages.memory", needed=_gib(found.memory_needed_mib), total=_gib(found.memory_mib))
-        largest = max(found.services_memory_mib, key=lambda name: found.services_memory_mib[name], default="")
-        if largest and found.services_memory_mib[largest] >= MENTIONED_MIB:
-            yield words("pages.memory-most", name=largest, needed=_gib(found.services_memory_mib[largest]))
-    if found.promise is not None:
-        yield words.plain(found.promise)
-    if found.store_keys:
-        yield words("pages.has-primary")
-    if found.has_claims:
-        yield words("pages.has-claims")
-    if found.is_dc:
-        yield words("pages.is-dc")
+def _notes(view: PageView, node: Node) -> Iterator[str]:
+    i18n = view.i18n
+    if node.kind != "cluster":
+        yield i18n("pages.is-remote" if node.kind == "remote" else "pages.is-guest")
+    if node.is_standby and node.state != "online":
+        yield i18n("pages.node-standby")
+    if node.is_maintenance and (node.is_standby or node.state != "online"):
+        yield i18n("pages.node-maintenance")
+    if node.health != "green":
+        yield i18n("pages.health-red" if node.health == "red" else "pages.health-yellow")
+    if node.memory_mib:
+        yield i18n("pages.memory", needed=_gib(node.memory_needed_mib), total=_gib(node.memory_mib))
+        largest = max(node.services_memory_mib, key=lambda name: node.services_memory_mib[name], default="")
+        if largest and node.services_memory_mib[largest] >= MENTIONED_MIB:
+            yield i18n("pages.memory-most", name=largest, needed=_gib(node.services_memory_mib[largest]))
+    if node.promise is not None:
+        yield i18n.plain(node.promise)
+    if node.store_keys:
+        yield i18n("pages.has-primary")
+    if node.has_claims:
+        yield i18n("pages.has-claims")
+    if node.is_dc:
+        yield i18n("pages.is-dc")
 
 
 def _gib(mib: int) -> str:
     return f"{mib / 1024:.1f}"
 
 
-def _links(view: PageView, found: Node) -> Element | None:
+def _links(view: PageView, node: Node) -> Element | None:
     """Return the section with the links between this node and the node that serves the page."""
-    words = view.words
-    links = [link for link in view.status.links if link.peer == found.name]
+    i18n = view.i18n
+    links = [link for link in view.status.links if link.peer == node.name]
     if not links:
         return None
     rows = [
         row(
-            "ok" if link.is_up else "off" if found.state == "off" else "error",
+            "ok" if link.is_up else "off" if node.state == "off" else "error",
             link.name,
-            words(
-                "pages.link-up" if link.is_up else "pages.link-off" if found.state == "off" else "pages.link-down",
+            i18n(
+                "pages.link-up" if link.is_up else "pages.link-off" if node.state == "off" else "pages.link-down",
                 node=link.node,
             ),
             element("code", f"{link.kind} {link.address}"),
         )
         for link in links
     ]
-    return section(words("pages.links"), element("ul", rows, class_="rows"), name="links")
+    return section(i18n("pages.links"), element("ul", rows, class_="rows"), name="links")
 
 
-def _acts(view: PageView, found: Node) -> Element | None:
+def _actions_section(view: PageView, node: Node) -> Element | None:
     if not view.may_act:
         return None
-    words, over = view.words, acts.maintenance_above(view.status)
+    i18n, inherited = view.i18n, acts.inherited_maintenance(view.status)
     buttons = [
-        button(words(code), paths.act(act), "danger" if isinstance(act, Fence) else "")
-        for code, act in _possible(found)
-        if not (over and isinstance(act, Maintenance))
+        button(i18n(code), paths.act(action), "danger" if isinstance(action, Fence) else "")
+        for code, action in _available_actions(node)
+        if not (inherited and isinstance(action, Maintenance))
     ]
     return section(
-        words("pages.acts"),
-        acts.maintenance_explained(view, over) if over else None,
-        element("p", buttons, acts.end_maintenance(view, over) if over else None, class_="choices"),
+        i18n("pages.acts"),
+        acts.maintenance_note(view, inherited) if inherited else None,
+        element("p", buttons, acts.end_maintenance_button(view, inherited) if inherited else None, class_="choices"),
         name="acts",
     )
 
 
-def _possible(found: Node) -> Iterator[tuple[str, Act]]:
-    if found.state in ("absent", "fencing"):
-        yield "pages.do-confirm", ConfirmOff(node=found.name, confirm="")
-    on = not found.is_standby
-    yield ("pages.do-standby" if on else "pages.do-standby-off"), Standby(node=found.name, on=on)
-    on = not found.is_maintenance
-    yield ("pages.do-maintenance" if on else "pages.do-maintenance-off"), Maintenance(node=found.name, on=on)
-    if found.state != "off":
-        yield "pages.do-reboot", Fence(node=found.name, action="reboot", confirm="")
-        yield "pages.do-off", Fence(node=found.name, action="off", confirm="")
+def _available_actions(node: Node) -> Iterator[tuple[str, ConsoleAction]]:
+    if node.state in ("absent", "fencing"):
+        yield "pages.do-confirm", ConfirmOff(node=node.name, confirm="")
+    on = not node.is_standby
+    yield ("pages.do-standby" if on else "pages.do-standby-off"), Standby(node=node.name, on=on)
+    on = not node.is_maintenance
+    yield ("pages.do-maintenance" if on else "pages.do-maintenance-off"), Maintenance(node=node.name, on=on)
+    if node.state != "off":
+        yield "pages.do-reboot", Fence(node=node.name, action="reboot", confirm="")
+        yield "pages.do-off", Fence(node=node.name, action="off", confirm="")
 
 
-def _attributes(view: PageView, found: Node) -> Element | None:
-    if not found.attributes:
+def _attributes(view: PageView, node: Node) -> Element | None:
+    if not node.attributes:
         return None
     rows = [
-        element("div", element("dt", name), element("dd", value)) for name, value in sorted(found.attributes.items())
+        element("div", element("dt", name), element("dd", value)) for name, value in sorted(node.attributes.items())
     ]
-    return element("details", element("summary", view.words("pages.attributes", count=len(rows))), element("dl", rows))
+    return element("details", element("summary", view.i18n("pages.attributes", count=len(rows))), element("dl", rows))

@@ -6,7 +6,7 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from ..values import Act
+from ..values import ConsoleAction
 
 
 def resource(name: str) -> str:
@@ -30,15 +30,15 @@ def proof(change: str = "") -> str:
     return f"/proof?{urlencode({'change': change})}" if change else "/proof"
 
 
-def act(wanted: Act) -> str:
+def act(action: ConsoleAction) -> str:
     """Return the path of the page that previews an action."""
-    fields = fields_of(wanted)
+    fields = fields_of(action)
     return f"/act/{fields.pop('act')}?{urlencode(fields)}"
 
 
-def fields_of(wanted: Act) -> dict[str, str]:
-    return {name: _text(value) for name, value in msgspec.to_builtins(wanted).items() if value != ""}
+def fields_of(action: ConsoleAction) -> dict[str, str]:
+    return {name: _format_value(value) for name, value in msgspec.to_builtins(action).items() if value != ""}
 
 
-def _text(value: str | int | bool) -> str:
+def _format_value(value: str | int | bool) -> str:
     return ("false", "true")[value] if isinstance(value, bool) else str(value)

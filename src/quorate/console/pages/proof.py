@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from ..values import Fault, Proof, Text
 from ..web.elements import Child, Element, element
 from . import paths
-from .document import PageView, back, button, document, hidden_fields, row, section
-from .language import Words
-from .marks import Mark, picture
+from .document import PageView, back_link, button, document, hidden_fields, row, section
+from .language import Localizer
+from .marks import Mark, icon
 
 _MARKS: Mapping[str, Mark] = {
     "unsafe": "error",
@@ -20,7 +20,7 @@ _MARKS: Mapping[str, Mark] = {
     "survives": "ok",
     "not-played": "off",
 }
-_ENDS: Mapping[str, str] = {
+_VERDICT_MESSAGES: Mapping[str, str] = {
     "unsafe": "pages.end-unsafe",
     "all-down": "pages.end-all-down",
     "stays-down": "pages.end-stays-down",
@@ -29,88 +29,88 @@ _ENDS: Mapping[str, str] = {
     "survives": "pages.end-survives",
     "not-played": "pages.end-not-played",
 }
-GRAVE = ("unsafe", "all-down", "stays-down")
+SEVERE_VERDICTS = ("unsafe", "all-down", "stays-down")
 NAMED_MAX = 3  # The most faults that a headline names.
 
 
-def proof(view: PageView, change: str, found: Proof | None) -> Element:
+def proof_page(view: PageView, change: str, proof: Proof | None) -> Element:
     """Return the page of a proof. `change` is the id of the staged change, or "" for the current configuration."""
-    words = view.words
+    i18n = view.i18n
     return document(
         view,
-        words("pages.proof"),
-        back(words, paths.change(change), words("pages.back")) if change else back(words, "/"),
+        i18n("pages.proof"),
+        back_link(i18n, paths.change(change), i18n("pages.back")) if change else back_link(i18n, "/"),
         element(
             "section",
-            picture(_mark(found)),
-            element("h1", headline(words, found)),
-            _below(words, found),
+            icon(_mark(proof)),
+            element("h1", headline(i18n, proof)),
+            _summary(i18n, proof),
             class_="verdict plain",
         ),
-        _form(view, change, found) if view.may_act and (found is None or found.state != "running") else None,
-        _faults(view, found) if found is not None and found.state == "done" else None,
+        _form(view, change, proof) if view.may_act and (proof is None or proof.state != "running") else None,
+        _faults(view, proof) if proof is not None and proof.state == "done" else None,
     )
 
 
-def headline(words: Words, found: Proof | None) -> str:
+def headline(i18n: Localizer, proof: Proof | None) -> str:
     """Return the result in one sentence or, if there is no result yet, the page's title question."""
-    if found is None or found.state != "done":
-        return words("pages.proof")
-    if bad := sum(_is_bad(found, each) for each in found.faults):
-        return words("pages.proof-worse" if found.change else "pages.proof-grave", count=bad)
+    if proof is None or proof.state != "done":
+        return i18n("pages.proof")
+    if bad := sum(_is_bad(proof, fault) for fault in proof.faults):
+        return i18n("pages.proof-worse" if proof.change else "pages.proof-grave", count=bad)
     if unknown := [
-        words.plain(Text(text=each.text, said=each.said)) for each in found.faults if each.verdict == "not-played"
+        i18n.plain(Text(text=fault.text, said=fault.said)) for fault in proof.faults if fault.verdict == "not-played"
     ]:
-        return words(
+        return i18n(
             "pages.proof-without", names=", ".join([*unknown[:NAMED_MAX], *(["..."] if unknown[NAMED_MAX:] else [])])
         )
-    if found.change:
-        return words(
-            "pages.proof-better" if any(each.change == "better" for each in found.faults) else "pages.proof-same"
+    if proof.change:
+        return i18n(
+            "pages.proof-better" if any(fault.change == "better" for fault in proof.faults) else "pages.proof-same"
         )
-    return words("pages.proof-good")
+    return i18n("pages.proof-good")
 
 
-def _is_bad(found: Proof, fault: Fault) -> bool:
-    return fault.change == "worse" if found.change else fault.verdict in GRAVE
+def _is_bad(proof: Proof, fault: Fault) -> bool:
+    return fault.change == "worse" if proof.change else fault.verdict in SEVERE_VERDICTS
 
 
-def _mark(found: Proof | None) -> Mark:
-    if found is None or found.state != "done":
-        return "notice" if found is None else "busy" if found.state == "running" else "warning"
-    is_weak = bool(found.powerless) or any(
-        _is_bad(found, each) or each.verdict == "not-played" for each in found.faults
+def _mark(proof: Proof | None) -> Mark:
+    if proof is None or proof.state != "done":
+        return "notice" if proof is None else "busy" if proof.state == "running" else "warning"
+    is_weak = bool(proof.powerless) or any(
+        _is_bad(proof, fault) or fault.verdict == "not-played" for fault in proof.faults
     )
     return "warning" if is_weak else "ok"
 
 
-def _below(words: Words, found: Proof | None) -> Child:
-    if found is None:
-        return element("p", words("pages.proof-about"))
-    if found.state == "running":
-        return element("p", words("pages.proof-runs", at=words.moment(found.began_at)))
-    if found.state == "failed":
-        return element("p", words.text(Text(text=found.problem, said=found.said_problem)))
-    old = element("p", words("pages.proof-old"), class_="soft") if found.is_stale else None
-    told = words("pages.proof-at", at=words.moment(found.ended_at or found.began_at), count=len(found.faults))
-    left_out = ", ".join(found.not_simulated)
+def _summary(i18n: Localizer, proof: Proof | None) -> Child:
+    if proof is None:
+        return element("p", i18n("pages.proof-about"))
+    if proof.state == "running":
+        return element("p", i18n("pages.proof-runs", at=i18n.format_time(proof.began_at)))
+    if proof.state == "failed":
+        return element("p", i18n.text(Text(text=proof.problem, said=proof.said_problem)))
+    old = element("p", i18n("pages.proof-old"), class_="soft") if proof.is_stale else None
+    summary = i18n("pages.proof-at", at=i18n.format_time(proof.ended_at or proof.began_at), count=len(proof.faults))
+    left_out = ", ".join(proof.not_simulated)
     return [
         old,
-        [element("p", words("pages.proof-powerless"), " ", words.english(each)) for each in found.powerless],
-        element("p", words("pages.proof-maintained")) if found.is_maintained else None,
-        element("p", told, class_="soft"),
-        element("p", words("pages.proof-without", names=left_out)) if left_out else None,
+        [element("p", i18n("pages.proof-powerless"), " ", i18n.english(warning)) for warning in proof.powerless],
+        element("p", i18n("pages.proof-maintained")) if proof.is_maintained else None,
+        element("p", summary, class_="soft"),
+        element("p", i18n("pages.proof-without", names=left_out)) if left_out else None,
     ]
 
 
-def _form(view: PageView, change: str, found: Proof | None) -> Element:
-    text = view.words("pages.do-prove" if found is None else "pages.do-prove-again")
+def _form(view: PageView, change: str, proof: Proof | None) -> Element:
+    text = view.i18n("pages.do-prove" if proof is None else "pages.do-prove-again")
     return element(
         "form",
         hidden_fields({"change": change, **view.hidden}),
         element(
             "p",
-            element("button", text, type="submit", class_="button main" if found is None else "button"),
+            element("button", text, type="submit", class_="button main" if proof is None else "button"),
             class_="choices",
         ),
         method="post",
@@ -118,24 +118,22 @@ def _form(view: PageView, change: str, found: Proof | None) -> Element:
     )
 
 
-def _faults(view: PageView, found: Proof) -> list[Element]:
+def _faults(view: PageView, proof: Proof) -> list[Element]:
     order = list(_MARKS)
     faults = sorted(
-        found.faults,
-        key=lambda each: (each.change != "worse", not each.change, order.index(each.verdict), -each.seconds),
+        proof.faults,
+        key=lambda fault: (fault.change != "worse", not fault.change, order.index(fault.verdict), -fault.seconds),
     )
     first = [
-        each for each in faults if each.change or (not found.change and each.verdict not in ("survives", "not-played"))
+        fault
+        for fault in faults
+        if fault.change or (not proof.change and fault.verdict not in ("survives", "not-played"))
     ]
-    rest = [each for each in faults if each not in first]
+    rest = [fault for fault in faults if fault not in first]
     return [
-        *([section(view.words("pages.faults"), _list(view, first), name="faults")] if first else []),
+        *([section(view.i18n("pages.faults"), _list(view, first), name="faults")] if first else []),
         *(
-            [
-                element(
-                    "details", element("summary", view.words("pages.more-faults", count=len(rest))), _list(view, rest)
-                )
-            ]
+            [element("details", element("summary", view.i18n("pages.more-faults", count=len(rest))), _list(view, rest))]
             if rest
             else []
         ),
@@ -143,39 +141,43 @@ def _faults(view: PageView, found: Proof) -> list[Element]:
 
 
 def _list(view: PageView, faults: Sequence[Fault]) -> Element:
-    return element("ul", [_fault(view, each) for each in faults], class_="rows")
+    return element("ul", [_fault(view, fault) for fault in faults], class_="rows")
 
 
 def _fault(view: PageView, fault: Fault) -> Element:
-    words = view.words
-    end = words(_ENDS[fault.verdict], span=words.span(fault.seconds))
+    i18n = view.i18n
+    outcome = i18n(_VERDICT_MESSAGES[fault.verdict], span=i18n.span(fault.seconds))
     if fault.change:
-        end = words("pages.worse" if fault.change == "worse" else "pages.better", end=end, was=_ended(words, fault.was))
+        outcome = i18n(
+            "pages.worse" if fault.change == "worse" else "pages.better",
+            end=outcome,
+            was=_format_previous_outcome(i18n, fault.was),
+        )
     remedy = [element("code", line) for line in fault.remedy]
     return row(
         _MARKS[fault.verdict],
-        words.text(Text(text=fault.text, said=fault.said)),
-        end,
-        words.text(Text(text=fault.why, said=fault.said_why)) if fault.why else None,
-        [words("pages.remedy"), " ", remedy] if remedy else None,
+        i18n.text(Text(text=fault.text, said=fault.said)),
+        outcome,
+        i18n.text(Text(text=fault.why, said=fault.said_why)) if fault.why else None,
+        [i18n("pages.remedy"), " ", remedy] if remedy else None,
     )
 
 
-def _ended(words: Words, was: str) -> str:
+def _format_previous_outcome(i18n: Localizer, previous: str) -> str:
     """Translate the outcome that a fault had before the change. `previous` is a verdict in capitals, or the downtime of
     the services.
     """
-    code = _ENDS.get(was.lower().replace(" ", "-"))
-    return words(code) if code else was
+    code = _VERDICT_MESSAGES.get(previous.lower().replace(" ", "-"))
+    return i18n(code) if code else previous
 
 
-def of_change(view: PageView, name: str, found: Proof | None) -> Element:
+def proof_paragraph(view: PageView, name: str, proof: Proof | None) -> Element:
     """Return the paragraph about the proof for the page of a staged change."""
-    words = view.words
-    is_done = found is not None and found.state == "done" and not found.is_stale
+    i18n = view.i18n
+    is_done = proof is not None and proof.state == "done" and not proof.is_stale
     return element(
         "p",
-        element("span", headline(words, found), class_="soft") if is_done else None,
-        button(words("pages.proof"), paths.proof(name)),
+        element("span", headline(i18n, proof), class_="soft") if is_done else None,
+        button(i18n("pages.proof"), paths.proof(name)),
         class_="choices",
     )

@@ -11,9 +11,9 @@ from quorate.model.sentences import say
 from ..cluster import Refused
 from ..reading.resources import is_service
 from ..values import (
-    Act,
     Cleanup,
     Clear,
+    ConsoleAction,
     Failure,
     Maintenance,
     Move,
@@ -27,14 +27,14 @@ from ..values import (
 )
 from ..web.elements import Child, Element, element
 from . import paths
-from .acts import end_maintenance, maintenance_above, maintenance_explained
-from .document import PageView, back, button, document, row, section
-from .language import Words
-from .marks import Mark, failure_in_words, notes, picture, resource_in_words
-from .marks import of_resource as mark_of
-from .overview import service
+from .acts import end_maintenance_button, inherited_maintenance, maintenance_note
+from .document import PageView, back_link, button, document, row, section
+from .language import Localizer
+from .marks import Mark, format_failure, format_resource_state, icon, notes
+from .marks import resource_mark as mark_of
+from .overview import service_row
 
-MOVES = ("crm resource move ", "crm_resource -M ")
+MOVE_COMMANDS = ("crm resource move ", "crm_resource -M ")
 _VERDICTS: Mapping[str, tuple[Mark, str]] = {
     "chosen": ("ok", "pages.chosen"),
     "possible": ("off", "pages.possible"),
@@ -46,119 +46,123 @@ _VERDICTS: Mapping[str, tuple[Mark, str]] = {
 def _find(status: Status, name: str) -> tuple[Resource, Resource | None]:
     """Return the resource with this name, and its parent. Raises Refused if there is none."""
 
-    def search(found: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
-        for each in found:
-            if each.id == name:
-                yield each, parent
-            yield from search(each.children, each)
+    def search(siblings: tuple[Resource, ...], parent: Resource | None) -> Iterator[tuple[Resource, Resource | None]]:
+        for candidate in siblings:
+            if candidate.id == name:
+                yield candidate, parent
+            yield from search(candidate.children, candidate)
 
-    for known in search(status.resources, None):
-        return known
+    for match in search(status.resources, None):
+        return match
     raise Refused(404, "no-such-resource", say("reasons.no-resource", resource=name))
 
 
-def resource(view: PageView, name: str, why: Why) -> Element:
-    words = view.words
-    found, parent = _find(view.status, name)
+def resource_page(view: PageView, name: str, why: Why) -> Element:
+    i18n = view.i18n
+    resource, parent = _find(view.status, name)
     return document(
         view,
         f"{name} \u00b7 {view.status.cluster}",
-        back(words, paths.resource(parent.id), parent.id) if parent else back(words, "/"),
+        back_link(i18n, paths.resource(parent.id), parent.id) if parent else back_link(i18n, "/"),
         element(
             "section",
-            picture(mark_of(found)),
+            icon(mark_of(resource)),
             element("h1", name),
-            element("p", resource_in_words(words, found), class_="lead"),
-            element("p", words.text(why.text)) if why.text.level != "ok" else None,
-            [element("p", note, class_="soft") for note in notes(words, found, with_text=why.text.level == "ok")],
+            element("p", format_resource_state(i18n, resource), class_="lead"),
+            element("p", i18n.text(why.text)) if why.text.level != "ok" else None,
+            [element("p", note, class_="soft") for note in notes(i18n, resource, with_text=why.text.level == "ok")],
             [
-                element("p", reason(words, each), class_="soft")
-                for each in {each.text.text: each for each in why.reasons}.values()
+                element("p", format_reason(i18n, entry), class_="soft")
+                for entry in {entry.text.text: entry for entry in why.reasons}.values()
             ],
             class_="verdict plain",
         ),
-        _failures(view, found),
-        _places(view, found, why) if is_service(found) else None,
-        _inside(view, found),
-        _acts(view, found),
-        element("p", words("pages.agent", agent=found.agent), class_="soft") if found.agent else None,
+        _failures(view, resource),
+        _placement_section(view, resource, why) if is_service(resource) else None,
+        _children_section(view, resource),
+        _actions_section(view, resource),
+        element("p", i18n("pages.agent", agent=resource.agent), class_="soft") if resource.agent else None,
     )
 
 
-def _may_act(view: PageView, found: Resource) -> bool:
+def _may_act(view: PageView, resource: Resource) -> bool:
     """Return whether the user may act on a resource.
 
     A clone instance such as `web:0` has no actions, because the configuration contains only the clone.
     """
-    return view.may_act and ":" not in found.id
+    return view.may_act and ":" not in resource.id
 
 
-def _all_failures(found: Resource) -> Iterator[Failure]:
-    yield from found.failures
-    for child in found.children:
+def _all_failures(resource: Resource) -> Iterator[Failure]:
+    yield from resource.failures
+    for child in resource.children:
         yield from _all_failures(child)
 
 
-def _failures(view: PageView, found: Resource) -> Element | None:
-    failures = sorted(_all_failures(found), key=lambda failure: -(failure.at or 0))
+def _failures(view: PageView, resource: Resource) -> Element | None:
+    failures = sorted(_all_failures(resource), key=lambda failure: -(failure.at or 0))
     if not failures:
         return None
-    words = view.words
+    i18n = view.i18n
     rows = [
         row(
             "warning",
-            words("pages.failure", operation=each.operation, node=each.node, reason=failure_in_words(words, each)),
-            element("q", words.text(Text(text=each.said, said=each.told))) if each.said else None,
-            words.time(each.at) if each.at is not None else None,
+            i18n("pages.failure", operation=failure.operation, node=failure.node, reason=format_failure(i18n, failure)),
+            element("q", i18n.text(Text(text=failure.said, said=failure.told))) if failure.said else None,
+            i18n.time(failure.at) if failure.at is not None else None,
         )
-        for each in failures
+        for failure in failures
     ]
-    clean = button(words("pages.do-cleanup"), paths.act(Cleanup(resource=found.id)))
+    cleanup_button = button(i18n("pages.do-cleanup"), paths.act(Cleanup(resource=resource.id)))
     return section(
-        words("pages.failures"),
+        i18n("pages.failures"),
         element("ul", rows, class_="rows"),
-        element("p", clean, class_="choices") if _may_act(view, found) else None,
+        element("p", cleanup_button, class_="choices") if _may_act(view, resource) else None,
         name="failures",
     )
 
 
-def _places(view: PageView, found: Resource, why: Why) -> Element | None:
+def _placement_section(view: PageView, resource: Resource, why: Why) -> Element | None:
     if not why.nodes:
         return None
     order = list(_VERDICTS)
     nodes = sorted(why.nodes, key=lambda node: order.index(node.verdict))
     return section(
-        view.words("pages.where"),
-        element("ul", [_place(view, found, each) for each in nodes], class_="cards"),
+        view.i18n("pages.where"),
+        element("ul", [_node_card(view, resource, node_reasons) for node_reasons in nodes], class_="cards"),
         name="where",
     )
 
 
-def _place(view: PageView, found: Resource, place: NodeReasons) -> Element:
-    words = view.words
-    mark, code = _VERDICTS[place.verdict]
-    is_there = any(each.node == place.node for each in found.places)
-    reasons = element("ul", [element("li", reason(words, each)) for each in place.reasons]) if place.reasons else None
-    can_move = _may_act(view, found) and place.verdict == "possible" and not is_there
+def _node_card(view: PageView, resource: Resource, node_reasons: NodeReasons) -> Element:
+    i18n = view.i18n
+    mark, code = _VERDICTS[node_reasons.verdict]
+    is_there = any(location.node == node_reasons.node for location in resource.places)
+    reasons = (
+        element("ul", [element("li", format_reason(i18n, entry)) for entry in node_reasons.reasons])
+        if node_reasons.reasons
+        else None
+    )
+    can_move = _may_act(view, resource) and node_reasons.verdict == "possible" and not is_there
     moves = [
-        element("li", words.text(each), [" ", element("code", each.command)] if each.command else None)
-        for each in place.moves
-        if not (can_move and each.command.startswith(MOVES))  # The button replaces this command.
+        element("li", i18n.text(suggestion), [" ", element("code", suggestion.command)] if suggestion.command else None)
+        for suggestion in node_reasons.moves
+        if not (can_move and suggestion.command.startswith(MOVE_COMMANDS))  # The button replaces this command.
     ]
     return element(
         "li",
         element(
             "h3",
-            picture(mark),
-            place.node,
+            icon(mark),
+            node_reasons.node,
             " ",
-            element("span", words("pages.runs-here" if is_there else code), class_="soft"),
+            element("span", i18n("pages.runs-here" if is_there else code), class_="soft"),
         ),
         reasons,
-        [element("p", words("pages.would-help")), element("ul", moves)] if moves else None,
+        [element("p", i18n("pages.would-help")), element("ul", moves)] if moves else None,
         element(
             "p",
-            button(words("pages.do-move-here"), paths.act(Move(resource=found.id, node=place.node))),
+            button(i18n("pages.do-move-here"), paths.act(Move(resource=resource.id, node=node_reasons.node))),
             class_="choices",
         )
         if can_move
@@ -167,12 +171,12 @@ def _place(view: PageView, found: Resource, place: NodeReasons) -> Element:
     )
 
 
-def _inside(view: PageView, found: Resource) -> Element | None:
-    if not found.children:
+def _children_section(view: PageView, resource: Resource) -> Element | None:
+    if not resource.children:
         return None
     return section(
-        view.words("pages.inside"),
-        element("ul", [service(view, each) for each in found.children], class_="rows"),
+        view.i18n("pages.inside"),
+        element("ul", [service_row(view, child) for child in resource.children], class_="rows"),
         name="inside",
     )
 
@@ -183,8 +187,8 @@ def _inside(view: PageView, found: Resource) -> Element | None:
 
 
 INFINITY = 1_000_000
-IMPLIED = "#"  # Marks constraints that are not in the configuration, such as those within a group.
-_WORDS: Mapping[str, str] = {
+IMPLICIT_PREFIX = "#"  # Marks constraints that are not in the configuration, such as those within a group.
+_REASON_MESSAGES: Mapping[str, str] = {
     "colocation": "pages.why-colocation",
     "stickiness": "pages.why-stickiness",
     "fail-count": "pages.why-fail-count",
@@ -206,48 +210,56 @@ _WORDS: Mapping[str, str] = {
 }
 
 
-def reason(words: Words, found: Reason) -> Child:
-    code = _WORDS.get(found.kind, "")
-    if found.kind == "location" and found.score is not None:
+def format_reason(i18n: Localizer, reason: Reason) -> Child:
+    code = _REASON_MESSAGES.get(reason.kind, "")
+    if reason.kind == "location" and reason.score is not None:
         code = (
             "pages.why-forbids"
-            if found.score <= -INFINITY
+            if reason.score <= -INFINITY
             else "pages.why-against"
-            if found.score < 0
+            if reason.score < 0
             else "pages.why-for"
         )
-    if found.kind == "maintenance":
-        code = "pages.why-maintenance-node" if found.node else "pages.why-maintenance"
-    if found.kind == "colocation" and found.score is not None and found.score < 0:
-        code = "pages.why-together-not" if found.subject.startswith(IMPLIED) or not found.subject else "pages.why-apart"
+    if reason.kind == "maintenance":
+        code = "pages.why-maintenance-node" if reason.node else "pages.why-maintenance"
+    if reason.kind == "colocation" and reason.score is not None and reason.score < 0:
+        code = (
+            "pages.why-together-not"
+            if reason.subject.startswith(IMPLICIT_PREFIX) or not reason.subject
+            else "pages.why-apart"
+        )
     if not code:
-        return words.text(found.text)
-    return words(code, subject=found.subject, resource=found.resource, node=found.node)
+        return i18n.text(reason.text)
+    return i18n(code, subject=reason.subject, resource=reason.resource, node=reason.node)
 
 
-def _acts(view: PageView, found: Resource) -> Element | None:
-    if not _may_act(view, found):
+def _actions_section(view: PageView, resource: Resource) -> Element | None:
+    if not _may_act(view, resource):
         return None
-    over = maintenance_above(view.status, {place.node for place in found.places}) if found.is_maintenance else None
-    acts = [
-        button(view.words(code), paths.act(act))
-        for code, act in _possible(found, len(view.status.nodes))
-        if not (over and isinstance(act, Maintenance))
+    inherited = (
+        inherited_maintenance(view.status, {location.node for location in resource.places})
+        if resource.is_maintenance
+        else None
+    )
+    buttons = [
+        button(view.i18n(code), paths.act(action))
+        for code, action in _available_actions(resource, len(view.status.nodes))
+        if not (inherited and isinstance(action, Maintenance))
     ]
     return section(
-        view.words("pages.acts"),
-        maintenance_explained(view, over) if over else None,
-        element("p", acts, end_maintenance(view, over) if over else None, class_="choices"),
+        view.i18n("pages.acts"),
+        maintenance_note(view, inherited) if inherited else None,
+        element("p", buttons, end_maintenance_button(view, inherited) if inherited else None, class_="choices"),
         name="acts",
     )
 
 
-def _possible(found: Resource, nodes: int) -> Iterator[tuple[str, Act]]:
-    is_off = found.state == "disabled"
-    if is_service(found) and nodes > 1 and not is_off:
-        if found.places and found.kind != "clone":
-            yield "pages.do-move-away", Move(resource=found.id)
-        yield "pages.do-clear", Clear(resource=found.id)
-    yield ("pages.do-start" if is_off else "pages.do-stop"), Run(resource=found.id, on=is_off)
-    on = not found.is_maintenance
-    yield ("pages.do-maintenance" if on else "pages.do-maintenance-off"), Maintenance(resource=found.id, on=on)
+def _available_actions(resource: Resource, node_count: int) -> Iterator[tuple[str, ConsoleAction]]:
+    is_off = resource.state == "disabled"
+    if is_service(resource) and node_count > 1 and not is_off:
+        if resource.places and resource.kind != "clone":
+            yield "pages.do-move-away", Move(resource=resource.id)
+        yield "pages.do-clear", Clear(resource=resource.id)
+    yield ("pages.do-start" if is_off else "pages.do-stop"), Run(resource=resource.id, on=is_off)
+    on = not resource.is_maintenance
+    yield ("pages.do-maintenance" if on else "pages.do-maintenance-off"), Maintenance(resource=resource.id, on=on)

@@ -12,22 +12,22 @@ from starlette.routing import BaseRoute, Route
 from quorate import __version__
 from quorate.host.clock import wall
 
-from ..cluster import Cluster, Refused, Visitor
+from ..cluster import Cluster, Principal, Refused
 from ..values import Done, Proof, Status, Text
 from ..web.elements import Element, element, html
-from ..web.guard import FORM_TOKEN, form_of, form_token
+from ..web.guard import FORM_TOKEN, form_token, read_form
 from ..web.page import language_of
-from ..web.page import refusal as plain_refusal
+from ..web.page import refusal_response as plain_refusal
 from . import files, language, paths
-from .acts import COMMIT, DROP, ask, change, page_of, read_act
-from .document import PageView, document, refusal
-from .incident import incident
-from .language import Words
-from .marks import picture
-from .node import node
-from .overview import overview
-from .proof import of_change, proof
-from .resource import resource
+from .acts import COMMIT, DROP, change_page, confirmation_page, page_of, parse_action
+from .document import PageView, document, refusal_page
+from .incident import incident_page
+from .language import Localizer
+from .marks import icon
+from .node import node_page
+from .overview import overview_page
+from .proof import proof_page, proof_paragraph
+from .resource import resource_page
 
 # After an action the browser is redirected, so that reloading the page does not repeat it. The action's result is kept
 # here until the target page displays it.
@@ -40,23 +40,23 @@ class Receipts:
     """The results of the most recent actions."""
 
     def __init__(self) -> None:
-        self._kept: dict[str, tuple[Visitor, Done]] = {}
+        self._by_request: dict[str, tuple[Principal, Done]] = {}
 
-    def keep(self, who: Visitor, done: Done) -> str:
+    def keep(self, principal: Principal, done: Done) -> str:
         """Store a result and return its id. Only the same user can retrieve it."""
-        self._kept.pop(done.request, None)
-        self._kept[done.request] = who, done
-        while len(self._kept) > KEPT_MAX:
-            del self._kept[next(iter(self._kept))]
+        self._by_request.pop(done.request, None)
+        self._by_request[done.request] = principal, done
+        while len(self._by_request) > KEPT_MAX:
+            del self._by_request[next(iter(self._by_request))]
         return done.request
 
-    def find(self, who: Visitor, name: str) -> Done | None:
-        asked, done = self._kept.get(name, (None, None))
-        return done if asked == who else None
+    def find(self, principal: Principal, name: str) -> Done | None:
+        owner, done = self._by_request.get(name, (None, None))
+        return done if owner == principal else None
 
 
-Handler = Callable[[Request, Visitor], Awaitable[Response]]
-LOOK_AGAIN = (400, 409, 412)  # Nothing was done, and the user can decide again.
+Handler = Callable[[Request, Principal], Awaitable[Response]]
+RETRYABLE_STATUSES = (400, 409, 412)  # Nothing was done, and the user can decide again.
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:
@@ -64,17 +64,17 @@ def routes(cluster: Cluster) -> list[BaseRoute]:
     language.load()
     pages = _Pages(cluster)
     return [
-        Route("/", pages.guarded(pages.overview)),
-        Route("/resources/{name:path}", pages.guarded(pages.resource)),
-        Route("/nodes/{name:path}", pages.guarded(pages.node)),
-        Route("/incidents/{name:path}", pages.guarded(pages.incident)),
-        Route("/changes/{name:path}", pages.guarded(pages.change), methods=["GET"]),
-        Route("/changes/{name:path}", pages.guarded(pages.decide), methods=["POST"]),
-        Route("/proof", pages.guarded(pages.proof), methods=["GET"]),
-        Route("/proof", pages.guarded(pages.prove), methods=["POST"]),
-        Route("/act/{act}", pages.guarded(pages.ask), methods=["GET"]),
-        Route("/act/{act}", pages.guarded(pages.do), methods=["POST"]),
-        Route("/static/{name}", files.static),
+        Route("/", pages.with_error_page(pages.on_overview)),
+        Route("/resources/{name:path}", pages.with_error_page(pages.on_resource)),
+        Route("/nodes/{name:path}", pages.with_error_page(pages.on_node)),
+        Route("/incidents/{name:path}", pages.with_error_page(pages.on_incident)),
+        Route("/changes/{name:path}", pages.with_error_page(pages.on_change), methods=["GET"]),
+        Route("/changes/{name:path}", pages.with_error_page(pages.on_commit_or_drop), methods=["POST"]),
+        Route("/proof", pages.with_error_page(pages.on_proof), methods=["GET"]),
+        Route("/proof", pages.with_error_page(pages.on_start_proof), methods=["POST"]),
+        Route("/act/{act}", pages.with_error_page(pages.on_preview_action), methods=["GET"]),
+        Route("/act/{act}", pages.with_error_page(pages.on_execute_action), methods=["POST"]),
+        Route("/static/{name}", files.on_static),
     ]
 
 
@@ -87,45 +87,47 @@ class _Pages:
         # The last user and status, for the page that reports that the manager is down.
         self._last: tuple[str, Status] | None = None
 
-    def guarded(self, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
+    def with_error_page(self, handler: Handler) -> Callable[[Request], Awaitable[Response]]:
         """Wrap a handler so that a refusal is rendered as a regular page, provided that some cluster status is
         available.
         """
 
         async def answer(request: Request) -> Response:
-            who: Visitor = request.state.visitor
+            principal: Principal = request.state.visitor
             try:
-                return await handler(request, who)
-            except Refused as refused:
-                return await self._refused(request, who, refused)
+                return await handler(request, principal)
+            except Refused as refusal:
+                return await self._error_response(request, principal, refusal)
 
         return answer
 
-    async def _refused(self, request: Request, who: Visitor, refused: Refused) -> Response:
+    async def _error_response(self, request: Request, principal: Principal, refusal: Refused) -> Response:
         try:
-            view = await self._view(request, who)
+            view = await self._view(request, principal)
         except Refused:
-            if self._last is None or self._last[0] != who.user:
-                return plain_refusal(request, refused)
-            view = _view_of(request, who, self._last[1])
-        return _page(refusal(view, refused), refused.status)
+            if self._last is None or self._last[0] != principal.user:
+                return plain_refusal(request, refusal)
+            view = _view_of(request, principal, self._last[1])
+        return _page(refusal_page(view, refusal), refusal.status)
 
-    async def _view(self, request: Request, who: Visitor) -> PageView:
-        if who.incident:
-            status = await self._of_incident(who)
+    async def _view(self, request: Request, principal: Principal) -> PageView:
+        if principal.incident:
+            status = await self._incident_only_status(principal)
         else:
-            status = await self._cluster.status(who)
-            self._last = who.user, status
-        return _view_of(request, who, status, self._receipts.find(who, request.query_params.get("done", "")))
+            status = await self._cluster.status(principal)
+            self._last = principal.user, status
+        return _view_of(
+            request, principal, status, self._receipts.find(principal, request.query_params.get("done", ""))
+        )
 
-    async def _of_incident(self, who: Visitor) -> Status:
+    async def _incident_only_status(self, principal: Principal) -> Status:
         """Return the minimal status that a client with an alert link may see. The incident may be gone, because an
         answer can end it.
         """
         try:
-            questions = (await self._cluster.incident(who, who.incident)).questions
-        except Refused as refused:
-            if refused.status != 404:
+            questions = (await self._cluster.incident(principal, principal.incident)).questions
+        except Refused as refusal:
+            if refusal.status != 404:
                 raise
             questions = ()
         return Status(
@@ -141,94 +143,106 @@ class _Pages:
             questions=questions,
         )
 
-    async def overview(self, request: Request, who: Visitor) -> Response:
-        if who.incident:
-            return RedirectResponse(paths.incident(who.incident), 303)
-        return _page(overview(await self._view(request, who)))
+    async def on_overview(self, request: Request, principal: Principal) -> Response:
+        if principal.incident:
+            return RedirectResponse(paths.incident(principal.incident), 303)
+        return _page(overview_page(await self._view(request, principal)))
 
-    async def resource(self, request: Request, who: Visitor) -> Response:
-        view, name = await self._view(request, who), request.path_params["name"]
-        return _page(resource(view, name, await self._cluster.why(who, name)))
+    async def on_resource(self, request: Request, principal: Principal) -> Response:
+        view, name = await self._view(request, principal), request.path_params["name"]
+        return _page(resource_page(view, name, await self._cluster.why(principal, name)))
 
-    async def node(self, request: Request, who: Visitor) -> Response:
-        return _page(node(await self._view(request, who), request.path_params["name"]))
+    async def on_node(self, request: Request, principal: Principal) -> Response:
+        return _page(node_page(await self._view(request, principal), request.path_params["name"]))
 
-    async def incident(self, request: Request, who: Visitor) -> Response:
-        view = await self._view(request, who)
+    async def on_incident(self, request: Request, principal: Principal) -> Response:
+        view = await self._view(request, principal)
         try:
-            return _page(incident(view, await self._cluster.incident(who, request.path_params["name"])))
-        except Refused as refused:
-            if refused.status != 404 or view.done is None:
+            return _page(incident_page(view, await self._cluster.incident(principal, request.path_params["name"])))
+        except Refused as refusal:
+            if refusal.status != 404 or view.done is None:
                 raise
             return _page(
-                document(view, view.words("pages.incident"), element("p", view.words("pages.forgotten")), follows=False)
+                document(
+                    view, view.i18n("pages.incident"), element("p", view.i18n("pages.forgotten")), auto_update=False
+                )
             )
 
-    async def ask(self, request: Request, who: Visitor) -> Response:
-        act = read_act(request.path_params["act"], request.query_params)
-        view = await self._view(request, who)
-        return _page(ask(view, act, await self._cluster.effects(who, act)))
+    async def on_preview_action(self, request: Request, principal: Principal) -> Response:
+        action = parse_action(request.path_params["act"], request.query_params)
+        view = await self._view(request, principal)
+        return _page(confirmation_page(view, action, await self._cluster.effects(principal, action)))
 
-    async def do(self, request: Request, who: Visitor) -> Response:
-        fields = await form_of(request)
-        act = read_act(request.path_params["act"], fields)
+    async def on_execute_action(self, request: Request, principal: Principal) -> Response:
+        fields = await read_form(request)
+        action = parse_action(request.path_params["act"], fields)
         try:
-            done = await self._cluster.do(who, act, etag=_etag(fields), request=fields.get("request", ""))
-        except Refused as refused:
-            if refused.status not in LOOK_AGAIN:
+            done = await self._cluster.do(principal, action, etag=_etag(fields), request=fields.get("request", ""))
+        except Refused as refusal:
+            if refusal.status not in RETRYABLE_STATUSES:
                 raise
-            view = await self._view(request, who)
-            return _page(ask(view, act, await self._cluster.effects(who, act), refused), refused.status)
-        return self._sent_on(who, done, paths.incident(who.incident) if who.incident else page_of(act))
+            view = await self._view(request, principal)
+            return _page(
+                confirmation_page(view, action, await self._cluster.effects(principal, action), refusal), refusal.status
+            )
+        return self._redirect_with_receipt(
+            principal, done, paths.incident(principal.incident) if principal.incident else page_of(action)
+        )
 
-    async def change(self, request: Request, who: Visitor) -> Response:
-        view, name = await self._view(request, who), request.path_params["name"]
-        found = await self._cluster.change(who, name)
-        return _page(change(view, found, proof=None if found.is_stale else await self._proof_of_change(view, name)))
+    async def on_change(self, request: Request, principal: Principal) -> Response:
+        view, name = await self._view(request, principal), request.path_params["name"]
+        staged_change = await self._cluster.change(principal, name)
+        return _page(
+            change_page(
+                view, staged_change, proof=None if staged_change.is_stale else await self._proof_of_change(view, name)
+            )
+        )
 
-    async def decide(self, request: Request, who: Visitor) -> Response:
-        name, fields = request.path_params["name"], await form_of(request)
+    async def on_commit_or_drop(self, request: Request, principal: Principal) -> Response:
+        name, fields = request.path_params["name"], await read_form(request)
         if fields.get("do") == DROP:
-            await self._cluster.drop(who, name)
+            await self._cluster.drop(principal, name)
             return RedirectResponse("/", 303)
         if fields.get("do") != COMMIT:
             raise Refused(
                 400, "bad-form", "This form says neither that the change is to be made nor that it is to be dropped."
             )
         try:
-            done = await self._cluster.commit(who, name, etag=_etag(fields))
-        except Refused as refused:
-            if refused.status not in LOOK_AGAIN:
+            done = await self._cluster.commit(principal, name, etag=_etag(fields))
+        except Refused as refusal:
+            if refusal.status not in RETRYABLE_STATUSES:
                 raise
-            view = await self._view(request, who)
-            return _page(change(view, await self._cluster.change(who, name), refused), refused.status)
-        return self._sent_on(who, done, "/")
+            view = await self._view(request, principal)
+            return _page(change_page(view, await self._cluster.change(principal, name), refusal), refusal.status)
+        return self._redirect_with_receipt(principal, done, "/")
 
-    async def proof(self, request: Request, who: Visitor) -> Response:
+    async def on_proof(self, request: Request, principal: Principal) -> Response:
         name = request.query_params.get("change", "")
         if name:
-            await self._cluster.change(who, name)  # Checks that the change exists and that the user may see it.
-        return _page(proof(await self._view(request, who), name, await self._proof(who, name)))
+            await self._cluster.change(principal, name)  # Checks that the change exists and that the user may see it.
+        return _page(proof_page(await self._view(request, principal), name, await self._proof(principal, name)))
 
-    async def prove(self, request: Request, who: Visitor) -> Response:
-        name = (await form_of(request)).get("change", "")
-        await self._cluster.prove(who, name)
+    async def on_start_proof(self, request: Request, principal: Principal) -> Response:
+        name = (await read_form(request)).get("change", "")
+        await self._cluster.prove(principal, name)
         return RedirectResponse(paths.proof(name), 303)
 
-    async def _proof(self, who: Visitor, change: str) -> Proof | None:
-        return next((each for each in await self._cluster.proofs(who) if each.change == change), None)
+    async def _proof(self, principal: Principal, change: str) -> Proof | None:
+        return next(
+            (candidate for candidate in await self._cluster.proofs(principal) if candidate.change == change), None
+        )
 
     async def _proof_of_change(self, view: PageView, name: str) -> Element | None:
         """Return the paragraph about the proof of a staged change, or None if the user may not see the whole cluster."""
         try:
-            return of_change(view, name, await self._proof(view.who, name))
-        except Refused as refused:
-            if refused.status != 403:
+            return proof_paragraph(view, name, await self._proof(view.principal, name))
+        except Refused as refusal:
+            if refusal.status != 403:
                 raise
             return None
 
-    def _sent_on(self, who: Visitor, done: Done, to: str) -> Response:
-        return RedirectResponse(f"{to}?{urlencode({'done': self._receipts.keep(who, done)})}", 303)
+    def _redirect_with_receipt(self, principal: Principal, done: Done, to: str) -> Response:
+        return RedirectResponse(f"{to}?{urlencode({'done': self._receipts.keep(principal, done)})}", 303)
 
 
 def _etag(fields: dict[str, str]) -> str:
@@ -240,13 +254,13 @@ def _etag(fields: dict[str, str]) -> str:
     return fields["etag"]
 
 
-def _view_of(request: Request, who: Visitor, status: Status, done: Done | None = None) -> PageView:
-    words = Words(language_of(request.headers.get("accept-language", "")), status.at)
-    return PageView(who, words, status, {FORM_TOKEN: form_token(request)}, _receipt(words, done) if done else None)
+def _view_of(request: Request, principal: Principal, status: Status, done: Done | None = None) -> PageView:
+    i18n = Localizer(language_of(request.headers.get("accept-language", "")), status.at)
+    return PageView(principal, i18n, status, {FORM_TOKEN: form_token(request)}, _receipt(i18n, done) if done else None)
 
 
-def _receipt(words: Words, done: Done) -> Element:
-    return element("p", picture("ok"), element("span", words.text(done.text)), class_="note ok", role="status")
+def _receipt(i18n: Localizer, done: Done) -> Element:
+    return element("p", icon("ok"), element("span", i18n.text(done.text)), class_="note ok", role="status")
 
 
 def _page(root: Element, status: int = 200) -> Response:

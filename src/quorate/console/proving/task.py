@@ -30,5 +30,5 @@ class ProofResult(msgspec.Struct, frozen=True, kw_only=True):
     said_problem: Said | None = None  # `problem` as a localized message.
 
 
-def failed(why: Said) -> ProofResult:
-    return ProofResult(problem=in_words(why), said_problem=why)
+def failed_result(reason: Said) -> ProofResult:
+    return ProofResult(problem=in_words(reason), said_problem=reason)

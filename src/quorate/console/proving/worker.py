@@ -15,8 +15,8 @@ import msgspec
 
 from quorate.analysis.proof.inputs import Inputs, NothingToProve, given
 from quorate.analysis.proof.proof import NO_FAULT, Proof, prove
-from quorate.analysis.proof.remedies import remedies
-from quorate.analysis.proof.text import differences, remark, short
+from quorate.analysis.proof.remedies import find_remedies
+from quorate.analysis.proof.text import differences, format_outcome, remark
 from quorate.analysis.proof.verdicts import Verdict
 from quorate.core.recording import format_1, tags
 from quorate.host import realtime
@@ -28,10 +28,10 @@ from ..values import Fault
 from .task import ProofResult, Task
 
 MEMORY_MAX = 2 * 1024**3
-_WORST = 1000
+_OOM_SCORE = 1000
 
 
-def worked_out(task: Task) -> ProofResult:
+def run_task(task: Task) -> ProofResult:
     """Simulate the faults. Compare the outcomes with those of the current CIB if the task has one, and otherwise look
     for remedies.
     """
@@ -46,18 +46,20 @@ def worked_out(task: Task) -> ProofResult:
         return ProofResult(problem=" ".join(map(str, error.args)))
     proof = prove(inputs.settings, inputs.cib, jobs=1)
     if before is None:
-        todo = {name: each.lines for name, each in remedies(inputs, proof, jobs=1).items()}
-        return _result(inputs, [_fault(each, proof, remedy=todo.get(each.id, ())) for each in proof.verdicts])
+        commands = {name: remedy.lines for name, remedy in find_remedies(inputs, proof, jobs=1).items()}
+        return _result(
+            inputs, [_fault(verdict, proof, remedy=commands.get(verdict.id, ())) for verdict in proof.verdicts]
+        )
     old = prove(before.settings, before.cib, jobs=1)
-    worse, better = ({each.key for each in found} for found in differences(old, proof))
-    was = {each.key: short(each) for each in old.verdicts}
+    worse, better = ({verdict.key for verdict in verdicts} for verdicts in differences(old, proof))
+    previous = {verdict.key: format_outcome(verdict) for verdict in old.verdicts}
     faults = [
         msgspec.structs.replace(
-            _fault(each, proof),
-            change="worse" if each.key in worse else "better" if each.key in better else "",
-            was=was.get(each.key, ""),
+            _fault(verdict, proof),
+            change="worse" if verdict.key in worse else "better" if verdict.key in better else "",
+            was=previous.get(verdict.key, ""),
         )
-        for each in proof.verdicts
+        for verdict in proof.verdicts
     ]
     return _result(inputs, faults)
 
@@ -66,26 +68,26 @@ def _result(inputs: Inputs, faults: list[Fault]) -> ProofResult:
     return ProofResult(
         faults=tuple(sorted(faults, key=lambda fault: not fault.change)),
         not_simulated=inputs.not_simulated,
-        powerless=tuple(each.text for each in inputs.powerless),
+        powerless=tuple(warning.text for warning in inputs.powerless),
         is_maintained=inputs.is_maintained,
     )
 
 
-def _fault(each: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
-    said = each.said if each.text != NO_FAULT else say("proving.nothing-fails")
-    why = each.problem or remark(each, proof)
+def _fault(verdict: Verdict, proof: Proof, remedy: tuple[str, ...] = ()) -> Fault:
+    message = verdict.said if verdict.text != NO_FAULT else say("proving.nothing-fails")
+    reason = verdict.problem or remark(verdict, proof)
     return Fault(
-        id=each.id,
-        text=in_words(said),
-        kind=each.kind,
-        verdict=each.word.name.lower().replace("_", "-") if each.is_played else "not-played",  # type: ignore[arg-type]
-        faults_at_once=each.count,
-        seconds=round(each.seconds, 1),
-        services=each.services,
-        why=in_words(why),
+        id=verdict.id,
+        text=in_words(message),
+        kind=verdict.kind,
+        verdict=verdict.word.name.lower().replace("_", "-") if verdict.is_simulated else "not-played",  # type: ignore[arg-type]
+        faults_at_once=verdict.count,
+        seconds=round(verdict.seconds, 1),
+        services=verdict.services,
+        why=in_words(reason),
         remedy=remedy,
-        said=said,
-        said_why=why if isinstance(why, Sentence) else None,
+        said=message,
+        said_why=reason if isinstance(reason, Sentence) else None,
     )
 
 
@@ -99,15 +101,15 @@ class TaskUnpickler(pickle.Unpickler):
         return tags.CLASSES.get(tag) or super().find_class(module, name)
 
 
-def _be_humble() -> None:
+def _limit_process() -> None:
     realtime.end_with_parent(int(sys.argv[1]))
-    realtime.set_oom_score(_WORST)
+    realtime.set_oom_score(_OOM_SCORE)
     os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
     resource.setrlimit(resource.RLIMIT_AS, (MEMORY_MAX, MEMORY_MAX))
 
 
 if __name__ == "__main__":
-    _be_humble()
+    _limit_process()
     # Trusted: it comes from the console, which runs as the same user.
     task = TaskUnpickler(sys.stdin.buffer).load()
-    sys.stdout.buffer.write(msgspec.json.encode(worked_out(task)))
+    sys.stdout.buffer.write(msgspec.json.encode(run_task(task)))

@@ -26,10 +26,10 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
         return self.status.ws
 
 
-def look(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:
-    return ClusterSnapshot(reply=reply, now=now, status=build(document(reply).root, now, reply=reply))
+def build_snapshot(reply: StatusReply, now: LocalTime) -> ClusterSnapshot:
+    return ClusterSnapshot(reply=reply, now=now, status=build(parse_cib(reply).root, now, reply=reply))
 
 
-def document(reply: StatusReply) -> Cib:
+def parse_cib(reply: StatusReply) -> Cib:
     """Return a private copy of the CIB in a status reply."""
     return Cib.parse(reply.cib or b"")

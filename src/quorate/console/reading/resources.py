@@ -9,22 +9,22 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Literal
 
-from quorate.core.doctor import State, state_of, with_failures
+from quorate.core.doctor import State, failed_resource_ids, state_of
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.working_set import Resource as Known
 from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.sentences import Sentence
 from quorate.tools.explain import causes, text, trials
-from quorate.tools.explain.command import holds_up
+from quorate.tools.explain.command import is_held_up
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
 from quorate.tools.monitor.status import ShownFailure as Failed
 from quorate.tools.monitor.status import failures
-from quorate.tools.monitor.words import rc_text, result, status_text
+from quorate.tools.monitor.words import rc_text, result_message, status_text
 
 from ..values import Failure, NodeReasons, Place, Reason, Resource, Text, Why
-from .look import ClusterSnapshot, document
-from .texts import masked, of_explain, of_manager, quoted, told
+from .look import ClusterSnapshot, parse_cib
+from .texts import cluster_text, explanation_text, manager_text, mask_message, mask_secrets
 
 _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {
     ResourceVariant.PRIMITIVE: "primitive",
@@ -33,7 +33,7 @@ _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] 
     ResourceVariant.BUNDLE: "bundle",
 }
 # No operation is in progress, and the state is not an error in itself.
-SETTLED = ("running", "disabled", "stopped")
+STABLE_STATES = ("running", "disabled", "stopped")
 
 
 def is_service(resource: Resource) -> bool:
@@ -41,16 +41,16 @@ def is_service(resource: Resource) -> bool:
     return not resource.agent.startswith("stonith:")
 
 
-def resources(look: ClusterSnapshot) -> Iterator[Resource]:
+def resources(snapshot: ClusterSnapshot) -> Iterator[Resource]:
     """Yield the top-level resources in configuration order, followed by removed resources that are still running."""
-    found, names = all_failures(look), with_failures(look.ws)
-    for rsc in look.ws.resources:
+    recorded_failures, failed_names = all_failures(snapshot), failed_resource_ids(snapshot.ws)
+    for rsc in snapshot.ws.resources:
         if not rsc.removed or rsc.running_on:
-            yield _resource(rsc, found, names)
+            yield _resource(rsc, recorded_failures, failed_names)
 
 
-def all_failures(look: ClusterSnapshot) -> list[Failure]:
-    return [_failure(each) for each in failures(look.status)]
+def all_failures(snapshot: ClusterSnapshot) -> list[Failure]:
+    return [_failure(failed) for failed in failures(snapshot.status)]
 
 
 def _failure(failed: Failed) -> Failure:
@@ -61,25 +61,27 @@ def _failure(failed: Failed) -> Failure:
         interval_ms=failed.interval_ms,
         code=failed.rc,
         reason=rc_text(failed.rc) if failed.status == 0 else status_text(failed.status),
-        said=masked(failed.reason),
+        said=mask_secrets(failed.reason),
         at=failed.last_change,
-        said_reason=result(failed.rc, failed.status),
-        told=quoted(failed.said) if isinstance(failed.said, Sentence) else None,
+        said_reason=result_message(failed.rc, failed.status),
+        told=mask_message(failed.localized_reason) if isinstance(failed.localized_reason, Sentence) else None,
     )
 
 
-def _resource(rsc: Known, found: list[Failure], names: Collection[str]) -> Resource:
+def _resource(rsc: Known, recorded_failures: list[Failure], failed_names: Collection[str]) -> Resource:
     parts = list(bundle_parts(rsc)) if rsc.kind is ResourceVariant.BUNDLE else rsc.children
-    children = tuple(_resource(part, found, names) for part in parts if not is_bundle_connection(part))
+    children = tuple(
+        _resource(part, recorded_failures, failed_names) for part in parts if not is_bundle_connection(part)
+    )
     name = display_id(rsc)
-    own = (
-        tuple(each for each in found if each.resource in (name, rsc.id))
+    own_failures = (
+        tuple(failure for failure in recorded_failures if failure.resource in (name, rsc.id))
         if rsc.kind is ResourceVariant.PRIMITIVE
         else ()
     )
     inner = (place for child in children for place in child.places)
     places = tuple(_places(rsc)) if rsc.kind is ResourceVariant.PRIMITIVE else tuple(dict.fromkeys(inner))
-    state = state_of(rsc, names)
+    state = state_of(rsc, failed_names)
     return Resource(
         id=rsc.id if rsc.unique else name,
         kind=_KINDS[rsc.kind],
@@ -89,8 +91,8 @@ def _resource(rsc: Known, found: list[Failure], names: Collection[str]) -> Resou
         is_maintenance=rsc.maintenance,
         places=places,
         children=_without_idle_instances(rsc, children),
-        failures=own,
-        text=_text(rsc, state, own, children),
+        failures=own_failures,
+        text=_problem_text(rsc, state, own_failures, children),
     )
 
 
@@ -100,7 +102,7 @@ def _without_idle_instances(rsc: Known, children: tuple[Resource, ...]) -> tuple
     """
     if rsc.kind is not ResourceVariant.CLONE or rsc.unique:
         return children
-    active = tuple(child for child in children if child.places or child.state not in SETTLED)
+    active = tuple(child for child in children if child.places or child.state not in STABLE_STATES)
     return active or children[:1]
 
 
@@ -111,18 +113,20 @@ def _places(rsc: Known) -> Iterator[Place]:
         yield Place(node=rsc.pending_node.name, role=rsc.pending_task)
 
 
-def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Resource, ...]) -> Text | None:
+def _problem_text(
+    rsc: Known, state: State, own_failures: tuple[Failure, ...], children: tuple[Resource, ...]
+) -> Text | None:
     """Return why the resource is not in its desired state, or None if there is nothing to say."""
     if state == "disabled":
-        return told("notice", "disabled")
+        return cluster_text("notice", "disabled")
     if inner := [child.text for child in children if child.state == state and child.text is not None]:
         return inner[0]
     if state == "unknown":
-        return told("error", "where-unknown", nodes=tuple(node.name for node in rsc.running_on))
-    if own and state in ("failed", "blocked", "stopped"):
-        last = max(own, key=lambda each: each.at or 0)
+        return cluster_text("error", "where-unknown", nodes=tuple(node.name for node in rsc.running_on))
+    if own_failures and state in ("failed", "blocked", "stopped"):
+        last = max(own_failures, key=lambda failure: failure.at or 0)
         reason = last.told or last.said or last.said_reason or last.reason
-        return told(
+        return cluster_text(
             "error",
             "failed-there",
             operation=last.operation,
@@ -132,9 +136,9 @@ def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Re
             reason=reason,
         )
     if state == "blocked":
-        return told("error", "blocked", command=f"crm resource cleanup {display_id(rsc)}")
+        return cluster_text("error", "blocked", command=f"crm resource cleanup {display_id(rsc)}")
     return (
-        told("warning", "nowhere")
+        cluster_text("warning", "nowhere")
         if state == "stopped" and rsc.kind is ResourceVariant.PRIMITIVE and rsc.parent is None
         else None
     )
@@ -143,84 +147,87 @@ def _text(rsc: Known, state: State, own: tuple[Failure, ...], children: tuple[Re
 # The explanation of a resource's placement: the findings of `quorate explain`, as console values.
 
 
-def why(look: ClusterSnapshot, name: str) -> Why | None:
+def explain_placement(snapshot: ClusterSnapshot, name: str) -> Why | None:
     """Explain why a resource runs where it does, or nowhere. Return None if there is no such resource.
 
     For a clone, each node is described by the instance that fits it best.
     """
-    waiting = look.reply.waiting
-    if causes.find(look.ws, name) is None:
+    waiting = snapshot.reply.waiting
+    if causes.find(snapshot.ws, name) is None:
         return None
     if (
-        fails := next((each for each in waiting if each.code == "scheduler"), None)
+        scheduler_failure := next((reason for reason in waiting if reason.code == "scheduler"), None)
     ) is not None:  # The scheduler would fail here too.
-        return Why(resource=name, text=of_manager(fails.text, fails.said, "error"))
-    done = schedule(document(look.reply).root, look.now, explained=True)
-    ws = done.working_set
+        return Why(resource=name, text=manager_text(scheduler_failure.text, scheduler_failure.said, "error"))
+    schedule_result = schedule(parse_cib(snapshot.reply).root, snapshot.now, explained=True)
+    ws = schedule_result.working_set
     assert ws is not None
     rsc = causes.find(ws, name)
     assert rsc is not None
-    views = [causes.explain(done, part) for part in primitives(rsc)]
-    found = trials.moves(done, rsc, views, look.now)
+    views = [causes.explain(schedule_result, part) for part in primitives(rsc)]
+    move_trials = trials.find_moves(schedule_result, rsc, views, snapshot.now)
     for view in views:
-        if holds_up(view, waiting):
+        if is_held_up(view, waiting):
             view.not_running.append(causes.Because(kind="waiting", resource=view.resource))
-    against = [
-        each for view in views for each in (*view.blocked, *view.failures, *view.not_running, *view.not_promoted)
+    obstacles = [
+        cause for view in views for cause in (*view.blocked, *view.failures, *view.not_running, *view.not_promoted)
     ]
     return Why(
         resource=name,
-        text=_answer(name, views),
-        nodes=tuple(_node(node.name, views, found) for node in ws.ordered_nodes),
-        reasons=_reasons(against),
+        text=_placement_summary(name, views),
+        nodes=tuple(_node(node.name, views, move_trials) for node in ws.ordered_nodes),
+        reasons=_reasons(obstacles),
     )
 
 
-def _answer(name: str, views: Sequence[causes.Explanation]) -> Text:
-    here = tuple(dict.fromkeys(node for view in views for node in view.running_on))
-    there = tuple(dict.fromkeys(view.node for view in views if view.node is not None and not view.not_running))
-    if here and all(text.lost_how(view) for view in views if view.running_on):
-        settled = [
+def _placement_summary(name: str, views: Sequence[causes.Explanation]) -> Text:
+    current_nodes = tuple(dict.fromkeys(node for view in views for node in view.running_on))
+    planned_nodes = tuple(dict.fromkeys(view.node for view in views if view.node is not None and not view.not_running))
+    if current_nodes and all(text.lost_node_state(view) for view in views if view.running_on):
+        target_nodes = [
             view.node
             for view in views
-            if view.node is not None and all(each.kind == "waiting" for each in view.not_running)
+            if view.node is not None and all(cause.kind == "waiting" for cause in view.not_running)
         ]
-        others = tuple(dict.fromkeys(node for node in settled if node not in here))
+        others = tuple(dict.fromkeys(node for node in target_nodes if node not in current_nodes))
         return (
-            told("warning", "why-lost-moves", name=name, nodes=here, others=others)
+            cluster_text("warning", "why-lost-moves", name=name, nodes=current_nodes, others=others)
             if others
-            else (told("error", "why-lost", name=name, nodes=here))
+            else (cluster_text("error", "why-lost", name=name, nodes=current_nodes))
         )
-    if not here and not there:
-        return told("error", "why-nowhere", name=name)
-    if not here:
-        return told("notice", "why-will-start", name=name, nodes=there)
-    if set(here) == set(there):
-        return told("ok", "why-stays", name=name, nodes=here)
+    if not current_nodes and not planned_nodes:
+        return cluster_text("error", "why-nowhere", name=name)
+    if not current_nodes:
+        return cluster_text("notice", "why-will-start", name=name, nodes=planned_nodes)
+    if set(current_nodes) == set(planned_nodes):
+        return cluster_text("ok", "why-stays", name=name, nodes=current_nodes)
     return (
-        told("notice", "why-moves", name=name, nodes=here, others=there)
-        if there
-        else told("warning", "why-ends", name=name, nodes=here)
+        cluster_text("notice", "why-moves", name=name, nodes=current_nodes, others=planned_nodes)
+        if planned_nodes
+        else cluster_text("warning", "why-ends", name=name, nodes=current_nodes)
     )
 
 
 _ORDER = ("chosen", "possible", "forbidden", "unavailable")
 
 
-def _node(name: str, views: Sequence[causes.Explanation], found: Sequence[trials.Trial]) -> NodeReasons:
+def _node(name: str, views: Sequence[causes.Explanation], move_trials: Sequence[trials.Trial]) -> NodeReasons:
     best = min(
-        (one for view in views for one in view.nodes if one.node == name), key=lambda one: _ORDER.index(one.verdict)
+        (candidate for view in views for candidate in view.nodes if candidate.node == name),
+        key=lambda candidate: _ORDER.index(candidate.verdict),
     )
     is_here = any(view.node == name for view in views)
-    bringing = [
-        trial for trial in found if not is_here and any(place.partition(" ")[0] == name for place in trial.places)
+    helpful_trials = [
+        trial for trial in move_trials if not is_here and any(place.partition(" ")[0] == name for place in trial.places)
     ]
     return NodeReasons(
         node=name,
         verdict=best.verdict,  # type: ignore[arg-type]  # one of the four
         score=best.score,
         reasons=_reasons(best.because),
-        moves=tuple(of_explain(text.said_change(trial), _command(trial.remedy or "")) for trial in bringing),
+        moves=tuple(
+            explanation_text(text.change_message(trial), _command(trial.remedy or "")) for trial in helpful_trials
+        ),
     )
 
 
@@ -229,15 +236,15 @@ def _command(remedy: str) -> str:
     return remedy if remedy.startswith("crm") else ""
 
 
-def _reasons(found: Iterable[causes.Because]) -> tuple[Reason, ...]:
+def _reasons(explanations: Iterable[causes.Because]) -> tuple[Reason, ...]:
     return tuple(
         Reason(
-            kind=each.kind,
-            text=of_explain(text.said(each)),
-            subject=each.subject or "",
-            resource=each.resource or "",
-            node=each.node or "",
-            score=each.score,
+            kind=cause.kind,
+            text=explanation_text(text.cause_message(cause)),
+            subject=cause.subject or "",
+            resource=cause.resource or "",
+            node=cause.node or "",
+            score=cause.score,
         )
-        for each in dict.fromkeys(found)
+        for cause in dict.fromkeys(explanations)
     )

@@ -10,7 +10,15 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core.doctor import NodeState, Point, being_fenced, in_full, state_beside, state_of_node, verdict
+from quorate.core.doctor import (
+    NodeState,
+    Point,
+    being_fenced,
+    format_point,
+    state_of_node,
+    state_of_remote_node,
+    verdict,
+)
 from quorate.core.scheduler.working_set import Node as Known
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib
@@ -25,47 +33,49 @@ from quorate.tools.masks import HIDDEN, Masks
 from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
 from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text
-from .incidents import cases, questions
+from .incidents import incident_records, questions
 from .look import ClusterSnapshot
 from .resources import resources
-from .texts import masked, of_manager, quoted
+from .texts import manager_text, mask_message, mask_secrets
 
 _encoder = msgspec.json.Encoder(order="deterministic")
 
 
-def status(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
+def status(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Status:
     """Return the cluster status for the pages and the API. Its `etag` is a digest of everything in it except the time."""
-    reply = look.reply
-    services = tuple(resources(look))
-    verdict, *more = points(look)
-    pairs = zip_longest(look.status.banners, reply.sentences)
-    warnings = [of_manager(text, said, "warning") for text, said in pairs if not is_told(said, (verdict, *more))]
-    found = Status(
+    reply = snapshot.reply
+    services = tuple(resources(snapshot))
+    verdict, *more = verdict_texts(snapshot)
+    pairs = zip_longest(snapshot.status.banners, reply.sentences)
+    warnings = [
+        manager_text(text, message, "warning") for text, message in pairs if not is_covered(message, (verdict, *more))
+    ]
+    result = Status(
         cluster=reply.cluster,
         node=reply.node,
-        version=version(look),
-        at=int(look.now),
+        version=version(snapshot),
+        at=int(snapshot.now),
         etag="",
         verdict=verdict,
         is_quorate=reply.quorate,
         votes=reply.votes,
         expected_votes=reply.expected_votes,
         dc=reply.dc or "",
-        is_idle=not _is_at_work(look.ws) and not any(fence.state == "pending" for fence in reply.fences),
-        is_maintenance=look.ws.maintenance_mode,
+        is_idle=not _has_pending_operation(snapshot.ws) and not any(fence.state == "pending" for fence in reply.fences),
+        is_maintenance=snapshot.ws.maintenance_mode,
         notes=(*more, *warnings),
         questions=tuple(questions(reply)),
-        nodes=tuple(nodes(look, consoles)),
+        nodes=tuple(nodes(snapshot, consoles)),
         links=tuple(links(reply)),
         arbiters=tuple(arbiters(reply)),
         resources=services,
-        incidents=tuple(case.incident for case in cases(look, services)),
+        incidents=tuple(record.incident for record in incident_records(snapshot, services)),
     )
-    return msgspec.structs.replace(found, etag=digest(msgspec.structs.replace(found, at=0)))
+    return msgspec.structs.replace(result, etag=digest(msgspec.structs.replace(result, at=0)))
 
 
-def version(look: ClusterSnapshot) -> str:
-    root = look.status.cib
+def version(snapshot: ClusterSnapshot) -> str:
+    root = snapshot.status.cib
     return ".".join(root.get(part, "0") for part in ("admin_epoch", "epoch", "num_updates"))
 
 
@@ -75,24 +85,24 @@ def digest(value: object) -> str:
 
 def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
     """Return the fencing history, newest first."""
-    found = reply.fences[::-1]  # The latest log entry comes first.
+    records = reply.fences[::-1]  # The latest log entry comes first.
     return tuple(
         Fencing(
-            id=each.id,
-            target=each.target,
-            action=each.action,
-            state="pending" if each.state == "pending" else "success" if each.state == "success" else "failed",
-            device=each.device,
-            by=each.executor,
-            asked_by=each.client,
-            cause=masked(each.cause),
-            reason=masked(each.reason),
-            said_cause=quoted(each.why) if each.said_cause else None,
-            said_reason=quoted(each.outcome) if each.said_reason else None,
-            began_at=each.began_at,
-            ended_at=each.ended_at or None,
+            id=record.id,
+            target=record.target,
+            action=record.action,
+            state="pending" if record.state == "pending" else "success" if record.state == "success" else "failed",
+            device=record.device,
+            by=record.executor,
+            asked_by=record.client,
+            cause=mask_secrets(record.cause),
+            reason=mask_secrets(record.reason),
+            said_cause=mask_message(record.why) if record.said_cause else None,
+            said_reason=mask_message(record.outcome) if record.said_reason else None,
+            began_at=record.began_at,
+            ended_at=record.ended_at or None,
         )
-        for each in found
+        for record in records
     )
 
 
@@ -105,22 +115,22 @@ _BY_MANAGER = ("no-quorum", "stands-still", "warned")
 _OWN = "cluster."
 # Where an operator must decide, showing the command for only one of the two answers does not help.
 _ANSWER = "quorate takeover"
-_THE_SAME = {
+_EQUIVALENT_CODES = {
     "manager.thin-quorum": "cluster.next-quorum",
     "manager.being-fenced": "cluster.down-fencing",
     "manager.quorum-ignored": "cluster.quorum-ignored",
 }
 
 
-def points(look: ClusterSnapshot) -> list[Text]:
+def verdict_texts(snapshot: ClusterSnapshot) -> list[Text]:
     """Return the texts of the verdict, the most important first.
 
     The first text is complete, with the reason and the next step. Those two also follow as separate texts.
     """
-    first, *others = verdict(Cib(look.status.cib), look.now, look.reply)
+    first, *others = verdict(Cib(snapshot.status.cib), snapshot.now, snapshot.reply)
     # Without its age, which would change the text every minute.
-    whole = masked(in_words(in_full(replace(first, since=None), look.now)))
-    texts = [replace(_with_command(first), text=whole)]
+    full_text = mask_secrets(in_words(format_point(replace(first, since=None), snapshot.now)))
+    texts = [replace(_with_command(first), text=full_text)]
     if first.why and first.code not in _BY_MANAGER:
         texts.append(_text(first.why, first.level))
     if isinstance(first.step, Sentence) and first.step.code.startswith(_OWN) and not first.has_condition:
@@ -142,23 +152,23 @@ def _condition(point: Point) -> list[Text]:
     return [replace(_text(point.step, point.level), command=point.line)] if point.has_condition else []
 
 
-def is_told(said: Sentence | None, points: Sequence[Text]) -> bool:
+def is_covered(message: Sentence | None, points: Sequence[Text]) -> bool:
     """Return whether one of `points` already says the same as this message from the manager."""
-    if said is None:
+    if message is None:
         return False
     first = [
         point.said.fields.get("first")
         for point in points
         if isinstance(point.said, Sentence) and point.code == "cluster.warned"
     ]
-    same = _THE_SAME.get(said.code)
+    same = _EQUIVALENT_CODES.get(message.code)
     return any(point.code == same for point in points) or any(
-        isinstance(each, Sentence) and each.code == said.code for each in first
+        isinstance(warning, Sentence) and warning.code == message.code for warning in first
     )
 
 
-def _text(said: Said, level: Level) -> Text:
-    return of_manager(in_words(said), said if isinstance(said, Sentence) else None, level)
+def _text(message: Said, level: Level) -> Text:
+    return manager_text(in_words(message), message if isinstance(message, Sentence) else None, level)
 
 
 # The operation history in the status section: the last operation of each kind for each resource and node, with its
@@ -195,7 +205,7 @@ def operations(ws: WorkingSet) -> Iterator[PastOperation]:
                 )
 
 
-def _is_at_work(ws: WorkingSet) -> bool:
+def _has_pending_operation(ws: WorkingSet) -> bool:
     """Return whether an operation is pending on any node, not counting the first run of a recurring monitor."""
     return any(
         record.get("op-status") == PENDING and record.get("interval", "0") == "0"
@@ -209,18 +219,18 @@ _REFUSED = ("held", "stale", "objects")
 POSTPONING = ("manual", "delay")  # Kinds of arbiter that only delay a failover.
 
 
-def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
+def nodes(snapshot: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
     """Yield the cluster nodes in order of id, then the remote and guest nodes. `consoles` has the URL of each node's
     console by name.
     """
-    reply = look.reply
+    reply = snapshot.reply
     fencing = being_fenced(reply)
-    usage = {each.node: each for each in reply.usage}
+    usage = {node_usage.node: node_usage for node_usage in reply.usage}
     won = dict(reply.won)
     promises = {entry.node: entry for entry in reply.promises}
     for facts in sorted(reply.nodes, key=lambda node: node.id):
         state = state_of_node(facts, fencing)
-        known = look.ws.node_by_name.get(facts.name)
+        scheduler_node = snapshot.ws.node_by_name.get(facts.name)
         entry = promises.get(facts.name)
         yield Node(
             name=facts.name,
@@ -229,11 +239,11 @@ def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
             since=_since(reply, facts, state),
             is_dc=facts.name == reply.dc,
             is_here=facts.name == reply.node,
-            is_standby=known is not None and known.standby,
-            is_maintenance=known is not None and known.maintenance,
+            is_standby=scheduler_node is not None and scheduler_node.standby,
+            is_maintenance=scheduler_node is not None and scheduler_node.maintenance,
             votes=facts.votes,
-            health=_health(known.attributes if known is not None else {}),
-            attributes=shown_attributes(known),
+            health=_health(scheduler_node.attributes if scheduler_node is not None else {}),
+            attributes=shown_attributes(scheduler_node),
             console=consoles.get(facts.name, ""),
             store_keys=won.get(facts.name, Won()).keys,
             has_claims=won.get(facts.name, Won()).claims > 0,
@@ -241,23 +251,23 @@ def nodes(look: ClusterSnapshot, consoles: Mapping[str, str]) -> Iterator[Node]:
             self_fence_ms=entry.promise.off_ms if entry is not None else 0,
             **_memory(usage.get(facts.name)),
         )
-    for each in sorted_nodes(look.ws):
-        if each.is_remote_or_guest:
-            yield _beside(each, state_beside(each, fencing))
+    for node in sorted_nodes(snapshot.ws):
+        if node.is_remote_or_guest:
+            yield _remote_node(node, state_of_remote_node(node, fencing))
 
 
-def _memory(told: NodeUsage | None) -> dict[str, Any]:
-    if told is None:
+def _memory(usage: NodeUsage | None) -> dict[str, Any]:
+    if usage is None:
         return {}
-    services = {each.name: each.memory_mib for each in told.services if each.memory_mib}
+    services = {service.name: service.memory_mib for service in usage.services if service.memory_mib}
     return {
-        "memory_mib": told.total_mib,
-        "memory_needed_mib": told.others_mib + sum(services.values()),
+        "memory_mib": usage.total_mib,
+        "memory_needed_mib": usage.others_mib + sum(services.values()),
         "services_memory_mib": services,
     }
 
 
-def _beside(node: Known, state: NodeState) -> Node:
+def _remote_node(node: Known, state: NodeState) -> Node:
     """Return the value for a remote or guest node."""
     return Node(
         name=node.name,
@@ -275,34 +285,40 @@ def _beside(node: Known, state: NodeState) -> Node:
 def shown_attributes(node: Known | None) -> dict[str, str]:
     """Return a node's attributes with secrets masked."""
     masks = Masks()
-    found = attributes_of(node) if node is not None else []
-    return {name: HIDDEN if masks.hides(name) else masks.text(value) for name, value in found}
+    attributes = attributes_of(node) if node is not None else []
+    return {name: HIDDEN if masks.hides(name) else masks.text(value) for name, value in attributes}
 
 
 def _since(reply: protocol.StatusReply, facts: protocol.NodeFacts, state: NodeState) -> int | None:
     if state == "off":
         fences = [fence for fence in reply.fences if fence.target == facts.name and fence.action != "on"]
-        ended = [fence.ended_at for fence in fences if fence.state == "success"]
-        return ended[-1] if ended and facts.presence == "down" else None
+        end_times = [fence.ended_at for fence in fences if fence.state == "success"]
+        return end_times[-1] if end_times and facts.presence == "down" else None
     return facts.lost_at or None
 
 
 def _health(attributes: Mapping[str, str]) -> Health:
-    said = {value.lower() for name, value in attributes.items() if name.startswith("#health")}
-    return next((colour for colour in _HEALTH if colour in said), "green")
+    colours = {value.lower() for name, value in attributes.items() if name.startswith("#health")}
+    return next((colour for colour in _HEALTH if colour in colours), "green")
 
 
 def links(reply: protocol.StatusReply) -> Iterator[Link]:
-    for each in reply.links:
-        yield Link(node=reply.node, peer=each.peer, name=each.link, kind=each.kind, address=each.address, is_up=each.up)
+    for link in reply.links:
+        yield Link(node=reply.node, peer=link.peer, name=link.link, kind=link.kind, address=link.address, is_up=link.up)
 
 
 def arbiters(reply: protocol.StatusReply) -> Iterator[Arbiter]:
-    for each in reply.arbiters:
-        yield Arbiter(name=each.name, kind=each.kind, state=_word(each), text=masked(each.detail), said=each.said)
+    for arbiter in reply.arbiters:
+        yield Arbiter(
+            name=arbiter.name,
+            kind=arbiter.kind,
+            state=_arbiter_state(arbiter),
+            text=mask_secrets(arbiter.detail),
+            said=arbiter.said,
+        )
 
 
-def _word(arbiter: protocol.ArbiterState) -> Literal["granted", "free", "refused", "silent", "unknown"]:
+def _arbiter_state(arbiter: protocol.ArbiterState) -> Literal["granted", "free", "refused", "silent", "unknown"]:
     """Return the state of an arbiter. "silent" takes precedence, because a grant that is not renewed will expire."""
     if arbiter.kind in POSTPONING:
         return "free" if arbiter.granted else "refused"

@@ -4,55 +4,55 @@ be quoted.
 
 from __future__ import annotations
 
-from quorate.model.sentences import Field, Said, Sentence, say, with_texts
+from quorate.model.sentences import Field, Said, Sentence, map_texts, say
 from quorate.model.words import in_words
 from quorate.tools.masks import Masks
 
 from ..values import Level, Text
 
 
-def told(level: Level, code: str, /, *, command: str = "", **fields: Field) -> Text:
+def cluster_text(level: Level, code: str, /, *, command: str = "", **fields: Field) -> Text:
     """Return the text for a message in `quorate.model.words.english.cluster`."""
     return _text(level, say(f"cluster.{code}", **fields), command)
 
 
-def effect(level: Level, code: str, /, *, command: str = "", **fields: Field) -> Text:
+def effect_text(level: Level, code: str, /, *, command: str = "", **fields: Field) -> Text:
     """Return the text for a message in `quorate.model.words.english.effects`."""
     return _text(level, say(f"effects.{code}", **fields), command)
 
 
-def _text(level: Level, said: Sentence, command: str) -> Text:
-    return Text(text=in_words(said), level=level, code=said.code, said=said, command=command)
+def _text(level: Level, message: Sentence, command: str) -> Text:
+    return Text(text=in_words(message), level=level, code=message.code, said=message, command=command)
 
 
 def plain(text: str, level: Level = "notice", command: str = "") -> Text:
     return Text(text=text, level=level, command=command)
 
 
-def of_manager(text: str, said: Sentence | None, level: Level) -> Text:
+def manager_text(text: str, message: Sentence | None, level: Level) -> Text:
     """Return the text for a message from the manager. `message` is None if the text has no code, or the manager sends
     none.
     """
-    if said is None:
-        return plain(masked(text), level)
-    return Text(text=masked(text), level=level, code=said.code, said=with_texts(said, masked))
+    if message is None:
+        return plain(mask_secrets(text), level)
+    return Text(text=mask_secrets(text), level=level, code=message.code, said=map_texts(message, mask_secrets))
 
 
-def of_sentence(said: Sentence, level: Level) -> Text:
+def message_text(message: Sentence, level: Level) -> Text:
     """Return the text for a message that may quote an agent."""
-    return _text(level, with_texts(said, masked), "")
+    return _text(level, map_texts(message, mask_secrets), "")
 
 
-def of_explain(said: Sentence, command: str = "") -> Text:
+def explanation_text(message: Sentence, command: str = "") -> Text:
     """Return the text for a message in `quorate.model.words.english.why`, which may quote an agent."""
-    return _text("notice", with_texts(said, masked), command)
+    return _text("notice", map_texts(message, mask_secrets), command)
 
 
-def quoted(said: Said) -> Said:
+def mask_message(message: Said) -> Said:
     """Mask the secrets in a message that may quote an agent."""
-    return with_texts(said, masked) if isinstance(said, Sentence) else masked(said)
+    return map_texts(message, mask_secrets) if isinstance(message, Sentence) else mask_secrets(message)
 
 
-def masked(text: str) -> str:
+def mask_secrets(text: str) -> str:
     """Mask the secrets in a string. An agent's output may contain the parameters that were passed to it."""
     return Masks().text(text) if text else ""

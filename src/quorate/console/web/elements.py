@@ -15,7 +15,7 @@ Child: TypeAlias = Union[Element, str, None, Iterable["Child"]]
 Value = str | int | float | bool | None
 
 
-def clean(text: str) -> str:
+def sanitize(text: str) -> str:
     """Replace characters that XML forbids, and bidirectional control characters, which could make one name look like
     another.
     """
@@ -28,12 +28,12 @@ def element(tag: str, /, *children: Child, **attributes: Value) -> Element:
     `class_` becomes `class`, and `aria_label` becomes `aria-label`. An attribute that is None or False is omitted, and
     one that is True has no value.
     """
-    made = etree.Element(tag)
+    node = etree.Element(tag)
     for name, value in attributes.items():
         if value is not None and value is not False:
-            made.set(name.rstrip("_").replace("_", "-"), "" if value is True else clean(str(value)))
-    _fill(made, children)
-    return made
+            node.set(name.rstrip("_").replace("_", "-"), "" if value is True else sanitize(str(value)))
+    _append_children(node, children)
+    return node
 
 
 def with_commands(text: str) -> Child:
@@ -49,20 +49,20 @@ def remedy(text: str) -> Child:
     return with_commands(text) if text[:1].isupper() else element("code", text)
 
 
-def _fill(parent: Element, children: Iterable[Child]) -> None:
+def _append_children(parent: Element, children: Iterable[Child]) -> None:
     for child in children:
         if isinstance(child, str):
-            _write(parent, clean(child))
+            _append_text(parent, sanitize(child))
         elif isinstance(child, etree._Element):
             if len(parent) and not parent[-1].tail:
                 parent[-1].tail = " "  # Keeps words apart for screen readers and for copying.
             # An element can be in a tree only once.
             parent.append(child if child.getparent() is None else deepcopy(child))
         elif child is not None:
-            _fill(parent, child)
+            _append_children(parent, child)
 
 
-def _write(parent: Element, text: str) -> None:
+def _append_text(parent: Element, text: str) -> None:
     if len(parent):
         parent[-1].tail = (parent[-1].tail or "") + text
     else:

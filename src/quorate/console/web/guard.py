@@ -21,12 +21,12 @@ from starlette.datastructures import MutableHeaders
 from starlette.requests import ClientDisconnect, Request
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from quorate.host.web.access import Rates, network_of
-from quorate.host.web.entrance import greet
+from quorate.host.web.access import RateLimiter, network_of
+from quorate.host.web.entrance import mark_authenticated
 from quorate.model.sentences import say
 
-from ..cluster import Refused, Visitor
-from .page import refusal
+from ..cluster import Principal, Refused
+from .page import refusal_response
 
 # Forms: their fields, and the CSRF token that proves that a form came from one of the console's pages.
 
@@ -41,15 +41,15 @@ def form_token(request: Request) -> str:
     return str(getattr(request.state, "form_token", ""))
 
 
-async def form_of(request: Request) -> dict[str, str]:
+async def read_form(request: Request) -> dict[str, str]:
     """Return the fields of a submitted form. If a field occurs twice, the last value wins. Raises Refused if the body
     is not a form.
     """
-    return fields(request.headers.get("content-type", ""), await request.body())
+    return parse_form(request.headers.get("content-type", ""), await request.body())
 
 
-def fields(kind: str, body: bytes) -> dict[str, str]:
-    if kind.partition(";")[0].strip().lower() != FORM_TYPE:
+def parse_form(content_type: str, body: bytes) -> dict[str, str]:
+    if content_type.partition(";")[0].strip().lower() != FORM_TYPE:
         raise Refused(415, "not-a-form", f"This address takes a form ({FORM_TYPE}) only.")
     try:
         return dict(parse_qsl(body.decode(), keep_blank_values=True, errors="strict", max_num_fields=_FIELDS_MAX))
@@ -61,10 +61,10 @@ RATE_PER_S = 10.0
 TOO_MANY = say("entry.too-many")
 STREAMS_MAX = 16
 BODY_BYTES_MAX = 8 * 1024 * 1024
-STRANGERS_BODY_BYTES_MAX = 4096
+ANONYMOUS_BODY_BYTES_MAX = 4096
 BODIES_BYTES_MAX = 4 * BODY_BYTES_MAX  # The total for all requests in flight. One user may use a quarter of it.
 SMALL_BODY_BYTES = 64 * 1024  # A body up to this size, such as an action, is always accepted.
-SAFE = ("GET", "HEAD", "OPTIONS")
+SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
 STATIC = "/static/"  # Not rate-limited, because serving a static file costs no more than refusing it.
 SESSION_SECONDS = 5.0  # How soon a stream notices that its session has ended.
 HEADERS = {
@@ -80,19 +80,19 @@ HEADERS = {
 }
 
 
-class Visit(msgspec.Struct, frozen=True, kw_only=True):
+class Authentication(msgspec.Struct, frozen=True, kw_only=True):
     """The result of authenticating a request."""
 
-    visitor: Visitor
+    principal: Principal
     client: str  # The rate-limit key.
     form_token: str = ""  # The CSRF token of a browser session, or "" for a program with a bearer token.
-    is_good: Callable[[], Awaitable[bool]]  # Checks whether the session or token is still valid.
+    is_valid: Callable[[], Awaitable[bool]]  # Checks whether the session or token is still valid.
 
 
-class Door(Protocol):
+class RequestAuthenticator(Protocol):
     """Identifies the sender of a request for the guard."""
 
-    async def visit(self, request: Request) -> Visit | None:
+    async def visit(self, request: Request) -> Authentication | None:
         """Authenticate a request. Return None if the path is public. Raises Refused."""
 
     async def client(self, request: Request, body: bytes) -> str:
@@ -107,39 +107,43 @@ class Guard:
     `names` are the accepted host names, in lower case. If there are none, any name is accepted.
     """
 
-    def __init__(self, app: ASGIApp, door: Door, names: Collection[str], now: Callable[[], int]) -> None:
+    def __init__(
+        self, app: ASGIApp, authenticator: RequestAuthenticator, names: Collection[str], now: Callable[[], int]
+    ) -> None:
         self._app = app
-        self._door = door
+        self._authenticator = authenticator
         self._names = frozenset(names)
         self._now = now
-        self._rates = Rates()
+        self._rates = RateLimiter()
         self._streams: Counter[str] = Counter()
         # Bytes of request bodies in memory, by user. "" stands for anonymous clients.
-        self._held: Counter[str] = Counter()
+        self._body_bytes: Counter[str] = Counter()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return
         request = Request(scope, receive)
-        held, user = 0, ""
+        body_size, user = 0, ""
         try:
             self._check_host(request)
-            visit = await self._let_in(request)
-            if visit is not None:
-                user = visit.visitor.user or visit.client
-                greet(scope, user)
-                scope.setdefault("state", {}).update(visitor=visit.visitor, form_token=visit.form_token)
-            if request.method not in SAFE:
-                body = await self._act(request, visit, user)
-                held = len(body)
-                receive = _again(body, receive)
-            await _Answer(self._app, scope, receive, send, visit, self._streams).run()
-        except Refused as refused:
-            await refusal(request, refused)(scope, receive, _with_headers(send))
+            authentication = await self._authenticate(request)
+            if authentication is not None:
+                user = authentication.principal.user or authentication.client
+                mark_authenticated(scope, user)
+                scope.setdefault("state", {}).update(
+                    visitor=authentication.principal, form_token=authentication.form_token
+                )
+            if request.method not in SAFE_METHODS:
+                body = await self._read_checked_body(request, authentication, user)
+                body_size = len(body)
+                receive = _replay_body(body, receive)
+            await _ResponseRunner(self._app, scope, receive, send, authentication, self._streams).run()
+        except Refused as error:
+            await refusal_response(request, error)(scope, receive, _with_headers(send))
         except ClientDisconnect:
             return
         finally:
-            self._release(user, held)
+            self._release(user, body_size)
 
     def _check_host(self, request: Request) -> None:
         try:
@@ -150,46 +154,46 @@ class Guard:
             remedy = f'[console] names = ["{name}"]' if name else ""
             raise Refused(421, "unknown-host", f"This console is not known as {name or 'nothing'}.", remedy=remedy)
 
-    async def _let_in(self, request: Request) -> Visit | None:
+    async def _authenticate(self, request: Request) -> Authentication | None:
         """Authenticate and rate-limit a request. A refused sender is counted by address, like any anonymous one."""
         try:
-            visit = await self._door.visit(request)
+            authentication = await self._authenticator.visit(request)
         except Refused:
-            self._count(_address(request))
+            self._check_rate(_address(request))
             raise
-        if visit is not None:
-            self._count(visit.client)
-        elif request.method in SAFE and not request.url.path.startswith(STATIC):
-            await self._count_open(request, b"")
-        return visit
+        if authentication is not None:
+            self._check_rate(authentication.client)
+        elif request.method in SAFE_METHODS and not request.url.path.startswith(STATIC):
+            await self._count_public_request(request, b"")
+        return authentication
 
-    async def _count_open(self, request: Request, body: bytes) -> None:
-        if client := await self._door.client(request, body):
-            greet(request.scope, client)
-        self._count(client or _address(request))
+    async def _count_public_request(self, request: Request, body: bytes) -> None:
+        if client := await self._authenticator.client(request, body):
+            mark_authenticated(request.scope, client)
+        self._check_rate(client or _address(request))
 
-    async def _act(self, request: Request, visit: Visit | None, user: str) -> bytes:
+    async def _read_checked_body(self, request: Request, authentication: Authentication | None, user: str) -> bytes:
         """Read the body of a state-changing request, and check that it is not a cross-site forgery. Raises Refused."""
-        if visit is None:
+        if authentication is None:
             try:
                 _check_origin(request)
-                body = await self._body(request, STRANGERS_BODY_BYTES_MAX, user)
+                body = await self._read_body(request, ANONYMOUS_BODY_BYTES_MAX, user)
             except Refused:
-                self._count(_address(request))
+                self._check_rate(_address(request))
                 raise
-            await self._count_open(request, body)
+            await self._count_public_request(request, body)
             return body
         _check_origin(request)
-        body = await self._body(request, BODY_BYTES_MAX, user)
-        if visit.form_token:
-            _check_form(request, body, visit.form_token)
+        body = await self._read_body(request, BODY_BYTES_MAX, user)
+        if authentication.form_token:
+            _check_form(request, body, authentication.form_token)
         return body
 
-    def _count(self, client: str) -> None:
+    def _check_rate(self, client: str) -> None:
         if not self._rates.allows(client, RATE_PER_S, self._now()):
             raise Refused(429, "too-many-requests", TOO_MANY)
 
-    async def _body(self, request: Request, most: int, user: str) -> bytes:
+    async def _read_body(self, request: Request, limit: int, user: str) -> bytes:
         """Read the body of a request. It counts toward `_body_bytes` from its first chunk until the response is sent.
         Raises Refused.
         """
@@ -198,26 +202,26 @@ class Guard:
             raise Refused(400, "bad-length", "The length of the request is not a number.")
         pieces = bytearray()
         try:
-            self._check_size(int(announced), most, user)
+            self._check_size(int(announced), limit, user)
             async for piece in request.stream():
                 pieces += piece
-                self._held[user] += len(piece)
-                self._check_size(len(pieces), most, user)
+                self._body_bytes[user] += len(piece)
+                self._check_size(len(pieces), limit, user)
         except BaseException:
             self._release(user, len(pieces))
             raise
         return bytes(pieces)
 
     def _release(self, user: str, size: int) -> None:
-        self._held[user] -= size
-        if not self._held[user]:
-            del self._held[user]
+        self._body_bytes[user] -= size
+        if not self._body_bytes[user]:
+            del self._body_bytes[user]
 
-    def _check_size(self, size: int, most: int, user: str) -> None:
-        if size > most:
-            raise Refused(413, "too-large", f"The request is too large: at most {most // 1024} KiB are taken.")
+    def _check_size(self, size: int, limit: int, user: str) -> None:
+        if size > limit:
+            raise Refused(413, "too-large", f"The request is too large: at most {limit // 1024} KiB are taken.")
         if size > SMALL_BODY_BYTES and (
-            self._held[user] > BODIES_BYTES_MAX // 4 or self._held.total() > BODIES_BYTES_MAX
+            self._body_bytes[user] > BODIES_BYTES_MAX // 4 or self._body_bytes.total() > BODIES_BYTES_MAX
         ):
             raise Refused(503, "busy", "Too many large requests are under way. Try again in a moment.")
 
@@ -235,78 +239,89 @@ def _check_origin(request: Request) -> None:
 
 
 def _check_form(request: Request, body: bytes, expected: str) -> None:
-    given = request.headers.get("x-form-token", "")
-    if not given and request.headers.get("content-type", "").startswith(FORM_TYPE):
-        given = fields(FORM_TYPE, body).get(FORM_TOKEN, "")
-    if not hmac.compare_digest(given.encode(), expected.encode()):
+    token = request.headers.get("x-form-token", "")
+    if not token and request.headers.get("content-type", "").startswith(FORM_TYPE):
+        token = parse_form(FORM_TYPE, body).get(FORM_TOKEN, "")
+    if not hmac.compare_digest(token.encode(), expected.encode()):
         raise Refused(403, "old-form", say("entry.old-form"))
 
 
-def _again(body: bytes, receive: Receive) -> Receive:
+def _replay_body(body: bytes, receive: Receive) -> Receive:
     """Return an ASGI `receive` function that first yields the body that has already been read."""
     waiting: list[Message] = [{"type": "http.request", "body": body, "more_body": False}]
 
-    async def received() -> Message:
+    async def replay_receive() -> Message:
         return waiting.pop() if waiting else await receive()
 
-    return received
+    return replay_receive
 
 
 def _with_headers(send: Send) -> Send:
-    async def sent(message: Message) -> None:
+    async def send_with_headers(message: Message) -> None:
         if message["type"] == "http.response.start":
             headers = MutableHeaders(scope=message)
             for name, value in HEADERS.items():
                 headers.setdefault(name, value)
         await send(message)
 
-    return sent
+    return send_with_headers
 
 
-class _Answer:
+class _ResponseRunner:
     """Runs the application for one request. If the response is an event stream, counts it and closes it when its
     session ends.
     """
 
     def __init__(
-        self, app: ASGIApp, scope: Scope, receive: Receive, send: Send, visit: Visit | None, streams: Counter[str]
+        self,
+        app: ASGIApp,
+        scope: Scope,
+        receive: Receive,
+        send: Send,
+        authentication: Authentication | None,
+        streams: Counter[str],
     ) -> None:
         self._app, self._scope, self._receive = app, scope, receive
         self._send = _with_headers(send)
-        self._visit = visit
+        self._authentication = authentication
         self._streams = streams
         self._is_stream = self._is_too_many = False
 
-    async def _work(self) -> None:
-        await self._app(self._scope, self._receive, self._sent)
+    async def _call_app(self) -> None:
+        await self._app(self._scope, self._receive, self._on_send)
 
     async def run(self) -> None:
         """Serve the request, and close a stream once its session is no longer valid. Raises Refused if the client has
         too many streams.
         """
-        task = asyncio.create_task(self._work())
+        task = asyncio.create_task(self._call_app())
         try:
             while not task.done():
-                await asyncio.wait([task], timeout=SESSION_SECONDS if self._visit else None)
+                await asyncio.wait([task], timeout=SESSION_SECONDS if self._authentication else None)
                 if self._is_too_many:
                     raise Refused(429, "too-many-streams", f"{STREAMS_MAX} streams are open already. Close some.")
-                if not task.done() and self._is_stream and self._visit and not await self._visit.is_good():
+                if (
+                    not task.done()
+                    and self._is_stream
+                    and self._authentication
+                    and not await self._authentication.is_valid()
+                ):
                     task.cancel()
                     await self._send({"type": "http.response.body", "body": b"", "more_body": False})
                     return
             task.result()
         finally:
             task.cancel()
-            if self._is_stream and self._visit:
-                self._streams[self._visit.client] -= 1
+            if self._is_stream and self._authentication:
+                self._streams[self._authentication.client] -= 1
                 self._streams += Counter()  # Drops the clients whose count is zero.
 
-    async def _sent(self, message: Message) -> None:
-        if message["type"] == "http.response.start" and self._visit:
+    async def _on_send(self, message: Message) -> None:
+        if message["type"] == "http.response.start" and self._authentication:
             if MutableHeaders(scope=message).get("content-type", "").startswith("text/event-stream"):
-                if self._streams[self._visit.client] >= STREAMS_MAX:
+                if self._streams[self._authentication.client] >= STREAMS_MAX:
                     self._is_too_many = True
                     raise asyncio.CancelledError
                 self._is_stream = True
-                self._streams[self._visit.client] += 1
+                self._streams[self._authentication.client] += 1
         await self._send(message)

@@ -26,25 +26,25 @@ TAGS = {ENGLISH: "en", CHINESE: "zh-Hans"}
 
 def language_of(accepted: str) -> str:
     """Return the supported language with the highest weight in an Accept-Language header, or English if there is none."""
-    wanted: list[tuple[float, str]] = []
+    preferences: list[tuple[float, str]] = []
     for part in accepted.split(",")[:20]:
         tag, _, weight = part.strip().partition(";q=")
         try:
-            wanted.append((-float(weight or 1), tag.lower()))
+            preferences.append((-float(weight or 1), tag.lower()))
         except ValueError:
             continue
-    for rank, tag in sorted(wanted, key=lambda each: each[0]):
-        if rank and (found := {"en": ENGLISH, "zh": CHINESE}.get(tag.partition("-")[0])):
-            return found
+    for rank, tag in sorted(preferences, key=lambda preference: preference[0]):
+        if rank and (language := {"en": ENGLISH, "zh": CHINESE}.get(tag.partition("-")[0])):
+            return language
     return ENGLISH
 
 
 STYLE, ICON = "/static/page.css", "/static/icon.svg"  # Shared by all pages.
 
 
-def said(request: Request, sentence: Said) -> str:
+def localize(request: Request, message: Said) -> str:
     """Return the text of a message in the user's language."""
-    return in_words(sentence, _language(request))
+    return in_words(message, _language(request))
 
 
 def button(text: str) -> Element:
@@ -54,7 +54,7 @@ def button(text: str) -> Element:
 def page(
     request: Request, title: str, *content: Child, status: int = 200, headers: dict[str, str] | None = None
 ) -> Response:
-    name = said(request, say("entry.console"))
+    name = localize(request, say("entry.console"))
     head = element(
         "head",
         element("meta", charset="utf-8"),
@@ -94,29 +94,35 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
     said: Said | None = None
 
 
-def refusal(request: Request, refused: Refused) -> Response:
+def refusal_response(request: Request, error: Refused) -> Response:
     headers = {}
-    if refused.status in (429, 503):
+    if error.status in (429, 503):
         headers["Retry-After"] = _RETRY_SECONDS
-    if refused.status == 401:
+    if error.status == 401:
         headers["WWW-Authenticate"] = "Bearer"
-    if refused.status == 413:
+    if error.status == 413:
         headers["Connection"] = "close"
-    title = HTTPStatus(refused.status).phrase
+    title = HTTPStatus(error.status).phrase
     if request.url.path.startswith(API) or "text/html" not in request.headers.get("accept", ""):
         problem = Problem(
             title=title,
-            status=refused.status,
-            detail=str(refused),
-            code=refused.code,
-            remedy=refused.remedy,
-            rc=refused.rc,
-            said=refused.text.said,
+            status=error.status,
+            detail=str(error),
+            code=error.code,
+            remedy=error.remedy,
+            rc=error.rc,
+            said=error.text.said,
         )
-        return Response(msgspec.json.encode(problem), refused.status, headers, "application/problem+json")
-    if refused.status == 429 and request.method == "GET":
+        return Response(msgspec.json.encode(problem), error.status, headers, "application/problem+json")
+    if error.status == 429 and request.method == "GET":
         headers["Refresh"] = _RETRY_SECONDS  # The browser retries by itself.
-    helps = element("p", said(request, say("entry.to-do")), " ", remedy(refused.remedy)) if refused.remedy else None
+    remedy_paragraph = (
+        element("p", localize(request, say("entry.to-do")), " ", remedy(error.remedy)) if error.remedy else None
+    )
     return page(
-        request, said(request, refused.text.said or refused.text.text), helps, status=refused.status, headers=headers
+        request,
+        localize(request, error.text.said or error.text.text),
+        remedy_paragraph,
+        status=error.status,
+        headers=headers,
     )

@@ -19,25 +19,25 @@ import msgspec
 from lxml import etree
 
 from quorate.core.replication.apply import FAULT, operation_of
-from quorate.core.replication.guard import brings_a_status, own_sets_aside
+from quorate.core.replication.guard import hide_internal_sets, replaces_status
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, paths
 from quorate.model.cib.acl import CODE
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestors, attributes_of
 from quorate.model.cib.edit import CROWDED
-from quorate.model.cib.edit import crowded as flaw_of_crowded
+from quorate.model.cib.edit import too_many_attributes as flaw_of_crowded
 from quorate.model.cib.operations import Operation, apply
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import ExitCode, Flaw
+from quorate.model.reports import Diagnostic, ExitCode
 from quorate.model.sentences import Said, Sentence, say
 
 RC_PERMISSION, RC_USAGE, RC_DATA = ExitCode.INSUFFICIENT_PRIV.value, ExitCode.USAGE.value, ExitCode.DATAERR.value
 RC_CONFIGURATION, RC_NO_SUCH = ExitCode.CONFIG.value, ExitCode.NOSUCH.value
 
-SEARCHING = ("create", "modify", "replace", "delete", "delete-all")  # The kinds of change that accept an XPath.
+XPATH_KINDS = ("create", "modify", "replace", "delete", "delete-all")  # The kinds of change that accept an XPath.
 ELEMENTS_MAX = 2_000  # The most elements in a change by a restricted user.
-FOUND_MAX = 500  # The most XPath matches for such a change.
+MATCHES_MAX = 500  # The most XPath matches for such a change.
 SEARCHES_MAX = 100  # The most paths that need a search in a restricted user's patch set.
 # The size limit of the configuration, and of the status: one user's many small changes must not fill the memory of all
 # nodes.
@@ -57,49 +57,49 @@ class ChangeRefusal(msgspec.Struct, frozen=True):
     message: Said
 
 
-def not_quick(search: str) -> ChangeRefusal:
+def slow_search_refusal(search: str) -> ChangeRefusal:
     return ChangeRefusal(RC_USAGE, say("refusals.slow-search", search=search[:200]))
 
 
-def clearing_refused(
-    cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall: int
+def cleanup_refusal(
+    cib: Cib, cleared: entries.HistoryCleared, user: str, groups: tuple[str, ...], wall_time: int
 ) -> ChangeRefusal | None:
     """Return why the user may not clean up a resource, or None.
 
     As in Pacemaker, a cleanup needs permission to delete the resource's history and fail counts.
     """
-    if not acl.is_restricted(cib, user, wall):
+    if not acl.is_restricted(cib, user, wall_time):
         return None
-    if refused := _writes_nothing(cib, user, groups):
-        return refused
+    if rejection := _read_only_refusal(cib, user, groups):
+        return rejection
     permissions = acl.Permissions(cib, acl.permissions_of(cib, user, groups))
-    if all(acl_changes.may_remove(permissions, each) for each in clearing.concerned(cib, cleared)):
+    if all(acl_changes.may_remove(permissions, element) for element in clearing.affected_elements(cib, cleared)):
         return None
     # Do not name other resources: they may be hidden from the user.
     resource = cleared.resource or say("refusals.every-resource")
-    where = say("refusals.on-node", node=cleared.node) if cleared.node else ""
-    return ChangeRefusal(RC_PERMISSION, say("refusals.clears-nothing", user=user, resource=resource, where=where))
+    location = say("refusals.on-node", node=cleared.node) if cleared.node else ""
+    return ChangeRefusal(RC_PERMISSION, say("refusals.clears-nothing", user=user, resource=resource, where=location))
 
 
-def _writes_nothing(cib: Cib, user: str, groups: tuple[str, ...]) -> ChangeRefusal | None:
+def _read_only_refusal(cib: Cib, user: str, groups: tuple[str, ...]) -> ChangeRefusal | None:
     if any(rule.kind is acl.Access.WRITE for rule in acl.permissions_of(cib, user, groups)):
         return None
     return ChangeRefusal(RC_PERMISSION, say("refusals.writes-nothing", user=user))
 
 
-def _too_large(cib: Cib, request: protocol.CibChange) -> ChangeRefusal | None:
+def _size_refusal(cib: Cib, request: protocol.CibChange) -> ChangeRefusal | None:
     """Refuse a change with too many elements. Every node checks each element, and its manager does nothing else in the
     meantime.
     """
-    count, room = _elements_in(request.xml or b""), ELEMENTS_MAX
-    if count <= room:
+    count, limit = _count_elements(request.xml or b""), ELEMENTS_MAX
+    if count <= limit:
         return None
     if request.kind == "replace" and request.xpath is None and request.section in (None, "all", "cib", "configuration"):
-        room += sum(1 for _ in cib.root.iter())  # A full replacement also contains the existing elements.
-    return ChangeRefusal(RC_DATA, say("refusals.too-many-elements", count=count, most=room)) if count > room else None
+        limit += sum(1 for _ in cib.root.iter())  # A full replacement also contains the existing elements.
+    return ChangeRefusal(RC_DATA, say("refusals.too-many-elements", count=count, most=limit)) if count > limit else None
 
 
-def _elements_in(xml: bytes) -> int:
+def _count_elements(xml: bytes) -> int:
     """Return the number of elements in the XML.
 
     UTF-8 is counted without parsing, because it has only one way to write an angle bracket. Other encodings are parsed:
@@ -114,37 +114,37 @@ def _elements_in(xml: bytes) -> int:
 
 
 def refusal(
-    cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall: int
+    cib: Cib, request: protocol.CibChange, user: str, groups: tuple[str, ...], wall_time: int
 ) -> ChangeRefusal | None:
     """Return why a change is refused, or None. Only the request itself is examined, not what its XPath would match."""
-    is_restricted = acl.is_restricted(cib, user, wall)
-    if is_restricted and (refused := _writes_nothing(cib, user, groups) or _too_large(cib, request)):
-        return refused
-    if request.xpath is not None and request.kind not in SEARCHING:
-        return ChangeRefusal(RC_USAGE, say("refusals.takes-no-xpath", kind=request.kind, kinds=SEARCHING))
+    is_restricted = acl.is_restricted(cib, user, wall_time)
+    if is_restricted and (rejection := _read_only_refusal(cib, user, groups) or _size_refusal(cib, request)):
+        return rejection
+    if request.xpath is not None and request.kind not in XPATH_KINDS:
+        return ChangeRefusal(RC_USAGE, say("refusals.takes-no-xpath", kind=request.kind, kinds=XPATH_KINDS))
     if request.xpath is not None and not paths.is_quick(request.xpath):
-        return not_quick(request.xpath)
-    if request.kind == "patch" and (path := _search_in(request.xml, SEARCHES_MAX if is_restricted else None)):
+        return slow_search_refusal(request.xpath)
+    if request.kind == "patch" and (path := _first_rejected_path(request.xml, SEARCHES_MAX if is_restricted else None)):
         return ChangeRefusal(RC_DATA, say("refusals.no-patch-path", path=path[:200]))
     if not request.forced and (text := acl.objection(cib, request.xml)):
         return ChangeRefusal(RC_CONFIGURATION, say("refusals.stored-by-force", problem=text))
     return None
 
 
-def _search_in(xml: bytes | None, searches_max: int | None) -> str:
+def _first_rejected_path(xml: bytes | None, searches_max: int | None) -> str:
     """Return the first path in a patch set that is not a plain path or exceeds `searches_max`, or "" if there is none.
 
     `searches_max` limits the number of paths that test something other than ids and the like, and so need a scan of all
     siblings.
     """
     try:
-        top = parse_fragment(xml or b"")
+        root = parse_fragment(xml or b"")
     except CibError:
         return ""  # The error is reported when the change is applied.
     searched = 0
-    for change in top.iterchildren("change"):
+    for change in root.iterchildren("change"):
         path = change.get("path", "/cib")
-        if paths.is_looked_up(path):
+        if paths.is_indexable(path):
             continue
         searched += 1
         if not paths.is_path(path) or (searches_max is not None and searched > searches_max):
@@ -152,25 +152,25 @@ def _search_in(xml: bytes | None, searches_max: int | None) -> str:
     return ""
 
 
-def crowded(xml: bytes | None) -> ChangeRefusal | None:
+def attribute_limit_refusal(xml: bytes | None) -> ChangeRefusal | None:
     """Refuse XML in which an element has more than `ATTRIBUTES_MAX` attributes, from any user.
 
     libxml2 scans all attributes of an element for each one that is read or set. No element that the cluster knows has
     as many as thirty.
     """
-    if xml is None or not _may_be_crowded(xml):
+    if xml is None or not _may_exceed_attribute_limit(xml):
         return None
     try:
-        top = parse_fragment(xml)
+        root = parse_fragment(xml)
     except CibError:
         return None  # The error is reported when the change is applied.
-    for element in top.iter(etree.Element):
+    for element in root.iter(etree.Element):
         if (len(element) if element.tag == "change-list" else len(element.attrib)) > ATTRIBUTES_MAX:
             return ChangeRefusal(RC_DATA, flaw_of_crowded(element, ATTRIBUTES_MAX).said)
     return None
 
 
-def _may_be_crowded(xml: bytes) -> bool:
+def _may_exceed_attribute_limit(xml: bytes) -> bool:
     """Return whether the XML may have too many attributes, without parsing it.
 
     It counts the equals signs in each tag, and the attribute changes in a patch set.
@@ -184,39 +184,39 @@ def settled(cib: Cib, entry: entries.Change) -> entries.Change | ChangeRefusal:
     """Return the entry as it will be logged, with its XPath resolved to ids and its author's permissions checked, or a
     refusal.
     """
-    if refused := crowded(entry.xml):
-        return refused
+    if rejection := attribute_limit_refusal(entry.xml):
+        return rejection
     is_restricted = acl.is_restricted(cib, entry.user, entry.at)
     if entry.xpath is None and not is_restricted:
         return entry
-    with own_sets_aside(cib):
+    with hide_internal_sets(cib):
         if entry.xpath is not None:
-            found = paths.quick(cib.root, entry.xpath)
-            if found is None:
-                return not_quick(entry.xpath)
+            matches = paths.quick_search(cib.root, entry.xpath)
+            if matches is None:
+                return slow_search_refusal(entry.xpath)
             if is_restricted:
-                found = _readable(cib, entry, found)
-                if entry.kind == "delete-all" and len(found) > FOUND_MAX:
-                    return ChangeRefusal(RC_USAGE, say("refusals.too-many-found", count=len(found), most=FOUND_MAX))
-            named = _by_ids(entry, found)
-            if isinstance(named, ChangeRefusal):
-                return named
-            entry = named
+                matches = _readable_matches(cib, entry, matches)
+                if entry.kind == "delete-all" and len(matches) > MATCHES_MAX:
+                    return ChangeRefusal(RC_USAGE, say("refusals.too-many-found", count=len(matches), most=MATCHES_MAX))
+            resolved = _resolve_to_ids(entry, matches)
+            if isinstance(resolved, ChangeRefusal):
+                return resolved
+            entry = resolved
         if is_restricted:
-            if refused := _tried(cib, entry):
-                return refused
+            if rejection := _dry_run_refusal(cib, entry):
+                return rejection
     return entry
 
 
-def _tried(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
+def _dry_run_refusal(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
     """Try a change on a copy, and return why it is refused, or None.
 
     An unexpected exception becomes a refusal, as it does when the log is applied. It must not crash the manager of the
     node that received the request.
     """
-    before = _concerned(cib, entry)
+    before = _cib_for_dry_run(cib, entry)
     try:
-        after, reports = tried(before, entry.user, operation_of(entry), entry.groups)
+        after, reports = dry_run(before, entry.user, operation_of(entry), entry.groups)
     except MemoryError:
         raise
     except Exception as error:
@@ -227,15 +227,17 @@ def _tried(cib: Cib, entry: entries.Change) -> ChangeRefusal | None:
         return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=reports[0].said))
     if not entry.kind.startswith("delete") and _TOO_DEEP(after.root):
         return ChangeRefusal(RC_DATA, say("refusals.too-deep", most=DEPTH_MAX))
-    if _overfills(after.configuration, before.configuration) or _overfills(after.status, before.status):
+    if _exceeds_size_limit(after.configuration, before.configuration) or _exceeds_size_limit(
+        after.status, before.status
+    ):
         return ChangeRefusal(RC_DATA, say("refusals.configuration-full", most=BYTES_MAX // 2**20))
-    keeps_status = brings_a_status(operation_of(entry))
-    if refused := objection(before, after, entry.user, entry.groups, keeps_status=keeps_status):
-        return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=refused))
+    keeps_status = replaces_status(operation_of(entry))
+    if rejection := status_write_objection(before, after, entry.user, entry.groups, keeps_status=keeps_status):
+        return ChangeRefusal(RC_PERMISSION, say("refusals.denied", reason=rejection))
     return None
 
 
-def _overfills(after: Element, before: Element) -> bool:
+def _exceeds_size_limit(after: Element, before: Element) -> bool:
     """Return whether a section has grown and is larger than `BYTES_MAX`.
 
     Each section is checked on its own, because a user is not to blame for the status of a large cluster.
@@ -244,35 +246,38 @@ def _overfills(after: Element, before: Element) -> bool:
     return size > BYTES_MAX and size > len(etree.tostring(before))
 
 
-def _by_ids(entry: entries.Change, found: list[Element]) -> entries.Change | ChangeRefusal:
+def _resolve_to_ids(entry: entries.Change, matches: list[Element]) -> entries.Change | ChangeRefusal:
     assert entry.xpath is not None
-    chosen = paths.chosen(entry.kind, found)
-    if not chosen:
+    targets = paths.affected_matches(entry.kind, matches)
+    if not targets:
         if entry.kind.startswith("delete"):
             return ChangeRefusal(0, "")
         return ChangeRefusal(RC_NO_SUCH, say("refusals.nothing-matches", xpath=entry.xpath))
-    if (path := paths.path_to(chosen, entry.xpath)) is not None:
+    if (path := paths.path_to(targets, entry.xpath)) is not None:
         return msgspec.structs.replace(entry, xpath=path)
     return msgspec.structs.replace(
-        entry, kind="patch", section=None, xpath=None, xml=paths.deletions(chosen, entry.xpath)
+        entry, kind="patch", section=None, xpath=None, xml=paths.deletions(targets, entry.xpath)
     )
 
 
-def _readable(cib: Cib, entry: entries.Change, found: list[Element]) -> list[Element]:
+def _readable_matches(cib: Cib, entry: entries.Change, matches: list[Element]) -> list[Element]:
     """Return the matches that a restricted user may read, and that were not selected by a value hidden from that user."""
     permissions = acl.Permissions(cib, acl.permissions_of(cib, entry.user, entry.groups))
-    names = paths.tested(entry.xpath or "")
+    names = paths.tested_attributes(entry.xpath or "")
     return [
-        each
-        for each in found
-        if permissions.may_read(each)
+        element
+        for element in matches
+        if permissions.may_read(element)
         and all(
-            permissions.may_read(one, name) for one in ancestors(each) for name in names if one.get(name) is not None
+            permissions.may_read(ancestor, name)
+            for ancestor in ancestors(element)
+            for name in names
+            if ancestor.get(name) is not None
         )
     ]
 
 
-def _concerned(cib: Cib, entry: entries.Change) -> Cib:
+def _cib_for_dry_run(cib: Cib, entry: entries.Change) -> Cib:
     """Return the CIB on which to try a change. The status, which is most of a large CIB, is left out if the change
     cannot involve it.
     """
@@ -282,22 +287,24 @@ def _concerned(cib: Cib, entry: entries.Change) -> Cib:
         is_inside = entry.kind != "patch" and entry.section in ("configuration", *CONFIGURATION_SECTIONS)
     if not is_inside:
         return cib
-    top = etree.Element("cib", dict(attributes_of(cib.root)))
-    top.append(copy.deepcopy(cib.configuration))
-    etree.SubElement(top, "status")
-    return Cib(top)
+    root = etree.Element("cib", dict(attributes_of(cib.root)))
+    root.append(copy.deepcopy(cib.configuration))
+    etree.SubElement(root, "status")
+    return Cib(root)
 
 
-def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> list[Flaw]:
+def check(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> list[Diagnostic]:
     """Return the errors that forbid a user's operation, without changing the CIB. An empty list means that it may run."""
-    return tried(cib, user, operation, groups)[1]
+    return dry_run(cib, user, operation, groups)[1]
 
 
-def tried(cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()) -> tuple[Cib, list[Flaw]]:
+def dry_run(
+    cib: Cib, user: str | None, operation: Operation, groups: Collection[str] = ()
+) -> tuple[Cib, list[Diagnostic]]:
     """Run an operation on a copy. Return the resulting CIB and the errors that `check` reports."""
     after = cib.copy()
-    tried_one = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
-    outcome = apply(after, tried_one, with_patch=False, attributes_max=ATTRIBUTES_MAX)
+    user_operation = msgspec.structs.replace(operation, user=user, groups=tuple(groups))
+    outcome = apply(after, user_operation, with_patch=False, attributes_max=ATTRIBUTES_MAX)
     return after, [report for report in outcome.reports if report.code in (CODE, CROWDED)]
 
 
@@ -316,12 +323,14 @@ def tried(cib: Cib, user: str | None, operation: Operation, groups: Collection[s
 # (docs/decisions/0290).
 
 # Attributes that make the cluster fence or shut down a node. There are dedicated requests for that.
-ORDERS = frozenset({"terminate", "shutdown"})
-_STRANGER = "any-other"
-_HOLDERS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
+CONTROL_ATTRIBUTES = frozenset({"terminate", "shutdown"})
+_PROBE_NAME = "any-other"
+_ATTRIBUTE_SET_TAGS = frozenset({"transient_attributes", "instance_attributes", "utilization"})
 
 
-def objection(before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, keeps_status: bool) -> Sentence | None:
+def status_write_objection(
+    before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, keeps_status: bool
+) -> Sentence | None:
     """Return why a change is refused although the ACLs allow it, or None.
 
     `after` must be a copy, because this function modifies it. `keeps_status` is true if the current status is kept,
@@ -331,29 +340,29 @@ def objection(before: Cib, after: Cib, user: str, groups: tuple[str, ...], *, ke
     resources = before.section("resources")
     if resources is not None and acl.Permissions(before, rules).may_write(resources):
         return None
-    if _names_of_failures(after) - _names_of_failures(before):
+    if _failure_like_pairs(after) - _failure_like_pairs(before):
         return say("refusals.failure-elsewhere")
-    if orders := _find_permanent_orders(after) - _find_permanent_orders(before):
-        return say("refusals.attribute-by-hand", name=min(orders)[1])
+    if added := _permanent_control_attributes(after) - _permanent_control_attributes(before):
+        return say("refusals.attribute-by-hand", name=min(added)[1])
     if keeps_status:
         return None
-    states, former = _states(after), _states(before)
-    if states.keys() != former.keys():
+    states, old_states = _node_states(after), _node_states(before)
+    if states.keys() != old_states.keys():
         return say("refusals.node-state-by-hand")
-    named: list[tuple[Element, str]] = []
+    changed: list[tuple[Element, str]] = []
     for key, state in states.items():
-        if _text(state) == _text(former[key]):
+        if _serialize(state) == _serialize(old_states[key]):
             continue
-        if not _keeps_what_was_found(former[key], state):
+        if not _preserves_node_state(old_states[key], state):
             return say("refusals.history-by-hand")
-        for name in _changed_attributes(former[key], state):
-            if name in ORDERS or _is_of_failures(name):
+        for name in _changed_attributes(old_states[key], state):
+            if name in CONTROL_ATTRIBUTES or _is_failure_attribute(name):
                 return say("refusals.attribute-by-hand", name=name)
-            named.append((state, name))
-    return _unnamed(after, rules, named)
+            changed.append((state, name))
+    return _wildcard_permission_objection(after, rules, changed)
 
 
-def _find_permanent_orders(cib: Cib) -> set[tuple[str, str, str]]:
+def _permanent_control_attributes(cib: Cib) -> set[tuple[str, str, str]]:
     """Return (node, name, value) for each of the `CONTROL_ATTRIBUTES` in the `nodes` section. The scheduler obeys them
     there as it does in the status.
     """
@@ -367,24 +376,24 @@ def _find_permanent_orders(cib: Cib) -> set[tuple[str, str, str]]:
         for node in cib.configuration.iterfind("nodes/node")
         for attributes in node.iterchildren("instance_attributes")
         for pair in map(resolve, resolve(attributes).iterchildren("nvpair"))
-        if pair.get("name") in ORDERS
+        if pair.get("name") in CONTROL_ATTRIBUTES
     }
 
 
-def _names_of_failures(cib: Cib) -> set[tuple[str | None, ...]]:
+def _failure_like_pairs(cib: Cib) -> set[tuple[str | None, ...]]:
     """Return the options and parameters in the configuration whose names look like a fail count.
 
     A permission that matches `-web#` anywhere in the CIB would allow writing them.
     """
     pairs = cib.configuration.iter("nvpair")
     return {
-        (each.get("id"), each.get("name"), each.get("value"))
-        for each in pairs
-        if _is_of_failures(each.get("name") or "")
+        (pair.get("id"), pair.get("name"), pair.get("value"))
+        for pair in pairs
+        if _is_failure_attribute(pair.get("name") or "")
     }
 
 
-def _is_of_failures(name: str) -> bool:
+def _is_failure_attribute(name: str) -> bool:
     """Return whether this is the name of a failure attribute, such as `fail-count-web#start_0`.
 
     A leading # does not count: such names are the cluster's own attributes and node options.
@@ -392,69 +401,73 @@ def _is_of_failures(name: str) -> bool:
     return name.startswith(("fail-count-", "last-failure-")) or "#" in name[1:]
 
 
-def _states(cib: Cib) -> dict[str, Element]:
-    return {each.get("id", ""): each for each in cib.status.iterchildren("node_state")}
+def _node_states(cib: Cib) -> dict[str, Element]:
+    return {state.get("id", ""): state for state in cib.status.iterchildren("node_state")}
 
 
-def _keeps_what_was_found(before: Element, after: Element) -> bool:
+def _preserves_node_state(before: Element, after: Element) -> bool:
     """Return whether nothing was added to or altered in a `node_state`, apart from node attributes. Whole resource
     histories may be deleted.
     """
     if dict(attributes_of(before)) != dict(attributes_of(after)):
         return False
-    known = {_text(each) for each in before.iterfind("lrm/lrm_resources/lrm_resource")}
-    if any(_text(each) not in known for each in after.iterfind("lrm/lrm_resources/lrm_resource")):
+    old_histories = {_serialize(history) for history in before.iterfind("lrm/lrm_resources/lrm_resource")}
+    if any(_serialize(history) not in old_histories for history in after.iterfind("lrm/lrm_resources/lrm_resource")):
         return False
-    return _frame(before) >= _frame(after)
+    return _skeleton(before) >= _skeleton(after)
 
 
-def _frame(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
+def _skeleton(state: Element) -> set[tuple[str, frozenset[tuple[str, str]]]]:
     """Return the elements of a `node_state` other than resource histories and attributes. Attribute sets that have only
     an id are ignored.
     """
     return {
-        (str(each.tag), frozenset(attributes_of(each)))
-        for each in state.iter(etree.Element)
-        if each.tag not in ("nvpair", "lrm_resource", "lrm_rsc_op")
-        and not (each.tag in _HOLDERS and set(each.attrib) <= {"id"})
+        (str(element.tag), frozenset(attributes_of(element)))
+        for element in state.iter(etree.Element)
+        if element.tag not in ("nvpair", "lrm_resource", "lrm_rsc_op")
+        and not (element.tag in _ATTRIBUTE_SET_TAGS and set(element.attrib) <= {"id"})
     }
 
 
 def _changed_attributes(before: Element, after: Element) -> Iterator[str]:
     """Yield the names of the changed node attributes, except failure attributes that were only deleted."""
-    former, present = _pairs(before), _pairs(after)
-    for pair in sorted(present ^ former, key=sorted):
+    old_pairs, new_pairs = _pairs(before), _pairs(after)
+    for pair in sorted(new_pairs ^ old_pairs, key=sorted):
         name = dict(pair).get("name", "")
-        if pair in present or not _is_of_failures(name):
+        if pair in new_pairs or not _is_failure_attribute(name):
             yield name
 
 
 def _pairs(state: Element) -> set[frozenset[tuple[str, str]]]:
-    return {frozenset(attributes_of(each)) for each in state.iterfind("transient_attributes//nvpair")}
+    return {frozenset(attributes_of(pair)) for pair in state.iterfind("transient_attributes//nvpair")}
 
 
-def _unnamed(cib: Cib, rules: list[acl.AclRule], changed: list[tuple[Element, str]]) -> Sentence | None:
+def _wildcard_permission_objection(
+    cib: Cib, rules: list[acl.AclRule], changed: list[tuple[Element, str]]
+) -> Sentence | None:
     """Refuse the changed attributes if the user's permissions would also allow an arbitrary attribute on those nodes.
 
     Such a permission was given for cleaning up failures. It is detected by adding a probe attribute to `cib`.
     """
-    strangers = []
+    probes = []
     for state in {state: None for state, _ in changed}:
-        holders = state.findall("transient_attributes/instance_attributes")
-        for holder in holders or [
+        attribute_sets = state.findall("transient_attributes/instance_attributes")
+        for attribute_set in attribute_sets or [
             etree.SubElement(etree.SubElement(state, "transient_attributes"), "instance_attributes")
         ]:
-            strangers.append(
-                etree.SubElement(holder, "nvpair", {"id": _STRANGER, "name": _STRANGER, "value": _STRANGER})
+            probes.append(
+                etree.SubElement(
+                    attribute_set, "nvpair", {"id": _PROBE_NAME, "name": _PROBE_NAME, "value": _PROBE_NAME}
+                )
             )
-    if not strangers:
+    if not probes:
         return None
     permissions = acl.Permissions(cib, rules)
-    if any(permissions.may_write(each) for each in strangers):
+    if any(permissions.may_write(probe) for probe in probes):
         return say("refusals.attribute-unnamed", name=changed[0][1])
     return None
 
 
-def _text(element: Element) -> bytes:
+def _serialize(element: Element) -> bytes:
     text: bytes = etree.tostring(element, with_tail=False)
     return text

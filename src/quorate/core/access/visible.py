@@ -18,48 +18,50 @@ from quorate.model.words import in_words
 RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
 
 
-def reduced(
-    whole: protocol.StatusReply, seen: Cib, resources: frozenset[str], *, with_document: bool
+def filter_status(
+    status: protocol.StatusReply, visible_cib: Cib, resources: frozenset[str], *, with_document: bool
 ) -> protocol.StatusReply:
     """Return the status as a restricted user may see it.
 
     `visible_cib` is the part of the CIB that the user may read, and `resources` has the ids of all resources. A message
     that names a hidden node or resource is left out.
     """
-    names = _nodes_of(seen)
-    hidden = hidden_names(whole, seen, resources)
-    banners = [pair for pair in zip(whole.banners, whole.sentences, strict=True) if not names_any(pair[0], hidden)]
+    names = _nodes_of(visible_cib)
+    hidden = hidden_names(status, visible_cib, resources)
+    banners = [pair for pair in zip(status.banners, status.sentences, strict=True) if not mentions_any(pair[0], hidden)]
     return msgspec.structs.replace(
-        whole,
-        cib=seen.serialize() if with_document else None,
-        nodes=tuple(node for node in whole.nodes if node.name in names),
-        links=tuple(link for link in whole.links if link.peer in names),
-        fences=tuple(_told(fence, hidden) for fence in whole.fences if fence.target in names),
-        keys_behind=tuple(name for name in whole.keys_behind if name in names),
+        status,
+        cib=visible_cib.serialize() if with_document else None,
+        nodes=tuple(node for node in status.nodes if node.name in names),
+        links=tuple(link for link in status.links if link.peer in names),
+        fences=tuple(_redact_fence(fence, hidden) for fence in status.fences if fence.target in names),
+        keys_behind=tuple(name for name in status.keys_behind if name in names),
         banners=tuple(text for text, _ in banners),
-        sentences=tuple(said for _, said in banners),
-        waiting=tuple(each for each in whole.waiting if not names_any(f"{each.text} {each.command}", hidden)),
+        sentences=tuple(message for _, message in banners),
+        waiting=tuple(item for item in status.waiting if not mentions_any(f"{item.text} {item.command}", hidden)),
         arbiters=(),  # The user may not query these directly either.
         questions=(),
-        slow=tuple((name, said) for name, said in whole.slow if not names_any(in_words(said), hidden)),
-        losses=tuple(loss for loss in whole.losses if loss.node in names),
-        promises=tuple(entry for entry in whole.promises if entry.node in names),
-        polled=tuple(name for name in whole.polled if name not in hidden),
-        usage=tuple(_without(told, hidden) for told in whole.usage if told.node in names),
+        slow=tuple((name, message) for name, message in status.slow if not mentions_any(in_words(message), hidden)),
+        losses=tuple(loss for loss in status.losses if loss.node in names),
+        promises=tuple(entry for entry in status.promises if entry.node in names),
+        polled=tuple(name for name in status.polled if name not in hidden),
+        usage=tuple(_redact_usage(usage, hidden) for usage in status.usage if usage.node in names),
     )
 
 
-def hidden_names(whole: protocol.StatusReply, seen: Cib, resources: frozenset[str]) -> frozenset[str]:
+def hidden_names(status: protocol.StatusReply, visible_cib: Cib, resources: frozenset[str]) -> frozenset[str]:
     """Return the names of the nodes and resources that are not in `visible_cib`."""
-    return frozenset(node.name for node in whole.nodes) - _nodes_of(seen) | resources - resources_of(seen)
+    return frozenset(node.name for node in status.nodes) - _nodes_of(visible_cib) | resources - resources_of(
+        visible_cib
+    )
 
 
 def _nodes_of(cib: Cib) -> frozenset[str]:
-    places = ("configuration/nodes/node", "status/node_state")
-    return frozenset(each.get("uname", "") for place in places for each in cib.root.iterfind(place))
+    paths = ("configuration/nodes/node", "status/node_state")
+    return frozenset(element.get("uname", "") for path in paths for element in cib.root.iterfind(path))
 
 
-def _told(fence: protocol.FenceRecord, hidden: Collection[str]) -> protocol.FenceRecord:
+def _redact_fence(fence: protocol.FenceRecord, hidden: Collection[str]) -> protocol.FenceRecord:
     """Blank the id of a fencing record, and each field that names something hidden.
 
     The cause may name a failed resource, the device is a resource, and other nodes took part, one of which generated
@@ -67,22 +69,22 @@ def _told(fence: protocol.FenceRecord, hidden: Collection[str]) -> protocol.Fenc
     """
     texts = {name: getattr(fence, name) for name in ("origin", "executor", "device", "reason", "cause")}
     return msgspec.structs.replace(
-        fence, id="", **{name: "" for name, text in texts.items() if names_any(text, hidden)}
+        fence, id="", **{name: "" for name, text in texts.items() if mentions_any(text, hidden)}
     )
 
 
-def _without(usage: NodeUsage, hidden: Collection[str]) -> NodeUsage:
+def _redact_usage(usage: NodeUsage, hidden: Collection[str]) -> NodeUsage:
     """Return the usage with the memory of hidden services counted under `others_mib`."""
-    own = sum(each.memory_mib for each in usage.services if each.name in hidden)
-    services = tuple(each for each in usage.services if each.name not in hidden)
-    return msgspec.structs.replace(usage, others_mib=usage.others_mib + own, services=services)
+    hidden_mib = sum(service.memory_mib for service in usage.services if service.name in hidden)
+    services = tuple(service for service in usage.services if service.name not in hidden)
+    return msgspec.structs.replace(usage, others_mib=usage.others_mib + hidden_mib, services=services)
 
 
 def resources_of(cib: Cib) -> frozenset[str]:
     section = cib.section("resources")
-    return frozenset() if section is None else frozenset(each.get("id", "") for each in section.iter(*RESOURCES))
+    return frozenset() if section is None else frozenset(element.get("id", "") for element in section.iter(*RESOURCES))
 
 
-def names_any(text: str, names: Iterable[str]) -> bool:
+def mentions_any(text: str, names: Iterable[str]) -> bool:
     """Return whether the text contains one of the names as a whole word."""
     return any(name in text and re.search(rf"(?<![\w-]){re.escape(name)}(?![\w-])", text) for name in names)

@@ -38,18 +38,28 @@ from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
 from quorate.model.zones import UTC, LocalTime
 
-from .news import CANCELLED, REPORTS, AlertRule, Planned, fencing_values, is_now, is_told, resource_values, standing
+from .news import (
+    CANCELLED,
+    REPORTS,
+    AlertRule,
+    PlannedOutages,
+    fencing_values,
+    is_reportable,
+    observed_state,
+    resource_values,
+    state_after,
+)
 from .news import TIMER as PLANNED_TIMER
 from .questions import TIMER as ASK_TIMER
 from .questions import Questions
 from .queue import Queue
 
-TOLD_MAX = 5_000
+SUBJECTS_MAX = 5_000
 SEEN_MAX = 500
 TEXT_CHARACTERS_MAX = 2_000
 RECORDS_MAX = 2_000  # records on disk before they are compacted into one
-_OF_THE_DC = ("takeover:", "owed:", "arbiter:", "waiting:")
-_OF_A_BOOT = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
+_DC_SUBJECTS = ("takeover:", "owed:", "arbiter:", "waiting:")
+_PER_BOOT_SUBJECTS = ("node:", "link:", "rsc:", "quorum", "takeover:", "owed:", "arbiter:", "waiting:", "fence:")
 
 
 class Alerts(ManagerPart):
@@ -66,12 +76,12 @@ class Alerts(ManagerPart):
     def __init__(self, node: str, nodes: Sequence[tuple[str, int]]) -> None:
         self._node = node
         self._nodes = {node_id: name for name, node_id in nodes}
-        self._queue = Queue(self._dropped, self._keep)
-        self._questions = Questions(self._put_question, self._keep)
-        self._told: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
-        self._told_at: dict[str, int] = {}
+        self._queue = Queue(self._dropped_event, self._store_record)
+        self._questions = Questions(self._enqueue_question, self._store_record)
+        self._last_reported: OrderedDict[str, str] = OrderedDict()  # the last reported state, by subject
+        self._reported_at: dict[str, int] = {}
         self._seen: OrderedDict[tuple[str, str, int, int, int], None] = OrderedDict()
-        self._planned = Planned(node)
+        self._planned = PlannedOutages(node)
         self._view: group.View | None = None
         # last seen values, tracked while an alert selects them
         self._attributes: dict[tuple[str, str], str] = {}
@@ -84,120 +94,122 @@ class Alerts(ManagerPart):
         self._alerts: tuple[model.Alert, ...] = ()
         self._read_at: tuple[int, int] = (-1, -1)
         self._cib_read: Cib | None = None
-        self._has_begun = False  # whether any record is stored on disk
+        self._has_journal = False  # whether any record is stored on disk
         self._now = self._wall = 0
         self._zone = UTC
         self._effects: list[fx.Effect] = []
 
-    def _start(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def _on_started(self, event: ev.Started, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """Resume with the queue that an earlier manager, or an earlier boot, left behind."""
         self._zone = event.zone
-        self._begin(now, event.wall, state)
+        self._begin_event(now, event.wall, state)
         self._boot_id = event.boot_id
-        self._recall(event.alert_records, event.boot_id)
+        self._restore(event.alert_records, event.boot_id)
         if event.alert_records:
             self._compact()
         self._effects += self._questions.resume(self._alerts, now, event.wall)
-        return self._end()
+        return self._finish_event()
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
         now, wall, state = moment.now, moment.wall, moment.state
         if isinstance(event, ev.Started):
-            return self._start(event, now, state)
+            return self._on_started(event, now, state)
         if isinstance(event, group.ViewChanged):
-            return self._view_changed(event.view, now, wall, state)
+            return self._on_view_changed(event.view, now, wall, state)
         if not isinstance(event, (ev.Applied, ev.Situation, ev.AlertExited, ev.TimerFired)):
             return []
-        self._begin(now, wall, state)
+        self._begin_event(now, wall, state)
         match event:
             case ev.Situation():
-                self._situation_changed(event, state)
+                self._on_situation(event, state)
             case ev.Applied():
                 if event.rc == 0:
-                    self._applied(event, state)
+                    self._on_applied(event, state)
             case ev.AlertExited():
-                self._effects += self._queue.exited(event, now)
+                self._effects += self._queue.on_agent_exited(event, now)
             case ev.TimerFired(name=name):
                 if name == ASK_TIMER:
-                    self._effects += self._questions.timer(self._alerts, now, wall)
+                    self._effects += self._questions.on_timer(self._alerts, now, wall)
                 elif name == PLANNED_TIMER:
-                    self._not_back(state)
-        return self._end()
+                    self._on_planned_timer(state)
+        return self._finish_event()
 
-    def result(self, result: entries.ActionResult, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_result(
+        self, on_result: entries.ActionResult, now: int, wall: int, state: ReplicatedState
+    ) -> list[fx.Effect]:
         """Handle the result of an operation that this node ran, just before the result is submitted to the log."""
-        if result.executor != self._node:
+        if on_result.executor != self._node:
             return []
-        self._begin(now, wall, state)
-        self._operation(result)
-        return self._end()
+        self._begin_event(now, wall, state)
+        self._report_operation(on_result)
+        return self._finish_event()
 
-    def know(self, nodes: Sequence[tuple[str, int]]) -> None:
+    def set_nodes(self, nodes: Sequence[tuple[str, int]]) -> None:
         """Replace the names and ids of all nodes, after they have changed."""
         self._nodes = {node_id: name for name, node_id in nodes}
 
-    def _view_changed(self, view: group.View, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
+    def _on_view_changed(self, view: group.View, now: int, wall: int, state: ReplicatedState) -> list[fx.Effect]:
         """Send alerts for the nodes that have joined or left the membership."""
-        self._begin(now, wall, state)
+        self._begin_event(now, wall, state)
         self._view = view
-        self._nodes_of(view, state)
-        return self._end()
+        self._report_membership(view, state)
+        return self._finish_event()
 
-    def _not_back(self, state: ReplicatedState) -> None:
+    def _on_planned_timer(self, state: ReplicatedState) -> None:
         """Send the alerts for links and nodes that did not come back in time after an engine reload."""
-        for report in self._planned.still_down(self._now):
-            self._reported(report, REPORTS[report.code])
+        for report in self._planned.pop_overdue_reports(self._now):
+            self._apply_rule(report, REPORTS[report.code])
         if self._view is not None:
-            self._nodes_of(self._view, state)
+            self._report_membership(self._view, state)
 
-    def _nodes_of(self, view: group.View, state: ReplicatedState) -> None:
+    def _report_membership(self, view: group.View, state: ReplicatedState) -> None:
         for node_id, name in self._nodes.items():
             subject = f"node:{name}"
-            told = self._told.get(subject)
+            last_state = self._last_reported.get(subject)
             if name == self._node:
                 continue  # as in Pacemaker, a node reports only on the other nodes
-            is_here = node_id in view.nodes
-            if is_here:
-                self._planned.is_back(name)
-            if (not is_here and told is None) or told == ("member" if is_here else "lost"):
+            is_member = node_id in view.nodes
+            if is_member:
+                self._planned.on_node_back(name)
+            if (not is_member and last_state is None) or last_state == ("member" if is_member else "lost"):
                 continue
-            if not is_here and self._planned.awaits(name, state, self._now):
+            if not is_member and self._planned.is_expected_back(name, state, self._now):
                 continue
-            desc = "member" if is_here else "lost"
-            self._tell(subject, desc)
+            desc = "member" if is_member else "lost"
+            self._set_reported(subject, desc)
             values = {"node": name, "nodeid": str(node_id), "desc": desc}
-            self._news("node", values, id=f"node:{name}:{desc}:{view.id}")
+            self._enqueue("node", values, id=f"node:{name}:{desc}:{view.id}")
         self._effects += self._planned.timers(self._now)
 
-    def report(
+    def on_report(
         self, report: fx.Report, situation: ev.Situation, now: int, wall: int, state: ReplicatedState
     ) -> list[fx.Effect]:
         """Send an alert for a report of the manager, if `REPORTS` has a rule for it."""
-        row = REPORTS.get(report.code)
-        if row is None or (row.dc_only and situation.dc != self._node):
+        rule = REPORTS.get(report.code)
+        if rule is None or (rule.dc_only and situation.dc != self._node):
             return []
-        self._begin(now, wall, state)
-        if self._planned.holds_back(report, state, now):
+        self._begin_event(now, wall, state)
+        if self._planned.hold_back(report, state, now):
             self._effects += self._planned.timers(now)
         else:
-            self._reported(report, row)
-        return self._end()
+            self._apply_rule(report, rule)
+        return self._finish_event()
 
-    def raised(
+    def on_alert_raised(
         self, request: protocol.AlertRaised, now: int, wall: int, state: ReplicatedState
     ) -> tuple[int, list[fx.Effect]]:
         """Queue an alert that a program or a user has raised. Return the number of recipients, and the effects."""
-        self._begin(now, wall, state)
+        self._begin_event(now, wall, state)
         lanes = self._lanes(request.kind)
         desc = request.text[:TEXT_CHARACTERS_MAX]
-        self._news(request.kind, {"node": self._node, "task": request.task, "desc": desc}, lanes=lanes)
-        return len(lanes), self._end()
+        self._enqueue(request.kind, {"node": self._node, "task": request.task, "desc": desc}, lanes=lanes)
+        return len(lanes), self._finish_event()
 
     @property
-    def waiting(self) -> int:
+    def queue_length(self) -> int:
         return len(self._queue)
 
-    def _begin(self, now: int, wall: int, state: ReplicatedState) -> None:
+    def _begin_event(self, now: int, wall: int, state: ReplicatedState) -> None:
         """Note the current time, and read the configured alerts again if they may have changed."""
         self._now, self._wall = now, wall
         at = (state.cib.configuration_changes, wall)
@@ -205,86 +217,86 @@ class Alerts(ManagerPart):
             self._read_at, self._cib_read = at, state.cib
             self._alerts = model.read_alerts(state.cib, LocalTime(wall, self._zone))
 
-    def _end(self) -> list[fx.Effect]:
+    def _finish_event(self) -> list[fx.Effect]:
         """Compact the journal if needed, start the alert agents that can run, and return the collected effects."""
         # Store the state even if no alert was sent for it, so that the next manager knows what is not new.
-        is_first = bool(self._alerts) and not self._has_begun
+        is_first = bool(self._alerts) and not self._has_journal
         if is_first or self._records > RECORDS_MAX + 2 * len(self._queue):
             self._compact()
-        self._effects += self._queue.turn(self._alerts, self._now, self._wall)
+        self._effects += self._queue.start_agents(self._alerts, self._now, self._wall)
         effects, self._effects = self._effects, []
         return effects
 
-    def _keep(self, record: model.Record) -> None:
-        if not self._alerts and not self._has_begun:
+    def _store_record(self, record: model.Record) -> None:
+        if not self._alerts and not self._has_journal:
             return
-        if not self._has_begun:
+        if not self._has_journal:
             self._compact()  # the journal begins with the boot that it belongs to
         self._records += 1
         self._effects.append(fx.KeepAlert(record=record))
 
     def _compact(self) -> None:
         """Replace the journal on disk with one record that holds the whole state."""
-        self._has_begun = True
-        whole = model.Whole(
+        self._has_journal = True
+        whole = model.JournalSnapshot(
             boot_id=self._boot_id,
             sequence=self._sequence,
             wall=self._wall,
-            told=dict(self._told),
+            told=dict(self._last_reported),
             queued=self._queue.records(),
             asked=self._questions.records(),
         )
         self._records = 0
         self._effects.append(fx.KeepAlert(record=whole, replaces=True))
 
-    def _recall(self, records: Sequence[model.Record], boot_id: str) -> None:
+    def _restore(self, records: Sequence[model.Record], boot_id: str) -> None:
         """Restore the state from the journal. If it is from an earlier boot, drop the per-boot subjects and the open
         questions.
         """
-        kept_boot = ""
+        stored_boot_id = ""
         for record in records:
             match record:
-                case model.Whole():
-                    kept_boot = record.boot_id
+                case model.JournalSnapshot():
+                    stored_boot_id = record.boot_id
                     self._sequence = max(self._sequence, record.sequence)
-                    self._told = OrderedDict(record.told)
+                    self._last_reported = OrderedDict(record.told)
                     self._last_wall = max(self._last_wall, record.wall)
                     for queued in record.queued:
                         self._queue.put(queued.event, queued.lanes, keep=False)
                     for asked in record.asked:
-                        self._questions.recall(asked)
+                        self._questions.restore(asked)
                 case model.Queued():
                     self._sequence = max(self._sequence, record.event.sequence)
                     self._last_wall = max(self._last_wall, record.event.wall)
                     self._queue.put(record.event, record.lanes, keep=False)
                 case model.AlertDone():
                     self._queue.forget(record.sequence, (record.alert, record.recipient))
-                case model.LastTold():
+                case model.LastReported():
                     self._last_wall = max(self._last_wall, record.wall)
-                    self._told.pop(record.subject, None)
+                    self._last_reported.pop(record.subject, None)
                     if record.state:
-                        self._told[record.subject] = record.state
-                case model.QuestionPut():
-                    self._questions.recall(record)
-        if kept_boot != boot_id:
+                        self._last_reported[record.subject] = record.state
+                case model.QuestionAsked():
+                    self._questions.restore(record)
+        if stored_boot_id != boot_id:
             self._last_wall = 0
-            for subject in [subject for subject in self._told if subject.startswith(_OF_A_BOOT)]:
-                del self._told[subject]
+            for subject in [subject for subject in self._last_reported if subject.startswith(_PER_BOOT_SUBJECTS)]:
+                del self._last_reported[subject]
             for question in self._questions.open_ids():
-                self._questions.end(question, ())
+                self._questions.close(question, ())
 
-    def _tell(self, subject: str, state: str) -> None:
+    def _set_reported(self, subject: str, state: str) -> None:
         """Record the last reported state of a subject. An empty `state` removes the subject."""
-        if self._told.get(subject, "") == state:
+        if self._last_reported.get(subject, "") == state:
             return
-        self._told.pop(subject, None)
+        self._last_reported.pop(subject, None)
         if state:
-            self._told[subject] = state
-            if len(self._told) > TOLD_MAX:
-                self._told.popitem(last=False)
-        self._keep(model.LastTold(subject=subject, state=state, wall=self._wall))
+            self._last_reported[subject] = state
+            if len(self._last_reported) > SUBJECTS_MAX:
+                self._last_reported.popitem(last=False)
+        self._store_record(model.LastReported(subject=subject, state=state, wall=self._wall))
 
-    def _event(self, kind: str, values: dict[str, str], id: str = "") -> model.AlertEvent:
+    def _new_event(self, kind: str, values: dict[str, str], id: str = "") -> model.AlertEvent:
         self._sequence += 1
         return model.AlertEvent(
             sequence=self._sequence,
@@ -295,11 +307,11 @@ class Alerts(ManagerPart):
             values=values,
         )
 
-    def _dropped(self, number: int) -> model.AlertEvent:
+    def _dropped_event(self, number: int) -> model.AlertEvent:
         desc = f"{number} alerts for you were left out: too many, or too old"
-        return self._event("alerts", {"node": self._node, "task": "dropped", "desc": desc})
+        return self._new_event("alerts", {"node": self._node, "task": "dropped", "desc": desc})
 
-    def _lanes(self, kind: str, attribute: str = "", *, but_who_is_asked: bool = False) -> list[tuple[str, str]]:
+    def _lanes(self, kind: str, attribute: str = "", *, skip_asked: bool = False) -> list[tuple[str, str]]:
         """Return the lanes that receive this kind of alert. With `skip_asked`, leave out the recipients who get a
         question instead.
         """
@@ -308,10 +320,10 @@ class Alerts(ManagerPart):
             for alert in self._alerts
             if alert.wants(kind, attribute)
             for recipient in alert.recipients
-            if not (but_who_is_asked and alert.asks and recipient.value)
+            if not (skip_asked and alert.asks and recipient.value)
         ]
 
-    def _news(
+    def _enqueue(
         self,
         kind: str,
         values: dict[str, str],
@@ -327,68 +339,68 @@ class Alerts(ManagerPart):
         lanes = self._lanes(kind) if lanes is None else lanes
         if not lanes:
             return
-        event = self._event(kind, values, id)
+        event = self._new_event(kind, values, id)
         if fields:
             event = msgspec.structs.replace(event, fields=dict(fields))
         if report is not None:
             event = msgspec.structs.replace(event, code=report.code, fields=report.fields)
         self._queue.put(event, lanes)
 
-    def _operation(self, result: entries.ActionResult) -> None:
-        once = (result.key, result.operation, result.call_id, result.rc, result.changed_at)
-        if not is_told(result) or once in self._seen:
+    def _report_operation(self, result: entries.ActionResult) -> None:
+        identity = (result.key, result.operation, result.call_id, result.rc, result.changed_at)
+        if not is_reportable(result) or identity in self._seen:
             return
-        self._seen[once] = None
+        self._seen[identity] = None
         if len(self._seen) > SEEN_MAX:
             self._seen.popitem(last=False)
-        known = standing(result)
-        if known is not None:
-            subject, state = known
-            if self._told.get(subject) == state:
+        subject_state = observed_state(result)
+        if subject_state is not None:
+            subject, state = subject_state
+            if self._last_reported.get(subject) == state:
                 return
-            self._tell(subject, state)
-        elif (state_now := is_now(result)) is not None:
+            self._set_reported(subject, state)
+        elif (state_now := state_after(result)) is not None:
             prefix = f"rsc:{result.resource}:{result.node}"
-            for subject in [each for each in self._told if each.startswith(f"{prefix}:")]:
-                self._tell(subject, "")
-            self._tell(prefix, state_now)
+            for subject in [key for key in self._last_reported if key.startswith(f"{prefix}:")]:
+                self._set_reported(subject, "")
+            self._set_reported(prefix, state_now)
         elif result.status == CANCELLED:
-            self._tell(f"rsc:{result.resource}:{result.node}:{result.interval_ms}", "")
-        self._news("resource", resource_values(result), fields={"reason": result.reason} if result.reason else {})
+            self._set_reported(f"rsc:{result.resource}:{result.node}:{result.interval_ms}", "")
+        self._enqueue("resource", resource_values(result), fields={"reason": result.reason} if result.reason else {})
 
-    def _applied(self, applied: ev.Applied, state: ReplicatedState) -> None:
+    def _on_applied(self, applied: ev.Applied, state: ReplicatedState) -> None:
         entry = applied.entry
         if isinstance(entry, entries.FenceResult):
-            self._fenced(entry, state)
+            self._on_fence_result(entry, state)
         elif isinstance(entry, entries.ActionResult):
-            self._failed(entry, applied.mine, state)
+            self._report_fail_count(entry, applied.mine, state)
         elif isinstance(entry, entries.TakeoverWord):
-            self._word(entry, state)
+            self._on_failover_decision(entry, state)
         elif isinstance(entry, entries.AttributeUpdate) and applied.changed:
-            self._attribute(entry, applied.mine, state)
+            self._on_attribute_update(entry, applied.mine, state)
 
-    def _fenced(self, result: entries.FenceResult, state: ReplicatedState) -> None:
-        if result.void or f"fence:{result.id}" in self._told:
+    def _on_fence_result(self, result: entries.FenceResult, state: ReplicatedState) -> None:
+        if result.void or f"fence:{result.id}" in self._last_reported:
             return
-        self._tell(f"fence:{result.id}", "told")
+        self._set_reported(f"fence:{result.id}", "told")
         fence = state.fences.get(result.id)
         request = fence.request if fence is not None else None
         cause = {"cause": request.cause} if request is not None else {}
-        self._news("fencing", fencing_values(result, request), id=f"fence:{result.id}", fields=cause)
+        self._enqueue("fencing", fencing_values(result, request), id=f"fence:{result.id}", fields=cause)
         situation = self._situation
         if result.confirmed or result.action == "on" or situation is None or situation.dc != self._node:
             return
-        self._owed(result.target, result.reason)
+        self._report_fencing_owed(result.target, result.reason)
 
-    def _owed(self, target: str, reason: str) -> None:
+    def _report_fencing_owed(self, target: str, reason: str) -> None:
         """Send an alert, once, that `target` still has to be fenced."""
-        if self._told.get(f"owed:{target}") == "owed":
+        if self._last_reported.get(f"owed:{target}") == "owed":
             return
-        self._tell(f"owed:{target}", "owed")
+        self._set_reported(f"owed:{target}", "owed")
         desc = f"{target} is not fenced: nothing that it may hold is taken over ({reason or 'the fencing failed'})"
-        self._news("fencing-owed", {"node": target, "task": "owed", "desc": desc})
+        self._enqueue("fencing-owed", {"node": target, "task": "owed", "desc": desc})
 
-    def _old_fences(self, state: ReplicatedState) -> None:
+    def _review_fence_history(self, state: ReplicatedState) -> None:
         """Go through the fencing history after the first synchronization.
 
         Fencing that happened in this boot while no manager was running is reported. Older entries are only marked as
@@ -396,20 +408,20 @@ class Alerts(ManagerPart):
         """
         for fence in state.fences.values():
             result = fence.result
-            if result is None or result.void or f"fence:{result.id}" in self._told:
+            if result is None or result.void or f"fence:{result.id}" in self._last_reported:
                 continue
             if self._last_wall and result.at >= self._last_wall:
-                self._fenced(result, state)
+                self._on_fence_result(result, state)
             else:
-                self._tell(f"fence:{result.id}", "told")
+                self._set_reported(f"fence:{result.id}", "told")
 
-    def _attribute(self, update: entries.AttributeUpdate, mine: bool, state: ReplicatedState) -> None:
+    def _on_attribute_update(self, update: entries.AttributeUpdate, mine: bool, state: ReplicatedState) -> None:
         if update.name == optional_parts.ATTRIBUTE:
-            self._stand_in_for(update.node, optional_parts.decode(update.value))
+            self._report_disabled_parts(update.node, optional_parts.decode(update.value))
         if not update.pattern and not is_private_on(state.cib, update.node, update.name):
-            self._attribute_set(update.node, update.name, update.set_type, mine, state)
+            self._report_attribute(update.node, update.name, update.set_type, mine, state)
 
-    def _stand_in_for(self, node: str, disabled: Sequence[str]) -> None:
+    def _report_disabled_parts(self, node: str, disabled: Sequence[str]) -> None:
         """Raise the alerts about a node's disabled parts if that node cannot, because it is a remote node or its alerts
         are disabled.
 
@@ -421,106 +433,106 @@ class Alerts(ManagerPart):
         ):
             for part in disabled:
                 fields = {"node": node, "part": part, "error": f"see the log of {node}"}
-                self._reported(
+                self._apply_rule(
                     fx.Report(severity="error", code=optional_parts.REPORT, fields=fields),
                     REPORTS[optional_parts.REPORT],
                 )
 
-    def _failed(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:
+    def _report_fail_count(self, result: entries.ActionResult, mine: bool, state: ReplicatedState) -> None:
         """Send attribute alerts for the fail count and the last failure time, which a failed operation updates."""
         if status.has_failed(result.rc, result.status, result.key):
             for name in ("last-failure", "fail-count"):
                 attribute = f"{name}-{result.resource}#{result.operation}_{result.interval_ms}"
                 if status.get_attribute(state.cib, result.node, attribute) is not None:
-                    self._attribute_set(result.node, attribute, "instance_attributes", mine, state)
+                    self._report_attribute(result.node, attribute, "instance_attributes", mine, state)
 
-    def _attribute_set(self, node: str, name: str, set_type: str, mine: bool, state: ReplicatedState) -> None:
+    def _report_attribute(self, node: str, name: str, set_type: str, mine: bool, state: ReplicatedState) -> None:
         lanes = self._lanes("attribute", name)
         if not lanes:
             return
         value = status.get_attribute(state.cib, node, name, set_type) or ""
-        known = self._attributes.get((node, name))
+        previous = self._attributes.get((node, name))
         self._attributes[(node, name)] = value
-        if len(self._attributes) > TOLD_MAX:
+        if len(self._attributes) > SUBJECTS_MAX:
             del self._attributes[next(iter(self._attributes))]
-        if known == value or not mine:
+        if previous == value or not mine:
             return
         values = {"node": node, "attribute_name": name, "attribute_value": value}
         record = state.nodes.get(node)
         if record is not None and record.id:
             values["nodeid"] = str(record.id)
-        self._news("attribute", values, lanes=lanes)
+        self._enqueue("attribute", values, lanes=lanes)
 
-    def _situation_changed(self, situation: ev.Situation, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.Situation, state: ReplicatedState) -> None:
         self._situation = situation
         if not situation.synced:
             return
         if self._is_first_sync:
             self._is_first_sync = False
-            self._old_fences(state)
-        self._quorum(situation)
+            self._review_fence_history(state)
+        self._report_quorum(situation)
         if situation.dc != self._node:
-            self._leave_to_the_dc()
+            self._forget_dc_subjects()
             return
-        for subject in [each for each in self._told if each.startswith("owed:")]:
+        for subject in [key for key in self._last_reported if key.startswith("owed:")]:
             target = subject.removeprefix("owed:")
             if state.presence(target) is not Presence.LOST:
-                self._tell(subject, "")
+                self._set_reported(subject, "")
                 desc = f"{target} is fenced, off by word of a person, or back: what was owed is settled"
-                self._news("fencing-owed", {"node": target, "task": "settled", "desc": desc})
+                self._enqueue("fencing-owed", {"node": target, "task": "settled", "desc": desc})
         for question, target in self._questions.targets():
             presence = state.presence(target)
             if presence is not Presence.LOST:
                 how = "came back" if is_present(presence) else "fenced"
                 fields = {"target": target, "boot_id": question.rpartition(":")[2], "how": how}
                 report = fx.Report(severity="notice", code="takeover-ended", fields=fields)
-                self._reported(report, REPORTS["takeover-ended"])
+                self._apply_rule(report, REPORTS["takeover-ended"])
 
-    def _quorum(self, situation: ev.Situation) -> None:
+    def _report_quorum(self, situation: ev.Situation) -> None:
         if situation.rights.deliberating:
             return
         state = "gained" if situation.rights.quorate else "lost"
-        told = self._told.get("quorum")
-        if told == state or (told is None and state == "lost"):
+        last_state = self._last_reported.get("quorum")
+        if last_state == state or (last_state is None and state == "lost"):
             return  # a partition that never had quorum is a cluster that is starting
-        self._tell("quorum", state)
-        if told is None or situation.dc != self._node:
+        self._set_reported("quorum", state)
+        if last_state is None or situation.dc != self._node:
             return
-        why = " ".join(reason for _, reason in situation.rights.why)
-        desc = "This partition has quorum" if state == "gained" else f"This partition has no quorum ({why})"
-        self._news("quorum", {"node": self._node, "task": state, "desc": desc})
+        reasons = " ".join(reason for _, reason in situation.rights.why)
+        desc = "This partition has quorum" if state == "gained" else f"This partition has no quorum ({reasons})"
+        self._enqueue("quorum", {"node": self._node, "task": state, "desc": desc})
 
-    def _leave_to_the_dc(self) -> None:
+    def _forget_dc_subjects(self) -> None:
         """Forget the cluster-wide subjects and the open questions, because another node is the DC and reports them."""
-        for subject in [each for each in self._told if each.startswith(_OF_THE_DC)]:
-            self._tell(subject, "")
+        for subject in [key for key in self._last_reported if key.startswith(_DC_SUBJECTS)]:
+            self._set_reported(subject, "")
         for question in self._questions.open_ids():
-            self._questions.end(question, ())
+            self._questions.close(question, ())
 
-    def _reported(self, report: fx.Report, row: AlertRule) -> None:
+    def _apply_rule(self, report: fx.Report, rule: AlertRule) -> None:
         """Send the alert for a report, unless the rule suppresses it as a repetition."""
         fields = report.fields
-        subject = row.subject_of(fields)
-        told = self._told.get(subject, "") if subject else ""
+        subject = rule.subject_of(fields)
+        last_state = self._last_reported.get(subject, "") if subject else ""
         if subject:
-            state = str(self._wall) if row.again_s else row.task
-            if row.clears and not told:
+            state = str(self._wall) if rule.again_s else rule.task
+            if rule.clears and not last_state:
                 return
-            if row.again_s and told.isdecimal() and self._wall - int(told) < row.again_s:
+            if rule.again_s and last_state.isdecimal() and self._wall - int(last_state) < rule.again_s:
                 return
-            if not row.again_s and told == state:
+            if not rule.again_s and last_state == state:
                 return
-            self._tell(subject, "" if row.clears else state)
-        values = {"task": row.task, "node": fields.get(row.node, "") or self._node}
+            self._set_reported(subject, "" if rule.clears else state)
+        values = {"task": rule.task, "node": fields.get(rule.node, "") or self._node}
         node_id = next((number for number, name in self._nodes.items() if name == values["node"]), 0)
         if node_id:
             values["nodeid"] = str(node_id)
-        if row.kind == "takeover":
-            self._takeover(report, row, values)
+        if rule.kind == "takeover":
+            self._report_failover(report, rule, values)
         else:
-            self._news(row.kind, values, report=report)
+            self._enqueue(rule.kind, values, report=report)
 
-    def _takeover(self, report: fx.Report, row: AlertRule, values: dict[str, str]) -> None:
+    def _report_failover(self, report: fx.Report, rule: AlertRule, values: dict[str, str]) -> None:
         """Send the alert about a postponed failover, and open or close the question to the operators."""
         fields = report.fields
         until = fields.get("until", "")
@@ -530,30 +542,32 @@ class Alerts(ManagerPart):
             until=int(until) if until.isdecimal() else 0,
             loss=int(fields.get("loss", "0")),
         )
-        lanes = self._lanes("takeover", but_who_is_asked=True)
-        if row.task == "postponed":
-            self._news("takeover", values, report=report, lanes=lanes)
+        lanes = self._lanes("takeover", skip_asked=True)
+        if rule.task == "postponed":
+            self._enqueue("takeover", values, report=report, lanes=lanes)
             self._effects += self._questions.ask(question, self._alerts, self._now, self._wall)
         else:
-            asked = self._questions.end(question.id, self._alerts)
-            self._news("takeover", values, report=report, lanes=[*lanes, *asked])
+            asked = self._questions.close(question.id, self._alerts)
+            self._enqueue("takeover", values, report=report, lanes=[*lanes, *asked])
 
-    def _word(self, word: entries.TakeoverWord, state: ReplicatedState) -> None:
+    def _on_failover_decision(self, decision: entries.TakeoverWord, state: ReplicatedState) -> None:
         """Handle an operator's decision on a postponed failover: notify the recipients who were asked, and ask no
         others.
         """
-        situation, presence = self._situation, state.presence(word.node)
+        situation, presence = self._situation, state.presence(decision.node)
         if situation is None or situation.dc != self._node or presence is not Presence.LOST:
             return
-        fields = {"target": word.node, "boot_id": word.boot_id, "word": word.word, "by": word.user}
+        fields = {"target": decision.node, "boot_id": decision.boot_id, "word": decision.word, "by": decision.user}
         report = fx.Report(severity="notice", code="takeover-decided", fields=fields)
-        row = REPORTS["takeover-decided"]
-        self._tell(row.subject_of(fields), row.task)
-        values = {"task": f"decided-{word.word}", "node": word.node}
-        self._takeover(report, row, values)
+        rule = REPORTS["takeover-decided"]
+        self._set_reported(rule.subject_of(fields), rule.task)
+        values = {"task": f"decided-{decision.word}", "node": decision.node}
+        self._report_failover(report, rule, values)
 
-    def _put_question(self, question: model.TakeoverQuestion, lane: tuple[str, str], before: int) -> None:
-        fields = {"target": question.target, "before": str(before) if before else ""}
-        event = self._event("takeover", {"task": "question", "node": question.target}, f"{question.id}:{before}")
+    def _enqueue_question(self, question: model.TakeoverQuestion, lane: tuple[str, str], asked_before: int) -> None:
+        fields = {"target": question.target, "before": str(asked_before) if asked_before else ""}
+        event = self._new_event(
+            "takeover", {"task": "question", "node": question.target}, f"{question.id}:{asked_before}"
+        )
         event = msgspec.structs.replace(event, question=question, code="takeover-question", fields=fields)
         self._queue.put(event, [lane])

@@ -25,7 +25,7 @@ from quorate.model.patterns import lazy_pattern
 
 CANCELLED, COMPLETE = 1, 0
 RC_REFUSED = 99
-_RC_WORDS = {
+_RC_TEXTS = {
     0: "ok",
     1: "error",
     2: "invalid parameter",
@@ -42,7 +42,7 @@ _RC_WORDS = {
 }
 _DEGRADED = (190, 191)
 _TIME = lazy_pattern(r"\d{4}-\d\d-\d\d \d\d:\d\d")
-_STATUS_WORDS = {
+_STATUS_TEXTS = {
     -1: "pending",
     1: "Cancelled",
     2: "Timed Out",
@@ -60,14 +60,14 @@ _STATUS_WORDS = {
 
 def resource_values(result: entries.ActionResult) -> dict[str, str]:
     complete = result.status == COMPLETE
-    words = _RC_WORDS.get(result.rc, "unknown") if complete else _STATUS_WORDS.get(result.status, "UNKNOWN!")
+    description = _RC_TEXTS.get(result.rc, "unknown") if complete else _STATUS_TEXTS.get(result.status, "UNKNOWN!")
     target = transition_target(result.key)
     return {
         "node": result.node,
         "rsc": result.resource,
         "task": result.operation,
         "interval": str(result.interval_ms),
-        "desc": words,
+        "desc": description,
         "status": str(result.status),
         "rc": str(result.rc),
         "target_rc": str(0 if target is None else target),
@@ -75,7 +75,7 @@ def resource_values(result: entries.ActionResult) -> dict[str, str]:
     }
 
 
-def is_told(result: entries.ActionResult) -> bool:
+def is_reportable(result: entries.ActionResult) -> bool:
     """Return whether a result causes an alert. An operation that never ran does not, nor does a probe with the expected
     result.
     """
@@ -88,7 +88,7 @@ def _is_probe(result: entries.ActionResult) -> bool:
     return result.operation == "monitor" and result.interval_ms == 0
 
 
-def standing(result: entries.ActionResult) -> tuple[str, str] | None:
+def observed_state(result: entries.ActionResult) -> tuple[str, str] | None:
     """Return (subject, state) for a result that may only repeat a known state: that of a recurring monitor or a probe.
 
     Return None for a result that is an event in its own right.
@@ -105,7 +105,7 @@ def standing(result: entries.ActionResult) -> tuple[str, str] | None:
     return None
 
 
-def is_now(result: entries.ActionResult) -> str | None:
+def state_after(result: entries.ActionResult) -> str | None:
     """Return the state that a probe would find after this operation, or None if the operation failed or does not
     determine it.
     """
@@ -213,10 +213,10 @@ REPORTS |= {
 # for such an outage, unless the node or link is not back in time.
 
 TIMER = "alerts-planned"
-BACK_NS = 5 * SECOND  # how long the other nodes wait for an engine that has exited
+RETURN_WAIT_NS = 5 * SECOND  # how long the other nodes wait for an engine that has exited
 
 
-class Planned:
+class PlannedOutages:
     """The nodes and links that are down because an engine is being replaced, and whose alerts are held back."""
 
     def __init__(self, node: str) -> None:
@@ -225,16 +225,16 @@ class Planned:
         # By (peer, link) that is down: the deadline in ns, and the report to send after it.
         self._links: dict[tuple[str, str], tuple[int, fx.Report]] = {}
 
-    def awaits(self, name: str, state: ReplicatedState, now: int) -> bool:
+    def is_expected_back(self, name: str, state: ReplicatedState, now: int) -> bool:
         """Return whether a node that is not in the membership is expected back, and start its wait if necessary.
 
         A node whose own engine is being replaced loses all other nodes for a moment.
         """
         if name not in self._until and (is_replaced(state.cib, name) or is_replaced(state.cib, self._node)):
-            self._until[name] = now + BACK_NS
+            self._until[name] = now + RETURN_WAIT_NS
         return now < self._until.get(name, 0)
 
-    def is_back(self, name: str) -> None:
+    def on_node_back(self, name: str) -> None:
         self._until.pop(name, None)
 
     def timers(self, now: int) -> list[fx.Effect]:
@@ -244,7 +244,7 @@ class Planned:
         ]
         return [fx.SetTimer(name=TIMER, at=min(waiting))] if waiting else []
 
-    def holds_back(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:
+    def hold_back(self, report: fx.Report, state: ReplicatedState, now: int) -> bool:
         """Hold back a link-down report if the engine at either end is being replaced. Return whether it was held back."""
         peer = report.fields.get("peer", "")
         link = peer, report.fields.get("link", "")
@@ -252,13 +252,13 @@ class Planned:
             self._links.pop(link, None)
         if report.code != "link-down":
             return False
-        is_of_peer = report.fields.get("cause") in ENGINE_ENDED and is_replaced(state.cib, peer)
-        if not is_of_peer and not is_replaced(state.cib, self._node):
+        is_peer_reloading = report.fields.get("cause") in ENGINE_ENDED and is_replaced(state.cib, peer)
+        if not is_peer_reloading and not is_replaced(state.cib, self._node):
             return False
-        self._links[link] = now + BACK_NS, report
+        self._links[link] = now + RETURN_WAIT_NS, report
         return True
 
-    def still_down(self, now: int) -> list[fx.Report]:
+    def pop_overdue_reports(self, now: int) -> list[fx.Report]:
         """Remove and return the held-back reports of the links that are still down after their deadline."""
-        over = [link for link, (until, _) in self._links.items() if now >= until]
-        return [self._links.pop(link)[1] for link in over]
+        overdue = [link for link, (until, _) in self._links.items() if now >= until]
+        return [self._links.pop(link)[1] for link in overdue]

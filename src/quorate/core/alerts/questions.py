@@ -21,7 +21,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 TIMER = "alerts-ask"
 QUESTIONS_MAX = 100
 
-Tell = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, number asked before
+SendQuestion = Callable[[model.TakeoverQuestion, tuple[str, str], int], None]  # question, lane, number asked before
 
 
 class AskedQuestion(msgspec.Struct):
@@ -37,18 +37,18 @@ class AskedQuestion(msgspec.Struct):
 class Questions:
     """The open questions. `send` puts a question into a lane, and `store` writes a record to disk."""
 
-    def __init__(self, tell: Tell, keep: Callable[[model.Record], None]) -> None:
-        self._tell = tell
-        self._keep = keep
+    def __init__(self, send: SendQuestion, store: Callable[[model.Record], None]) -> None:
+        self._send = send
+        self._store = store
         self._open: dict[tuple[str, str], AskedQuestion] = {}  # by (question id, alert id)
 
-    def records(self) -> tuple[model.QuestionPut, ...]:
+    def records(self) -> tuple[model.QuestionAsked, ...]:
         return tuple(
-            model.QuestionPut(question=each.question, alert=each.alert, number=each.number, wall=each.wall)
-            for each in self._open.values()
+            model.QuestionAsked(question=asked.question, alert=asked.alert, number=asked.number, wall=asked.wall)
+            for asked in self._open.values()
         )
 
-    def recall(self, record: model.QuestionPut) -> None:
+    def restore(self, record: model.QuestionAsked) -> None:
         """Restore the state of a question from a record on the disk."""
         key = (record.question.id, record.alert)
         if record.number < 0:
@@ -58,13 +58,13 @@ class Questions:
 
     def resume(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         """Continue after a restart with the remaining time of each wait."""
-        for each in self._open.values():
-            recipients = _persons(alerts, each.alert)
+        for asked in self._open.values():
+            recipients = _recipients_to_ask(alerts, asked.alert)
             if recipients:
-                wait_ms = recipients[each.number % len(recipients)].escalate_ms
-                left = max(0, wait_ms * MILLISECOND - max(0, wall - each.wall) * SECOND)
-                each.next_at = now + left
-        return self._timer()
+                wait_ms = recipients[asked.number % len(recipients)].escalate_ms
+                remaining_ns = max(0, wait_ms * MILLISECOND - max(0, wall - asked.wall) * SECOND)
+                asked.next_at = now + remaining_ns
+        return self._timer_effects()
 
     def ask(
         self, question: model.TakeoverQuestion, alerts: Sequence[model.Alert], now: int, wall: int
@@ -72,26 +72,29 @@ class Questions:
         """Send the question to the first recipient of each alert that has `quorate-ask`."""
         for alert in alerts:
             key = (question.id, alert.id)
-            if key in self._open or len(self._open) >= QUESTIONS_MAX or not _persons(alerts, alert.id):
+            if key in self._open or len(self._open) >= QUESTIONS_MAX or not _recipients_to_ask(alerts, alert.id):
                 continue
             self._open[key] = AskedQuestion(question, alert.id, -1, wall, now)
-            self._next(self._open[key], alerts, now, wall)
-        return self._timer()
+            self._ask_next(self._open[key], alerts, now, wall)
+        return self._timer_effects()
 
-    def timer(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        for each in list(self._open.values()):
-            if each.next_at <= now:
-                self._next(each, alerts, now, wall)
-        return self._timer()
+    def on_timer(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
+        for asked in list(self._open.values()):
+            if asked.next_at <= now:
+                self._ask_next(asked, alerts, now, wall)
+        return self._timer_effects()
 
-    def end(self, question_id: str, alerts: Sequence[model.Alert]) -> list[tuple[str, str]]:
+    def close(self, question_id: str, alerts: Sequence[model.Alert]) -> list[tuple[str, str]]:
         """Close a question, and return the lanes of the recipients who were asked."""
         lanes: list[tuple[str, str]] = []
-        for key, each in list(self._open.items()):
+        for key, asked in list(self._open.items()):
             if key[0] == question_id:
                 del self._open[key]
-                self._keep(model.QuestionPut(question=each.question, alert=each.alert, number=-1, wall=each.wall))
-                lanes += [(each.alert, person.id) for person in _persons(alerts, each.alert)[: each.number + 1]]
+                self._store(model.QuestionAsked(question=asked.question, alert=asked.alert, number=-1, wall=asked.wall))
+                lanes += [
+                    (asked.alert, recipient.id)
+                    for recipient in _recipients_to_ask(alerts, asked.alert)[: asked.number + 1]
+                ]
         return lanes
 
     def open_ids(self) -> tuple[str, ...]:
@@ -99,28 +102,28 @@ class Questions:
 
     def targets(self) -> tuple[tuple[str, str], ...]:
         """Return (question id, target node) for each open question."""
-        return tuple(dict.fromkeys((key[0], each.question.target) for key, each in self._open.items()))
+        return tuple(dict.fromkeys((key[0], asked.question.target) for key, asked in self._open.items()))
 
-    def _next(self, each: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
-        persons = _persons(alerts, each.alert)
-        if not persons:
-            each.next_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
+    def _ask_next(self, asked: AskedQuestion, alerts: Sequence[model.Alert], now: int, wall: int) -> None:
+        recipients = _recipients_to_ask(alerts, asked.alert)
+        if not recipients:
+            asked.next_at = now + 60 * SECOND  # no recipient is on duty at this hour, so check again later
             return
-        each.number += 1
-        person = persons[each.number % len(persons)]
-        each.wall, each.next_at = wall, now + person.escalate_ms * MILLISECOND
-        self._keep(model.QuestionPut(question=each.question, alert=each.alert, number=each.number, wall=wall))
-        self._tell(each.question, (each.alert, person.id), each.number)
+        asked.number += 1
+        recipient = recipients[asked.number % len(recipients)]
+        asked.wall, asked.next_at = wall, now + recipient.escalate_ms * MILLISECOND
+        self._store(model.QuestionAsked(question=asked.question, alert=asked.alert, number=asked.number, wall=wall))
+        self._send(asked.question, (asked.alert, recipient.id), asked.number)
 
-    def _timer(self) -> list[fx.Effect]:
+    def _timer_effects(self) -> list[fx.Effect]:
         if not self._open:
             return []
-        return [fx.SetTimer(name=TIMER, at=min(each.next_at for each in self._open.values()))]
+        return [fx.SetTimer(name=TIMER, at=min(asked.next_at for asked in self._open.values()))]
 
 
-def _persons(alerts: Sequence[model.Alert], alert_id: str) -> tuple[model.Recipient, ...]:
+def _recipients_to_ask(alerts: Sequence[model.Alert], alert_id: str) -> tuple[model.Recipient, ...]:
     """Return the recipients who can be asked through this alert now."""
-    found = next((each for each in alerts if each.id == alert_id), None)
-    if found is None or not found.asks or not found.wants("takeover"):
+    alert = next((candidate for candidate in alerts if candidate.id == alert_id), None)
+    if alert is None or not alert.asks or not alert.wants("takeover"):
         return ()
-    return tuple(each for each in found.recipients if each.value)
+    return tuple(recipient for recipient in alert.recipients if recipient.value)

@@ -44,7 +44,7 @@ class Lane(msgspec.Struct):
     dropped: int = 0
 
     @property
-    def place(self) -> tuple[str, str]:
+    def key(self) -> tuple[str, str]:
         return (self.alert, self.recipient)
 
 
@@ -54,9 +54,11 @@ class Queue:
     `make_dropped_event` builds the event that reports a number of dropped alerts. `store` writes a record to disk.
     """
 
-    def __init__(self, make: Callable[[int], model.AlertEvent], keep: Callable[[model.Record], None]) -> None:
-        self._make = make
-        self._keep = keep
+    def __init__(
+        self, make_dropped_event: Callable[[int], model.AlertEvent], store: Callable[[model.Record], None]
+    ) -> None:
+        self._make_dropped_event = make_dropped_event
+        self._store = store
         self._events: dict[int, model.AlertEvent] = {}
         self._lanes: dict[tuple[str, str], Lane] = {}
         self._running: dict[str, Lane] = {}
@@ -69,7 +71,7 @@ class Queue:
         lanes: dict[int, list[tuple[str, str]]] = {}
         for lane in self._lanes.values():
             for sequence in lane.waiting:
-                lanes.setdefault(sequence, []).append(lane.place)
+                lanes.setdefault(sequence, []).append(lane.key)
         return tuple(
             model.Queued(event=self._events[sequence], lanes=tuple(lanes[sequence])) for sequence in sorted(lanes)
         )
@@ -81,29 +83,29 @@ class Queue:
         if not lanes:
             return
         if keep:
-            self._keep(model.Queued(event=event, lanes=tuple(lanes)))
+            self._store(model.Queued(event=event, lanes=tuple(lanes)))
         self._events[event.sequence] = event
-        for place in lanes:
-            lane = self._lanes.get(place)
+        for lane_key in lanes:
+            lane = self._lanes.get(lane_key)
             if lane is None:
                 if len(self._lanes) >= LANES_MAX:
                     continue
-                lane = self._lanes[place] = Lane(*place)
+                lane = self._lanes[lane_key] = Lane(*lane_key)
             if event.question is None:
                 lane.waiting.append(event.sequence)
             else:
                 lane.waiting.insert(1 if lane.running else 0, event.sequence)
             if len(lane.waiting) > LANE_MAX:
-                self._leave_out(lane, self._least(lane))
+                self._drop(lane, self._index_to_drop(lane))
 
-    def forget(self, sequence: int, place: tuple[str, str]) -> None:
+    def forget(self, sequence: int, lane_key: tuple[str, str]) -> None:
         """Remove an event from a lane, because a record on disk says that it was already sent."""
-        lane = self._lanes.get(place)
+        lane = self._lanes.get(lane_key)
         if lane is not None and sequence in lane.waiting:
             lane.waiting.remove(sequence)
-            self._tidy(lane, sequence)
+            self._clean_up(lane, sequence)
 
-    def _least(self, lane: Lane) -> int:
+    def _index_to_drop(self, lane: Lane) -> int:
         """Return the index of the oldest event that is neither a question nor being sent, or else that of the oldest
         question.
         """
@@ -114,72 +116,76 @@ class Queue:
         )
         return next(events, len(lane.waiting) - 1)
 
-    def _leave_out(self, lane: Lane, index: int) -> None:
+    def _drop(self, lane: Lane, index: int) -> None:
         sequence = lane.waiting[index]
         del lane.waiting[index]
         lane.dropped += 1
-        self._end(lane, sequence)
+        self._mark_done(lane, sequence)
 
-    def _end(self, lane: Lane, sequence: int) -> None:
-        self._keep(model.AlertDone(sequence=sequence, alert=lane.alert, recipient=lane.recipient))
-        self._tidy(lane, sequence)
+    def _mark_done(self, lane: Lane, sequence: int) -> None:
+        self._store(model.AlertDone(sequence=sequence, alert=lane.alert, recipient=lane.recipient))
+        self._clean_up(lane, sequence)
 
-    def _tidy(self, lane: Lane, sequence: int) -> None:
+    def _clean_up(self, lane: Lane, sequence: int) -> None:
         if not lane.waiting and not lane.dropped:
-            self._lanes.pop(lane.place, None)
+            self._lanes.pop(lane.key, None)
         if not any(sequence in other.waiting for other in self._lanes.values()):
             self._events.pop(sequence, None)
 
-    def turn(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
+    def start_agents(self, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
         """Start an alert agent for each lane that is ready, and set the timer for the next retry."""
         effects: list[fx.Effect] = []
-        later: list[int] = []
+        retry_times: list[int] = []
         for lane in list(self._lanes.values()):
             if lane.running or len(self._running) >= RUNNING_MAX:
                 continue
             if lane.not_before > now:
-                later.append(lane.not_before)
+                retry_times.append(lane.not_before)
                 continue
-            effects += self._begin(lane, alerts, now, wall)
-        if later:
-            effects.append(fx.SetTimer(name=TIMER, at=min(later)))
+            effects += self._start_next(lane, alerts, now, wall)
+        if retry_times:
+            effects.append(fx.SetTimer(name=TIMER, at=min(retry_times)))
         return effects
 
-    def _begin(self, lane: Lane, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
-        alert = next((each for each in alerts if each.id == lane.alert), None)
-        recipient = next((each for each in alert.recipients if each.id == lane.recipient), None) if alert else None
+    def _start_next(self, lane: Lane, alerts: Sequence[model.Alert], now: int, wall: int) -> list[fx.Effect]:
+        alert = next((candidate for candidate in alerts if candidate.id == lane.alert), None)
+        recipient = (
+            next((candidate for candidate in alert.recipients if candidate.id == lane.recipient), None)
+            if alert
+            else None
+        )
         effects: list[fx.Effect] = []
         while lane.waiting:
             event = self._events[lane.waiting[0]]
             if alert is None or recipient is None:  # it is no longer configured or enabled
-                self._end(lane, lane.waiting.popleft())
+                self._mark_done(lane, lane.waiting.popleft())
             elif event.kind != "alerts" and (wall - event.wall) * 1000 > recipient.max_age_ms:
-                self._leave_out(lane, 0)
+                self._drop(lane, 0)
             else:
                 break
         if alert is None or recipient is None:
             lane.dropped = 0
-            self._lanes.pop(lane.place, None)
+            self._lanes.pop(lane.key, None)
             return effects
         if lane.dropped:
             fields = {"alert": lane.alert, "recipient": recipient.value or "", "number": str(lane.dropped)}
             effects.append(fx.Report(severity="warning", code="alerts-dropped", fields=fields))
-            told = self._make(lane.dropped)
+            dropped_event = self._make_dropped_event(lane.dropped)
             lane.dropped = 0
-            self._keep(model.Queued(event=told, lanes=(lane.place,)))
-            self._events[told.sequence] = told
-            lane.waiting.appendleft(told.sequence)
+            self._store(model.Queued(event=dropped_event, lanes=(lane.key,)))
+            self._events[dropped_event.sequence] = dropped_event
+            lane.waiting.appendleft(dropped_event.sequence)
         if not lane.waiting:
             return effects
         event = self._events[lane.waiting[0]]
         lane.running = f"alert:{event.sequence}:{lane.alert}:{lane.recipient}"
         self._running[lane.running] = lane
         # move it behind the lanes that wait for their turn
-        self._lanes[lane.place] = self._lanes.pop(lane.place)
+        self._lanes[lane.key] = self._lanes.pop(lane.key)
         effects.append(fx.RunAlert(key=lane.running, path=alert.path, alert=alert.id, recipient=recipient, event=event))
         return effects
 
-    def exited(self, event: ev.AlertExited, now: int) -> list[fx.Effect]:
+    def on_agent_exited(self, event: ev.AlertExited, now: int) -> list[fx.Effect]:
         """Finish the lane's current event, or schedule a retry if the agent asked for one."""
         lane = self._running.pop(event.key, None)
         if lane is None:
@@ -194,7 +200,7 @@ class Queue:
             return [fx.Report(severity="warning", code="alert-again", fields=fields)]
         lane.failures = lane.not_before = 0
         if lane.waiting:
-            self._end(lane, lane.waiting.popleft())
+            self._mark_done(lane, lane.waiting.popleft())
         if event.rc == 0 and not event.timed_out:
             return []
         code = "alert-timeout" if event.timed_out else "alert-failed"

@@ -16,7 +16,7 @@ class Continuity:
         self.view_began = 0
         self._by_nodes = False  # The partition has quorum from the nodes' votes alone.
 
-    def note(self, now: int, *, by_nodes: bool = False, leases_until: int = 0) -> None:
+    def note_quorum(self, now: int, *, by_nodes: bool = False, leases_until: int = 0) -> None:
         """Note the current quorum: from the nodes' votes alone, from grants whose earliest lease expires at
         `leases_until`, or none.
         """
@@ -41,7 +41,7 @@ class Continuity:
         if remaining_ns > 0 and (self.exclusive_until is None or until > self.exclusive_until):
             self.exclusive_until = until
 
-    def holds(self, lease_ns: int, now: int) -> bool:
+    def is_unbroken(self, lease_ns: int, now: int) -> bool:
         """Return whether a grant obtained now would directly follow this partition's own quorum.
 
         That is so if a lease that another partition had acquired in between could not have expired yet.

@@ -38,11 +38,11 @@ from quorate.model.words import in_words
 BEAT_TIMER = "disk-beat"
 ASK_TIMER = "disk-ask"
 END_TIMER = "disk-end"
-STANDING_NS_MAX = 1_500 * MILLISECOND  # How long the manager's status report stays valid.
+MANAGER_STATUS_NS_MAX = 1_500 * MILLISECOND  # How long the manager's status report stays valid.
 # Self-fencing waits at most this long for the poison pill's acknowledgement to be written.
-_END_NS = 1_000 * MILLISECOND
-_AGAIN_NS = 100 * MILLISECOND  # The retry delay after an I/O error while a client waits for a reply.
-_GONE_BEATS = 6  # A peer counts as silent when its slot is unchanged for this many heartbeat intervals.
+_PILL_ACK_NS = 1_000 * MILLISECOND
+_RETRY_NS = 100 * MILLISECOND  # The retry delay after an I/O error while a client waits for a reply.
+_SILENT_BEATS = 6  # A peer counts as silent when its slot is unchanged for this many heartbeat intervals.
 
 
 class Setup(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,7 +63,7 @@ class Setup(msgspec.Struct, frozen=True, kw_only=True):
     end_ms: int = 0  # How long this node may take to self-fence.
 
 
-class Begun(msgspec.Struct, frozen=True, kw_only=True):
+class DiskOpened(msgspec.Struct, frozen=True, kw_only=True):
     """Event: the disk has been opened."""
 
 
@@ -76,20 +76,20 @@ class DiskDone(msgspec.Struct, frozen=True, kw_only=True):
     letter: Letter | Fault | None = None  # After a read: the contents of this node's mailbox.
 
 
-class Questioned(msgspec.Struct, frozen=True, kw_only=True):
+class QuestionReceived(msgspec.Struct, frozen=True, kw_only=True):
     """Event: a client has sent a request to the disk in its role as an arbiter."""
 
     client: int  # The driver's number for the waiting client.
     question: Question
 
 
-class Fired(msgspec.Struct, frozen=True, kw_only=True):
+class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
     """Event: the timer that an `Alarm` set has expired."""
 
     name: str
 
 
-class ManagerWord(msgspec.Struct, frozen=True, kw_only=True):
+class ManagerStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Event: the latest status report from the manager, the node's main cluster process."""
 
     sees: int = 0  # The nodes in its view, one bit per slot.
@@ -99,14 +99,14 @@ class ManagerWord(msgspec.Struct, frozen=True, kw_only=True):
     wall_ms: int = 0  # The wall clock, for display only.
 
     def is_majority(self, now: int) -> bool:
-        return self.majority and now - self.at <= STANDING_NS_MAX
+        return self.majority and now - self.at <= MANAGER_STATUS_NS_MAX
 
 
-class EndFailed(msgspec.Struct, frozen=True, kw_only=True):
+class SelfFenceFailed(msgspec.Struct, frozen=True, kw_only=True):
     """Event: the attempt to self-fence has failed. The watchdog will reset the node."""
 
 
-Event = Union[Begun, DiskDone, Questioned, Fired, ManagerWord, EndFailed]
+Event = Union[DiskOpened, DiskDone, QuestionReceived, TimerFired, ManagerStatus, SelfFenceFailed]
 
 
 class Write(msgspec.Struct, frozen=True, kw_only=True):
@@ -144,7 +144,7 @@ class Alarm(msgspec.Struct, frozen=True, kw_only=True):
     at: int
 
 
-class Say(msgspec.Struct, frozen=True, kw_only=True):
+class LogMessage(msgspec.Struct, frozen=True, kw_only=True):
     """Effect: write a message to the node's log, with the usual severity, code and fields."""
 
     severity: str
@@ -152,7 +152,7 @@ class Say(msgspec.Struct, frozen=True, kw_only=True):
     fields: dict[str, Said]
 
 
-Effect = Union[Write, Read, DiskReply, EndNode, Alarm, Say]
+Effect = Union[Write, Read, DiskReply, EndNode, Alarm, LogMessage]
 
 
 class _Peer(msgspec.Struct):
@@ -174,7 +174,7 @@ class DiskNode:
         self._setup = setup
         self._names = list(setup.names)
         # What the next heartbeat writes.
-        self._me = Record(node_id=setup.header.nodes[setup.slot], boot=setup.boot)
+        self._record = Record(node_id=setup.header.nodes[setup.slot], boot=setup.boot)
         self._lease = Lease(
             slot=setup.slot,
             boot=setup.boot,
@@ -183,227 +183,236 @@ class DiskNode:
             drift_ppm=setup.drift_ppm,
         )
         self._peers = [_Peer() for _ in self._names]
-        self._standing = ManagerWord()
+        self._manager_status = ManagerStatus()
         self._key = 0
-        self._under_way: Write | Read | None = None
+        self._in_flight: Write | Read | None = None
         # The record that was just written and has not been verified by a read yet.
         self._written: Record | None = None
         self._good_copy = 0
-        self._known = False  # The slot is read before it is written, so that no Paxos promise in it is lost.
-        self._issued = 0
+        self._has_read_own_slot = (
+            False  # The slot is read before it is written, so that no Paxos promise in it is lost.
+        )
+        self._issued_at = 0
         self._beat_at = 0
-        self._hurry = False
+        self._beat_at_once = False
         self._client: int | None = None
-        self._ask_until = 0
-        self._waits: Said = ""
+        self._reply_deadline = 0
+        self._wait_reason: Said = ""
         self._read_at: int | None = None
-        self._halted: Said = ""
-        self._failing: Said = ""
-        self._box_fault: Said = ""
-        self._letter: Letter | None = None
-        self._ended = False
+        self._halt_reason: Said = ""
+        self._io_error: Said = ""
+        self._mailbox_fault: Said = ""
+        self._pill: Letter | None = None
+        self._is_self_fencing = False
 
-    def is_content(self, now: int) -> bool:
+    def is_healthy(self, now: int) -> bool:
         """Return whether the watchdog may be fed; see the module docstring."""
-        if self._letter is not None:
+        if self._pill is not None:
             return False
         if self._read_at is not None and now - self._read_at <= self._setup.watch_ms * MILLISECOND:
             return True
-        return self._standing.is_majority(now)
+        return self._manager_status.is_majority(now)
 
     @property
-    def trouble(self) -> Said:
+    def problem(self) -> Said:
         """Why the disk is unusable now; empty if it is usable."""
-        return self._halted or self._failing or self._box_fault
+        return self._halt_reason or self._io_error or self._mailbox_fault
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         match event:
-            case Begun():
-                return self._read(now)
+            case DiskOpened():
+                return self._start_read(now)
             case DiskDone():
-                return self._done(event, now)
-            case Questioned():
-                return self._questioned(event, now)
-            case Fired():
-                return self._fired(event.name, now)
-            case ManagerWord():
-                self._standing = event
+                return self._on_io_done(event, now)
+            case QuestionReceived():
+                return self._on_question(event, now)
+            case TimerFired():
+                return self._on_timer(event.name, now)
+            case ManagerStatus():
+                self._manager_status = event
                 return []
-            case EndFailed():
-                self._me = msgspec.structs.replace(self._me, end_failed=True)
+            case SelfFenceFailed():
+                self._record = msgspec.structs.replace(self._record, end_failed=True)
                 return []
 
-    def _fired(self, name: str, now: int) -> list[Effect]:
+    def _on_timer(self, name: str, now: int) -> list[Effect]:
         if name == BEAT_TIMER:
-            return self._beat(now)
-        if name == ASK_TIMER and self._client is not None and now >= self._ask_until:
-            return self._not_answered(self._waits or self._why_late(now))
+            return self._start_heartbeat(now)
+        if name == ASK_TIMER and self._client is not None and now >= self._reply_deadline:
+            return self._reply_silent(self._wait_reason or self._timeout_reason(now))
         if name == END_TIMER:
-            return self._end()
+            return self._self_fence()
         return []
 
-    def _why_late(self, now: int) -> Said:
-        if self._under_way is not None:
-            code = "disk.write-hangs" if isinstance(self._under_way, Write) else "disk.read-hangs"
-            return say(code, since_ms=(now - self._issued) // MILLISECOND)
-        return self.trouble or say("disk.too-slow")
+    def _timeout_reason(self, now: int) -> Said:
+        if self._in_flight is not None:
+            code = "disk.write-hangs" if isinstance(self._in_flight, Write) else "disk.read-hangs"
+            return say(code, since_ms=(now - self._issued_at) // MILLISECOND)
+        return self.problem or say("disk.too-slow")
 
-    def _beat(self, now: int) -> list[Effect]:
-        if self._under_way is not None:
+    def _start_heartbeat(self, now: int) -> list[Effect]:
+        if self._in_flight is not None:
             return []  # The next heartbeat follows when it completes.
-        if not self._known or self._halted:
-            return self._read(now)
+        if not self._has_read_own_slot or self._halt_reason:
+            return self._start_read(now)
         self._beat_at = now
-        self._hurry = False
-        sees, at = self._standing.sees, self._standing.at
-        self._me = msgspec.structs.replace(
-            self._me,
-            sequence=self._me.sequence + 1,
-            wall_ms=self._standing.wall_ms,
+        self._beat_at_once = False
+        sees, at = self._manager_status.sees, self._manager_status.at
+        self._record = msgspec.structs.replace(
+            self._record,
+            sequence=self._record.sequence + 1,
+            wall_ms=self._manager_status.wall_ms,
             interval_ms=self._setup.interval_ms,
-            watchdog_ms=self._setup.watchdog_ms if self._standing.armed else 0,
-            death_ms=self._setup.death_ms if self._standing.armed else 0,
+            watchdog_ms=self._setup.watchdog_ms if self._manager_status.armed else 0,
+            death_ms=self._setup.death_ms if self._manager_status.armed else 0,
             end_ms=self._setup.end_ms,
             sees=sees,
-            complete=self._standing.is_majority(now),
-            manager=at > 0 and now - at <= STANDING_NS_MAX,
+            complete=self._manager_status.is_majority(now),
+            manager=at > 0 and now - at <= MANAGER_STATUS_NS_MAX,
         )
         self._key += 1
-        self._issued = now
-        self._under_way = Write(key=self._key, record=self._me, copy=1 - self._good_copy)
-        return [self._under_way]
+        self._issued_at = now
+        self._in_flight = Write(key=self._key, record=self._record, copy=1 - self._good_copy)
+        return [self._in_flight]
 
-    def _read(self, now: int) -> list[Effect]:
-        if self._under_way is not None:
+    def _start_read(self, now: int) -> list[Effect]:
+        if self._in_flight is not None:
             return []
         self._key += 1
-        self._issued = now
-        if not self._known or self._halted:
+        self._issued_at = now
+        if not self._has_read_own_slot or self._halt_reason:
             self._beat_at = now
-        self._under_way = Read(key=self._key)
-        return [self._under_way]
+        self._in_flight = Read(key=self._key)
+        return [self._in_flight]
 
-    def _done(self, event: DiskDone, now: int) -> list[Effect]:
-        operation = self._under_way
+    def _on_io_done(self, event: DiskDone, now: int) -> list[Effect]:
+        operation = self._in_flight
         if operation is None or operation.key != event.key:
             return []
-        self._under_way = None
+        self._in_flight = None
         if event.error and isinstance(operation, Write):
-            return [*self._failed(event.error), *self._read(now)]  # Read anyway: there may be a poison pill.
+            return [
+                *self._on_disk_error(event.error),
+                *self._start_read(now),
+            ]  # Read anyway: there may be a poison pill.
         if event.error:
-            is_news = self._written is not None or not self._failing
-            return [*self._failed(event.error if is_news else self._failing), *self._next(now)]
+            is_new_error = self._written is not None or not self._io_error
+            return [
+                *self._on_disk_error(event.error if is_new_error else self._io_error),
+                *self._schedule_heartbeat(now),
+            ]
         if isinstance(operation, Write):
             self._written = operation.record
-            return self._read(now)
+            return self._start_read(now)
         self._add_slots(event.slots)
-        said = self._look_at_box(event.letter)
-        if not self._known:
-            said += self._learn_own(event.slots[self._setup.slot])
+        effects = self._check_mailbox(event.letter)
+        if not self._has_read_own_slot:
+            effects += self._load_own_slot(event.slots[self._setup.slot])
         if not isinstance(event.letter, Fault):
-            self._read_at = self._issued
+            self._read_at = self._issued_at
             if isinstance(event.letter, Letter) and event.letter.boot == self._setup.boot:
-                said += self._take_letter(event.letter, now)
-        if not self._halted and self._written is not None:
-            said += self._verified(event.slots, now)
-        said += self._watch(event.slots, now)
-        return [*said, *self._next(now)]
+                effects += self._on_poison_pill(event.letter, now)
+        if not self._halt_reason and self._written is not None:
+            effects += self._verify_and_step_lease(event.slots, now)
+        effects += self._monitor_peers(event.slots, now)
+        return [*effects, *self._schedule_heartbeat(now)]
 
-    def _next(self, now: int) -> list[Effect]:
+    def _schedule_heartbeat(self, now: int) -> list[Effect]:
         """Start the next heartbeat at once if that was requested, otherwise set its timer."""
-        if self._hurry and not self._halted:
-            return self._beat(now)
+        if self._beat_at_once and not self._halt_reason:
+            return self._start_heartbeat(now)
         at = self._beat_at + self._setup.interval_ms * MILLISECOND
-        if self._failing and self._client is not None:
-            at = min(at, now + _AGAIN_NS)
+        if self._io_error and self._client is not None:
+            at = min(at, now + _RETRY_NS)
         return [Alarm(name=BEAT_TIMER, at=max(now + MILLISECOND, at))]
 
-    def _failed(self, error: Said) -> list[Effect]:
+    def _on_disk_error(self, error: Said) -> list[Effect]:
         self._lease.interrupted()
         self._written = None
-        self._waits = error
-        if self._failing == error:
+        self._wait_reason = error
+        if self._io_error == error:
             return []
-        self._failing = error
-        return [self._say("error", "disk-fails", error=error)]
+        self._io_error = error
+        return [self._log("error", "disk-fails", error=error)]
 
-    def _learn_own(self, own: Record | Fault) -> list[Effect]:
+    def _load_own_slot(self, own: Record | Fault) -> list[Effect]:
         """Continue from the record that is already in this node's slot, so that nothing it promised on the disk is
         lost.
         """
         if isinstance(own, Fault):
-            return self._failed(say("disk.own-slot", fault=own.what))
-        self._known = True
-        self._me = self._lease.started(
+            return self._on_disk_error(say("disk.own-slot", fault=own.what))
+        self._has_read_own_slot = True
+        self._record = self._lease.started(
             msgspec.structs.replace(own, boot=self._setup.boot, ending=False, end_failed=False)
         )
-        self._hurry = True
-        return self._works()
+        self._beat_at_once = True
+        return self._clear_io_error()
 
-    def _verified(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
+    def _verify_and_step_lease(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
         """Compare this node's slot with what was written. If they match, advance the lease by one step."""
         written, own = self._written, slots[self._setup.slot]
         assert written is not None
         self._written = None
         if isinstance(own, Fault):
-            return self._failed(say("disk.not-found-again", fault=own.what))
+            return self._on_disk_error(say("disk.not-found-again", fault=own.what))
         if own != written:
             if own.boot == written.boot and own.sequence < written.sequence:
-                return self._failed(say("disk.lags"))
-            self._halted = say("disk.foreign")
+                return self._on_disk_error(say("disk.lags"))
+            self._halt_reason = say("disk.foreign")
             self._lease.interrupted()
-            return [self._say("critical", "disk-foreign", cause=self._halted)]
+            return [self._log("critical", "disk-foreign", cause=self._halt_reason)]
         self._good_copy = 1 - self._good_copy
-        effects = self._works()
-        if self._letter is not None and written.answered == self._letter.number:
-            effects += self._end()
-        step = self._lease.step(Look(me=written, slots=slots, issued=self._issued, done=now))
-        self._me = msgspec.structs.replace(
-            step.me, end_failed=self._me.end_failed, answered=self._me.answered, ending=self._me.ending
+        effects = self._clear_io_error()
+        if self._pill is not None and written.answered == self._pill.number:
+            effects += self._self_fence()
+        step = self._lease.step(Look(me=written, slots=slots, issued=self._issued_at, done=now))
+        self._record = msgspec.structs.replace(
+            step.me, end_failed=self._record.end_failed, answered=self._record.answered, ending=self._record.ending
         )
-        self._waits = step.waits
+        self._wait_reason = step.waits
         if step.answer is not None:
-            effects += self._answered(step.answer, now)
-        self._hurry = self._hurry or step.again
-        if step.look_at is not None and not self._hurry:
+            effects += self._reply(step.answer, now)
+        self._beat_at_once = self._beat_at_once or step.again
+        if step.look_at is not None and not self._beat_at_once:
             self._beat_at = step.look_at - self._setup.interval_ms * MILLISECOND
         return effects
 
-    def _works(self) -> list[Effect]:
-        if not self._failing:
+    def _clear_io_error(self) -> list[Effect]:
+        if not self._io_error:
             return []
-        self._failing = ""
-        return [self._say("notice", "disk-works")]
+        self._io_error = ""
+        return [self._log("notice", "disk-works")]
 
-    def _questioned(self, event: Questioned, now: int) -> list[Effect]:
-        effects = self._not_answered(say("disk.newer-question"))
+    def _on_question(self, event: QuestionReceived, now: int) -> list[Effect]:
+        effects = self._reply_silent(say("disk.newer-question"))
         question = event.question
         if question.holder != self._names[self._setup.slot]:
-            here = self._names[self._setup.slot]
+            own_name = self._names[self._setup.slot]
             return [
                 *effects,
                 DiskReply(
-                    client=event.client, answer=_silent(question, say("disk.own-node", node=question.holder, here=here))
+                    client=event.client,
+                    answer=_silent_answer(question, say("disk.own-node", node=question.holder, here=own_name)),
                 ),
             ]
-        if self._halted or self._letter is not None:
-            cause = self._halted or say("disk.being-ended")
-            return [*effects, DiskReply(client=event.client, answer=_silent(question, cause))]
+        if self._halt_reason or self._pill is not None:
+            cause = self._halt_reason or say("disk.being-ended")
+            return [*effects, DiskReply(client=event.client, answer=_silent_answer(question, cause))]
         self._client = event.client
-        self._ask_until = now + self._setup.timeout_ms * MILLISECOND
-        self._waits = ""
+        self._reply_deadline = now + self._setup.timeout_ms * MILLISECOND
+        self._wait_reason = ""
         self._lease.ask(question)
-        return [*effects, Alarm(name=ASK_TIMER, at=self._ask_until), *self._beat(now)]
+        return [*effects, Alarm(name=ASK_TIMER, at=self._reply_deadline), *self._start_heartbeat(now)]
 
-    def _not_answered(self, cause: Said) -> list[Effect]:
+    def _reply_silent(self, cause: Said) -> list[Effect]:
         question, client = self._lease.question, self._client
         self._client = None
         self._lease.forget()
         if question is None or client is None:
             return []
-        return [DiskReply(client=client, answer=_silent(question, cause))]
+        return [DiskReply(client=client, answer=_silent_answer(question, cause))]
 
-    def _answered(self, answer: ArbiterAnswer, now: int) -> list[Effect]:
+    def _reply(self, answer: ArbiterAnswer, now: int) -> list[Effect]:
         client = self._client
         question = self._lease.question
         self._client = None
@@ -411,7 +420,7 @@ class DiskNode:
         if client is None or question is None:
             return []
         if answer.verdict is not Verdict.GRANTED or question.operation is Operation.LOOK:
-            answer = _with(answer, self._others(now, question.members))
+            answer = _with_details(answer, self._describe_absent_peers(now, question.members))
         return [DiskReply(client=client, answer=answer)]
 
     def _add_slots(self, slots: Sequence[Record | Fault]) -> None:
@@ -423,94 +432,94 @@ class DiskNode:
             self._names.append(f"node {record.node_id}" if isinstance(record, Record) else f"slot {slot}")
             self._peers.append(_Peer())
 
-    def _watch(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
+    def _monitor_peers(self, slots: Sequence[Record | Fault], now: int) -> list[Effect]:
         """Track which peers are writing their slots, and log each change."""
         effects: list[Effect] = []
-        for slot, found in enumerate(slots):
+        for slot, record in enumerate(slots):
             name = self._names[slot]
             if slot == self._setup.slot or not name:
                 continue
             peer = self._peers[slot]
-            if isinstance(found, Fault):
-                if peer.fault != found.what and not found.blank:
-                    effects.append(self._say("warning", "disk-slot", node=name, cause=found.what))
-                peer.fault = found.what
+            if isinstance(record, Fault):
+                if peer.fault != record.what and not record.blank:
+                    effects.append(self._log("warning", "disk-slot", node=name, cause=record.what))
+                peer.fault = record.what
                 continue
             peer.fault = ""
-            if peer.record is None or (found.boot, found.sequence) != (peer.record.boot, peer.record.sequence):
+            if peer.record is None or (record.boot, record.sequence) != (peer.record.boot, peer.record.sequence):
                 if peer.record is not None and peer.alive is not True:
                     peer.alive = True
-                    effects.append(self._say("notice", "disk-peer-lives", node=name))
+                    effects.append(self._log("notice", "disk-peer-lives", node=name))
                 peer.changed_at = now
-            elif peer.alive is not False and now - peer.changed_at > self._patience(found):
+            elif peer.alive is not False and now - peer.changed_at > self._silence_limit_ns(record):
                 peer.alive = False
-                effects.append(self._say("warning", "disk-peer-silent", node=name))
-            peer.record = found
+                effects.append(self._log("warning", "disk-peer-silent", node=name))
+            peer.record = record
         return effects
 
-    def _patience(self, record: Record) -> int:
-        return _GONE_BEATS * max(record.interval_ms, self._setup.interval_ms) * MILLISECOND
+    def _silence_limit_ns(self, record: Record) -> int:
+        return _SILENT_BEATS * max(record.interval_ms, self._setup.interval_ms) * MILLISECOND
 
-    def _others(self, now: int, members: Sequence[str]) -> tuple[Sentence, ...]:
+    def _describe_absent_peers(self, now: int, members: Sequence[str]) -> tuple[Sentence, ...]:
         """Describe for the operator whether each node outside `members` still writes its disk heartbeat."""
-        found: list[Sentence] = []
+        messages: list[Sentence] = []
         for slot, peer in enumerate(self._peers):
             name = self._names[slot]
             if not name or slot == self._setup.slot or name in members:
                 continue
             if peer.record is None or not peer.alive:
                 unknown = peer.record is not None and peer.alive is None
-                found.append(say("disk.peer-unknown" if unknown else "disk.peer-silent", node=name))
+                messages.append(say("disk.peer-unknown" if unknown else "disk.peer-silent", node=name))
                 continue
             sees = tuple(self._names[other] for other in range(len(self._peers)) if peer.record.sees >> other & 1)
             manager = say("disk.manager-silent")
             if peer.record.manager:
                 manager = say("disk.sees", nodes=sees) if sees else say("disk.sees-nobody")
-            found.append(say("disk.peer-lives", node=name, manager=manager))
-        return tuple(found)
+            messages.append(say("disk.peer-lives", node=name, manager=manager))
+        return tuple(messages)
 
-    def _look_at_box(self, box: Letter | Fault | None) -> list[Effect]:
+    def _check_mailbox(self, mailbox: Letter | Fault | None) -> list[Effect]:
         """Log once that the mailbox is unreadable. While it is, a poison pill cannot be seen."""
-        before, self._box_fault = (
-            self._box_fault,
-            say("disk.box", fault=box.what) if isinstance(box, Fault) else "",
+        before, self._mailbox_fault = (
+            self._mailbox_fault,
+            say("disk.box", fault=mailbox.what) if isinstance(mailbox, Fault) else "",
         )
-        if not self._box_fault or self._box_fault == before:
+        if not self._mailbox_fault or self._mailbox_fault == before:
             return []
-        return [self._say("error", "disk-fails", error=self._box_fault)]
+        return [self._log("error", "disk-fails", error=self._mailbox_fault)]
 
-    def _take_letter(self, letter: Letter, now: int) -> list[Effect]:
+    def _on_poison_pill(self, pill: Letter, now: int) -> list[Effect]:
         """Acknowledge the poison pill in the next heartbeat, and self-fence after that or after `_PILL_ACK_NS`."""
-        if self._letter is not None:
+        if self._pill is not None:
             return []
-        self._letter = letter
-        self._me = msgspec.structs.replace(self._me, answered=letter.number, ending=True)
-        self._hurry = True
-        cause = say("disk.letter-by", node=letter.by, cause=letter.cause or say("disk.no-cause"))
+        self._pill = pill
+        self._record = msgspec.structs.replace(self._record, answered=pill.number, ending=True)
+        self._beat_at_once = True
+        cause = say("disk.letter-by", node=pill.by, cause=pill.cause or say("disk.no-cause"))
         return [
-            self._say("critical", "disk-letter", how=letter.how, cause=cause),
-            *self._not_answered(say("disk.being-ended")),
-            Alarm(name=END_TIMER, at=now + _END_NS),
+            self._log("critical", "disk-letter", how=pill.how, cause=cause),
+            *self._reply_silent(say("disk.being-ended")),
+            Alarm(name=END_TIMER, at=now + _PILL_ACK_NS),
         ]
 
-    def _end(self) -> list[Effect]:
-        if self._letter is None or self._ended:
+    def _self_fence(self) -> list[Effect]:
+        if self._pill is None or self._is_self_fencing:
             return []
-        self._ended = True
-        return [EndNode(how=self._letter.how, cause=say("disk.letter", cause=self._letter.cause))]
+        self._is_self_fencing = True
+        return [EndNode(how=self._pill.how, cause=say("disk.letter", cause=self._pill.cause))]
 
-    def _say(self, severity: str, code: str, **fields: Said) -> Say:
-        return Say(severity=severity, code=code, fields={"arbiter": self._setup.arbiter, **fields})
+    def _log(self, severity: str, code: str, **fields: Said) -> LogMessage:
+        return LogMessage(severity=severity, code=code, fields={"arbiter": self._setup.arbiter, **fields})
 
 
-def _silent(question: Question, cause: Said) -> ArbiterAnswer:
+def _silent_answer(question: Question, cause: Said) -> ArbiterAnswer:
     return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=in_words(cause))
 
 
-def _with(answer: ArbiterAnswer, more: tuple[Sentence, ...]) -> ArbiterAnswer:
-    if not more:
+def _with_details(answer: ArbiterAnswer, details: tuple[Sentence, ...]) -> ArbiterAnswer:
+    if not details:
         return answer
-    detail = say("flaws.together", sentences=(answer.detail, *more) if answer.detail else more)
+    detail = say("flaws.together", sentences=(answer.detail, *details) if answer.detail else details)
     return ArbiterAnswer(
         arbiter=answer.arbiter,
         key=answer.key,

@@ -39,8 +39,8 @@ KEY_BYTES = 32
 NO_SLOT = 255
 NO_BOOT = bytes(ID_BYTES)
 CAUSE_BYTES_MAX = 120
-_CONTENT = 512
-_MAC_AT = 492
+_CONTENT_BYTES = 512
+_MAC_OFFSET = 492
 _ENVELOPE = struct.Struct("<8sHBBIHHQ16s16s")
 _CRC = struct.Struct("<I")
 _HEADER = struct.Struct("<HQQ64s32I32s")
@@ -177,17 +177,17 @@ def disk_bytes(block_bytes: int) -> int:
 def encode_header(header: Header, key: bytes) -> bytes:
     name = header.cluster.encode()[:64]
     nodes = (*header.nodes, *(0 for _ in range(SLOTS_MAX - len(header.nodes))))
-    sealed = _masked(header.key, key, header.disk)
-    payload = _HEADER.pack(len(header.nodes), header.created, header.base_term, name, *nodes, sealed)
+    encrypted_key = _mask_key(header.key, key, header.disk)
+    payload = _HEADER.pack(len(header.nodes), header.created, header.base_term, name, *nodes, encrypted_key)
     return _sign(header, KIND_HEADER, 0, 0, payload)
 
 
-def _masked(text: bytes, key: bytes, disk: bytes) -> bytes:
+def _mask_key(disk_key: bytes, key: bytes, disk: bytes) -> bytes:
     """Encrypt or decrypt a disk's own key with `key`, by XOR. Each mask is used for one key only, because `disk` never
     repeats.
     """
     mask = hmac.digest(key, b"quorate disk key" + disk, "sha256")
-    return bytes(one ^ other for one, other in zip(text, mask, strict=True))
+    return bytes(key_byte ^ mask_byte for key_byte, mask_byte in zip(disk_key, mask, strict=True))
 
 
 def encode_record(record: Record, slot: int, header: Header) -> bytes:
@@ -224,19 +224,19 @@ def encode_record(record: Record, slot: int, header: Header) -> bytes:
     return _sign(header, KIND_RECORD, slot, record.sequence, payload)
 
 
-def encode_letter(letter: Letter, slot: int, header: Header) -> bytes:
+def encode_letter(pill: Letter, slot: int, header: Header) -> bytes:
     """Encode a poison pill as the block for a slot's mailbox."""
-    cause = letter.cause.encode()[:CAUSE_BYTES_MAX]
-    payload = _LETTER.pack(letter.boot, letter.number, letter.how == "off", letter.by, letter.wall_ms, cause)
-    return _sign(header, KIND_LETTER, slot, letter.number, payload)
+    cause = pill.cause.encode()[:CAUSE_BYTES_MAX]
+    payload = _LETTER.pack(pill.boot, pill.number, pill.how == "off", pill.by, pill.wall_ms, cause)
+    return _sign(header, KIND_LETTER, slot, pill.number, payload)
 
 
-def _sign(header: Header, kind: int, place: int, sequence: int, payload: bytes) -> bytes:
+def _sign(header: Header, kind: int, slot: int, sequence: int, payload: bytes) -> bytes:
     head = _ENVELOPE.pack(
         MAGIC,
         VERSION,
         kind,
-        place,
+        slot,
         header.block_bytes,
         len(payload),
         0,
@@ -244,15 +244,15 @@ def _sign(header: Header, kind: int, place: int, sequence: int, payload: bytes) 
         header.disk,
         cluster_digest(header.cluster),
     )
-    content = (head + payload).ljust(_MAC_AT, b"\0")
+    content = (head + payload).ljust(_MAC_OFFSET, b"\0")
     content += hmac.digest(header.key, content, "sha256")[:ID_BYTES]
     return (content + _CRC.pack(zlib.crc32(content))).ljust(header.block_bytes, b"\0")
 
 
-class _Opened(msgspec.Struct, frozen=True):
+class _Envelope(msgspec.Struct, frozen=True):
     """The envelope fields and the payload of a block. Its checksum is verified, but its MAC is not."""
 
-    place: int
+    slot: int
     block_bytes: int
     sequence: int
     disk: bytes
@@ -260,61 +260,66 @@ class _Opened(msgspec.Struct, frozen=True):
     payload: bytes
 
 
-def read_header(first: bytes, cluster: str, keys: Sequence[bytes], size: int) -> Header | Fault:
+def read_header(data: bytes, cluster: str, keys: Sequence[bytes], size: int) -> Header | Fault:
     """Decode the header from the first 8192 bytes of a disk (fewer if it is smaller). `size` is the size of the whole
     disk.
 
     The second copy is used if the first is damaged or encrypted with another key.
     """
-    found = _header_copy(first, cluster, keys)
-    if isinstance(found, Fault):
+    header = _decode_header_copy(data, cluster, keys)
+    if isinstance(header, Fault):
         for block_bytes in BLOCK_SIZES:
-            second = _header_copy(first[block_bytes : block_bytes + _CONTENT], cluster, keys)
+            second = _decode_header_copy(data[block_bytes : block_bytes + _CONTENT_BYTES], cluster, keys)
             if isinstance(second, Header) and second.block_bytes == block_bytes:
-                found = second
+                header = second
                 break
-    if isinstance(found, Header) and size < disk_bytes(found.block_bytes):
-        needed = disk_bytes(found.block_bytes)
-        return Fault(what=say("disk.wrong-size", size=size, slots=SLOTS_MAX, block=found.block_bytes, needed=needed))
-    return found
+    if isinstance(header, Header) and size < disk_bytes(header.block_bytes):
+        needed = disk_bytes(header.block_bytes)
+        return Fault(what=say("disk.wrong-size", size=size, slots=SLOTS_MAX, block=header.block_bytes, needed=needed))
+    return header
 
 
-def read_again(first: bytes, known: Header) -> Header | None:
+def read_again(data: bytes, known: Header) -> Header | None:
     """Decode the header of a disk that was open before as `known`, including slots added since. Return None if this is
     no longer that disk.
     """
-    places = [header_at(known.block_bytes, copy) for copy in (0, 1)]
-    found = [_header_copy(first[at : at + _CONTENT], known.cluster, (), (known.key,)) for at in places]
-    same = [header for header in found if isinstance(header, Header) and header.disk == known.disk]
+    offsets = [header_at(known.block_bytes, copy) for copy in (0, 1)]
+    copies = [
+        _decode_header_copy(data[offset : offset + _CONTENT_BYTES], known.cluster, (), (known.key,))
+        for offset in offsets
+    ]
+    same = [header for header in copies if isinstance(header, Header) and header.disk == known.disk]
     return max((known, *same), key=lambda header: len(header.nodes)) if same else None
 
 
-def _header_copy(data: bytes, cluster: str, keys: Sequence[bytes], own_keys: tuple[bytes, ...] = ()) -> Header | Fault:
+def _decode_header_copy(
+    block: bytes, cluster: str, keys: Sequence[bytes], own_keys: tuple[bytes, ...] = ()
+) -> Header | Fault:
     """Decode one copy of the header, or return why it cannot be used.
 
     `keys` are the cluster's keys. `own_keys` are the keys of the disk itself, if they are known.
     """
-    opened = _open(data, KIND_HEADER, None)
-    if isinstance(opened, Fault):
-        return opened
-    if len(opened.payload) != _HEADER.size:
-        return _malformed()
-    count, created, base_term, name, *nodes, sealed = _HEADER.unpack(opened.payload)
+    envelope = _decode_envelope(block, KIND_HEADER, None)
+    if isinstance(envelope, Fault):
+        return envelope
+    if len(envelope.payload) != _HEADER.size:
+        return _malformed_fault()
+    count, created, base_term, name, *nodes, encrypted_key = _HEADER.unpack(envelope.payload)
     owner = name.rstrip(b"\0").decode(errors="replace")
-    if opened.cluster != cluster_digest(cluster):
+    if envelope.cluster != cluster_digest(cluster):
         return Fault(what=say("disk.of-cluster", cluster=owner))
-    own_keys = (*own_keys, *(_masked(sealed, key, opened.disk) for key in keys))
-    own = next((key for key in own_keys if _is_signed(data, key)), None)
-    if own is None:
+    own_keys = (*own_keys, *(_mask_key(encrypted_key, key, envelope.disk) for key in keys))
+    disk_key = next((key for key in own_keys if _is_signed(block, key)), None)
+    if disk_key is None:
         return Fault(what=say("disk.other-key"))
     used = nodes[:count]
     ids = [node for node in used if node]
-    if not 1 <= count <= SLOTS_MAX or len(set(ids)) != len(ids) or opened.block_bytes not in BLOCK_SIZES:
-        return _malformed()
+    if not 1 <= count <= SLOTS_MAX or len(set(ids)) != len(ids) or envelope.block_bytes not in BLOCK_SIZES:
+        return _malformed_fault()
     return Header(
-        disk=opened.disk,
-        key=own,
-        block_bytes=opened.block_bytes,
+        disk=envelope.disk,
+        key=disk_key,
+        block_bytes=envelope.block_bytes,
         cluster=cluster,
         created=created,
         base_term=base_term,
@@ -326,20 +331,20 @@ def read_record(copies: Sequence[bytes], slot: int, node_id: int, header: Header
     """Return the newer valid copy of a slot. If neither is valid, return the first fault, preferring that of a copy
     that is not blank.
     """
-    found = [_record_copy(data, slot, node_id, header) for data in copies]
-    whole = [record for record in found if isinstance(record, Record)]
-    if whole:
-        return max(whole, key=lambda record: record.sequence)
-    faults = [fault for fault in found if isinstance(fault, Fault)]
+    results = [_decode_record_copy(data, slot, node_id, header) for data in copies]
+    valid = [record for record in results if isinstance(record, Record)]
+    if valid:
+        return max(valid, key=lambda record: record.sequence)
+    faults = [fault for fault in results if isinstance(fault, Fault)]
     return next((fault for fault in faults if not fault.blank), faults[0])
 
 
-def _record_copy(data: bytes, slot: int, node_id: int, header: Header) -> Record | Fault:
-    opened = _open_ours(data, KIND_RECORD, slot, header)
-    if isinstance(opened, Fault):
-        return opened
-    if len(opened.payload) != _RECORD.size:
-        return _malformed()
+def _decode_record_copy(data: bytes, slot: int, node_id: int, header: Header) -> Record | Fault:
+    envelope = _decode_authenticated(data, KIND_RECORD, slot, header)
+    if isinstance(envelope, Fault):
+        return envelope
+    if len(envelope.payload) != _RECORD.size:
+        return _malformed_fault()
     (
         owner,
         boot,
@@ -367,13 +372,13 @@ def _record_copy(data: bytes, slot: int, node_id: int, header: Header) -> Record
         value_epoch,
         value_lineage,
         end_ms,
-    ) = _RECORD.unpack(opened.payload)
+    ) = _RECORD.unpack(envelope.payload)
     if owner != node_id:
         return Fault(what=say("disk.slot-of-other", owner=owner, node=node_id))
     return Record(
         node_id=owner,
         boot=boot,
-        sequence=opened.sequence,
+        sequence=envelope.sequence,
         wall_ms=wall_ms,
         interval_ms=interval_ms,
         watchdog_ms=watchdog_ms,
@@ -401,58 +406,56 @@ def _record_copy(data: bytes, slot: int, node_id: int, header: Header) -> Record
 
 def read_letter(data: bytes, slot: int, header: Header) -> Letter | Fault | None:
     """Decode the poison pill in a slot's mailbox. Return None if the mailbox is empty."""
-    opened = _open_ours(data, KIND_LETTER, slot, header)
-    if isinstance(opened, Fault):
-        return None if opened.blank else opened
-    if len(opened.payload) != _LETTER.size:
-        return _malformed()
-    boot, number, off, by, wall_ms, cause = _LETTER.unpack(opened.payload)
+    envelope = _decode_authenticated(data, KIND_LETTER, slot, header)
+    if isinstance(envelope, Fault):
+        return None if envelope.blank else envelope
+    if len(envelope.payload) != _LETTER.size:
+        return _malformed_fault()
+    boot, number, off, by, wall_ms, cause = _LETTER.unpack(envelope.payload)
     text = cause.rstrip(b"\0").decode(errors="replace")
     return Letter(boot=boot, number=number, how="off" if off else "reboot", by=by, wall_ms=wall_ms, cause=text)
 
 
-def _open_ours(data: bytes, kind: int, place: int, header: Header) -> _Opened | Fault:
+def _decode_authenticated(data: bytes, kind: int, slot: int, header: Header) -> _Envelope | Fault:
     """Decode a block's envelope, and check that the block belongs to this cluster and this disk and has a valid MAC."""
-    opened = _open(data, kind, place)
-    if isinstance(opened, Fault):
-        return opened
-    if opened.cluster != cluster_digest(header.cluster):
+    envelope = _decode_envelope(data, kind, slot)
+    if isinstance(envelope, Fault):
+        return envelope
+    if envelope.cluster != cluster_digest(header.cluster):
         return Fault(what=say("disk.slot-of-cluster"))
-    if opened.disk != header.disk:
+    if envelope.disk != header.disk:
         return Fault(what=say("disk.slot-of-former"))
     if not _is_signed(data, header.key):
         return Fault(what=say("disk.slot-other-key"))
-    if opened.block_bytes != header.block_bytes:
-        return Fault(what=say("disk.other-blocks", block=opened.block_bytes, of_header=header.block_bytes))
-    return opened
+    if envelope.block_bytes != header.block_bytes:
+        return Fault(what=say("disk.other-blocks", block=envelope.block_bytes, of_header=header.block_bytes))
+    return envelope
 
 
-def _open(data: bytes, kind: int, place: int | None) -> _Opened | Fault:
+def _decode_envelope(data: bytes, kind: int, slot: int | None) -> _Envelope | Fault:
     """Decode a block's envelope, without checking its owner or its MAC."""
-    if len(data) < _CONTENT:
+    if len(data) < _CONTENT_BYTES:
         return Fault(what=say("disk.too-small"))
-    content = data[:_CONTENT]
+    content = data[:_CONTENT_BYTES]
     if not any(content):
         return Fault(what=say("disk.empty"), blank=True)
     if content[: len(MAGIC)] != MAGIC:
         return Fault(what=say("disk.no-block"))
     if zlib.crc32(content[:-4]) != _CRC.unpack(content[-4:])[0]:
         return Fault(what=say("disk.damaged"), damaged=True)
-    _, version, found_kind, found_place, block_bytes, length, _, sequence, disk, cluster = _ENVELOPE.unpack_from(
-        content
-    )
+    _, version, block_kind, block_slot, block_bytes, length, _, sequence, disk, cluster = _ENVELOPE.unpack_from(content)
     if version != VERSION:
         return Fault(what=say("disk.other-format", version=version, known=VERSION))
-    if found_kind != kind or (place is not None and found_place != place) or length > _MAC_AT - _ENVELOPE.size:
-        return _malformed()
+    if block_kind != kind or (slot is not None and block_slot != slot) or length > _MAC_OFFSET - _ENVELOPE.size:
+        return _malformed_fault()
     payload = content[_ENVELOPE.size : _ENVELOPE.size + length]
-    return _Opened(found_place, block_bytes, sequence, disk, cluster, payload)
+    return _Envelope(block_slot, block_bytes, sequence, disk, cluster, payload)
 
 
 def _is_signed(data: bytes, key: bytes) -> bool:
-    mac = hmac.digest(key, data[:_MAC_AT], "sha256")[:ID_BYTES]
-    return hmac.compare_digest(mac, data[_MAC_AT : _MAC_AT + ID_BYTES])
+    mac = hmac.digest(key, data[:_MAC_OFFSET], "sha256")[:ID_BYTES]
+    return hmac.compare_digest(mac, data[_MAC_OFFSET : _MAC_OFFSET + ID_BYTES])
 
 
-def _malformed() -> Fault:
+def _malformed_fault() -> Fault:
     return Fault(what=say("disk.malformed"))

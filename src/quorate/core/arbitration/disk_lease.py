@@ -35,7 +35,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
 
 _BACKOFF_NS = 15 * MILLISECOND  # Multiplied by the slot number, so that competing nodes do not collide forever.
-_SOON_NS = 50 * MILLISECOND  # A damaged block may be a write in progress, so it is read again after this time.
+_REREAD_NS = 50 * MILLISECOND  # A damaged block may be a write in progress, so it is read again after this time.
 PPM = 1_000_000
 
 
@@ -115,246 +115,270 @@ class Lease:
         """Restart the current step, because the last write may not have reached the disk."""
         self._stage = Stage.IDLE
 
-    def started(self, me: Record) -> Record:
+    def started(self, own_record: Record) -> Record:
         """Return the record to continue with after this node first read its slot. A ballot from a previous run is
         abandoned.
         """
         self._stage = Stage.IDLE
-        return msgspec.structs.replace(me, given_up=True)
+        return msgspec.structs.replace(own_record, given_up=True)
 
-    def step(self, look: Look) -> LeaseStep:
+    def step(self, scan: Look) -> LeaseStep:
         """Advance the protocol by one step, after a heartbeat that wrote this node's slot and read all slots."""
-        me = self._learn(look)
-        self._observe(me, look)
+        own_record = self._adopt_latest_term(scan)
+        self._observe_holder(own_record, scan)
         question = self._question
         if question is None:
-            return self._put_down(me)
-        problem = self._problem(look.slots)
+            return self._abandon_ballot(own_record)
+        problem = self._slot_problem(scan.slots)
         if question.operation is Operation.LOOK:
-            return LeaseStep(me=me, answer=self._looked(me, look, question))
+            return LeaseStep(me=own_record, answer=self._status_answer(own_record, scan, question))
         if problem:
-            return LeaseStep(me=me, waits=problem, look_at=look.done + _SOON_NS)
+            return LeaseStep(me=own_record, waits=problem, look_at=scan.done + _REREAD_NS)
         if question.operation is Operation.RELEASE:
-            return self._release(me, look, question)
-        if (question.lineage, question.epoch) < (me.holder.lineage, me.holder.epoch):
-            return self._answered(me, self._answer(me, question, Verdict.STALE, self._stale(me, question)))
-        return self._acquire(me, look, question)
+            return self._release(own_record, scan, question)
+        if (question.lineage, question.epoch) < (own_record.holder.lineage, own_record.holder.epoch):
+            return self._finish_request(
+                own_record, self._answer(own_record, question, Verdict.STALE, self._stale_reason(own_record, question))
+            )
+        return self._acquire(own_record, scan, question)
 
-    def _acquire(self, me: Record, look: Look, question: Question) -> LeaseStep:
+    def _acquire(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
         match self._stage:
-            case Stage.PREPARE if me.term > me.decided:
-                return self._prepared(me, look, question)
-            case Stage.ACCEPT if me.term > me.decided:
-                return self._accepted(me, look, question)
-            case Stage.CLAIM if self._is_mine(me) and look.me.decided == me.decided:
-                return self._claimed(me, look, question)
+            case Stage.PREPARE if own_record.term > own_record.decided:
+                return self._on_prepare_written(own_record, scan, question)
+            case Stage.ACCEPT if own_record.term > own_record.decided:
+                return self._on_accept_written(own_record, scan, question)
+            case Stage.CLAIM if self._is_holder(own_record) and scan.me.decided == own_record.decided:
+                return self._on_claim_written(own_record, scan, question)
         self._stage = Stage.IDLE
-        if look.done < self._pause_until:
-            return LeaseStep(me=me, waits=say("disk.another-stands"), look_at=self._pause_until)
-        if self._is_mine(me):
-            return self._claim(me, question)
+        if scan.done < self._pause_until:
+            return LeaseStep(me=own_record, waits=say("disk.another-stands"), look_at=self._pause_until)
+        if self._is_holder(own_record):
+            return self._claim(own_record, question)
         if question.operation is Operation.RENEW:
-            free, why = self._available(me, look, question)
-            verdict = Verdict.FREE if free else Verdict.HELD
-            return self._answered(me, self._answer(me, question, verdict, why))
-        free, why = self._available(me, look, question)
-        if not free:
-            return self._answered(me, self._answer(me, question, Verdict.HELD, why))
-        return self._stand(me, look, own=False)
+            is_free, reason = self._availability(own_record, scan, question)
+            verdict = Verdict.FREE if is_free else Verdict.HELD
+            return self._finish_request(own_record, self._answer(own_record, question, verdict, reason))
+        is_free, reason = self._availability(own_record, scan, question)
+        if not is_free:
+            return self._finish_request(own_record, self._answer(own_record, question, Verdict.HELD, reason))
+        return self._start_ballot(own_record, scan, is_holder=False)
 
-    def _claim(self, me: Record, question: Question) -> LeaseStep:
+    def _claim(self, own_record: Record, question: Question) -> LeaseStep:
         self._stage = Stage.CLAIM
-        holder = msgspec.structs.replace(me.holder, epoch=question.epoch, lineage=question.lineage)
+        holder = msgspec.structs.replace(own_record.holder, epoch=question.epoch, lineage=question.lineage)
         claim = msgspec.structs.replace(
-            me, renewal=me.renewal + 1, lease_ms=question.lease_ms, margin_ms=0, holder=holder
+            own_record, renewal=own_record.renewal + 1, lease_ms=question.lease_ms, margin_ms=0, holder=holder
         )
         return LeaseStep(me=claim, again=True)
 
-    def _claimed(self, me: Record, look: Look, question: Question) -> LeaseStep:
+    def _on_claim_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
         """Grant the request unless a node has begun the next term. The claim is on disk, and no newer term is decided."""
         self._stage = Stage.IDLE
-        for slot, record in enumerate(self._records(look)):
-            if record.term == me.decided + 1 and (not record.given_up or record.accepted):
+        for slot, record in enumerate(self._records(scan)):
+            if record.term == own_record.decided + 1 and (not record.given_up or record.accepted):
                 if slot != self._slot and not record.given_up and not record.accepted and self._tries == 0:
                     self._tries = 1  # If that node is alive, it will see the claim and abandon its ballot.
                     return LeaseStep(
-                        me=me, waits=say("disk.asks", node=self._names[slot]), look_at=look.done + _SOON_NS
+                        me=own_record, waits=say("disk.asks", node=self._names[slot]), look_at=scan.done + _REREAD_NS
                     )
-                return self._stand(me, look, own=True)
-        detail = say("disk.claim", term=me.decided, claim=me.renewal)
-        return self._answered(me, self._answer(me, question, Verdict.GRANTED, detail, token=me.decided))
-
-    def _stand(self, me: Record, look: Look, *, own: bool) -> LeaseStep:
-        """Start a ballot for the term after the last decided one."""
-        term = me.decided + 1
-        tried = max((record.tried for record in self._records(look) if record.term == term), default=0)
-        tried = max(tried, me.tried if me.term == term else 0)
-        ballot = msgspec.structs.replace(
-            me, term=term, tried=(tried // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False
+                return self._start_ballot(own_record, scan, is_holder=True)
+        detail = say("disk.claim", term=own_record.decided, claim=own_record.renewal)
+        return self._finish_request(
+            own_record, self._answer(own_record, question, Verdict.GRANTED, detail, token=own_record.decided)
         )
-        if me.term != term:
+
+    def _start_ballot(self, own_record: Record, scan: Look, *, is_holder: bool) -> LeaseStep:
+        """Start a ballot for the term after the last decided one."""
+        term = own_record.decided + 1
+        tried = max((record.tried for record in self._records(scan) if record.term == term), default=0)
+        tried = max(tried, own_record.tried if own_record.term == term else 0)
+        ballot = msgspec.structs.replace(
+            own_record, term=term, tried=(tried // SLOTS_MAX + 1) * SLOTS_MAX + self._slot, given_up=False
+        )
+        if own_record.term != term:
             ballot = msgspec.structs.replace(ballot, accepted=0, value=Value())
         self._stage = Stage.PREPARE
-        self._own_ballot = own
+        self._own_ballot = is_holder
         return LeaseStep(me=ballot, again=True)
 
-    def _prepared(self, me: Record, look: Look, question: Question) -> LeaseStep:
-        if self._outbid(me, look):
-            return self._give_way(me, look)
+    def _on_prepare_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+        if self._is_outbid(own_record, scan):
+            return self._back_off(own_record, scan)
         if not self._own_ballot:
-            free, why = self._available(me, look, question)
-            if not free:
+            is_free, reason = self._availability(own_record, scan, question)
+            if not is_free:
                 self._stage = Stage.IDLE
-                given_up = msgspec.structs.replace(me, given_up=True)
-                return LeaseStep(me=given_up, again=True, answer=self._answer(me, question, Verdict.HELD, why))
+                given_up = msgspec.structs.replace(own_record, given_up=True)
+                return LeaseStep(
+                    me=given_up, again=True, answer=self._answer(own_record, question, Verdict.HELD, reason)
+                )
         best = max(
-            (record for record in self._records(look) if record.term == me.term and record.accepted),
+            (record for record in self._records(scan) if record.term == own_record.term and record.accepted),
             key=lambda record: record.accepted,
             default=None,
         )
-        mine = Value(slot=self._slot, boot=self._boot, epoch=question.epoch, lineage=question.lineage)
+        own_value = Value(slot=self._slot, boot=self._boot, epoch=question.epoch, lineage=question.lineage)
         self._stage = Stage.ACCEPT
         return LeaseStep(
-            me=msgspec.structs.replace(me, accepted=me.tried, value=mine if best is None else best.value), again=True
+            me=msgspec.structs.replace(
+                own_record, accepted=own_record.tried, value=own_value if best is None else best.value
+            ),
+            again=True,
         )
 
-    def _accepted(self, me: Record, look: Look, question: Question) -> LeaseStep:
-        if self._outbid(me, look):
-            return self._give_way(me, look)
-        decided = msgspec.structs.replace(me, decided=me.term, holder=me.value, given_up=True)
-        if not self._is_mine(decided):
+    def _on_accept_written(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+        if self._is_outbid(own_record, scan):
+            return self._back_off(own_record, scan)
+        decided = msgspec.structs.replace(own_record, decided=own_record.term, holder=own_record.value, given_up=True)
+        if not self._is_holder(decided):
             self._stage = Stage.IDLE
             holder = self._name(decided.holder.slot)
             detail = say("disk.stood-before", node=holder, term=decided.decided)
             return LeaseStep(me=decided, again=True, answer=self._answer(decided, question, Verdict.HELD, detail))
         return self._claim(decided, question)
 
-    def _release(self, me: Record, look: Look, question: Question) -> LeaseStep:
-        if self._is_mine(me):
+    def _release(self, own_record: Record, scan: Look, question: Question) -> LeaseStep:
+        if self._is_holder(own_record):
             self._stage = Stage.RELEASE
-            return LeaseStep(me=msgspec.structs.replace(me, released=me.decided), again=True)
-        free, why = self._available(me, look, question)
-        verdict = Verdict.FREE if free else Verdict.HELD
-        return self._answered(me, self._answer(me, question, verdict, why))
+            return LeaseStep(me=msgspec.structs.replace(own_record, released=own_record.decided), again=True)
+        is_free, reason = self._availability(own_record, scan, question)
+        verdict = Verdict.FREE if is_free else Verdict.HELD
+        return self._finish_request(own_record, self._answer(own_record, question, verdict, reason))
 
-    def _put_down(self, me: Record) -> LeaseStep:
+    def _abandon_ballot(self, own_record: Record) -> LeaseStep:
         """Abandon any ballot in progress when no request is open, so that it does not block other nodes."""
         self._stage = Stage.IDLE
-        if me.given_up:
-            return LeaseStep(me=me)
-        return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True)
+        if own_record.given_up:
+            return LeaseStep(me=own_record)
+        return LeaseStep(me=msgspec.structs.replace(own_record, given_up=True), again=True)
 
-    def _records(self, look: Look) -> list[Record]:
+    def _records(self, scan: Look) -> list[Record]:
         """Return all slots, with this node's own as it was written. The caller has made sure that none is damaged."""
-        found = [record for record in look.slots if isinstance(record, Record)]
-        assert len(found) == len(look.slots)
-        found[self._slot] = look.me
-        return found
+        records = [record for record in scan.slots if isinstance(record, Record)]
+        assert len(records) == len(scan.slots)
+        records[self._slot] = scan.me
+        return records
 
-    def _learn(self, look: Look) -> Record:
+    def _adopt_latest_term(self, scan: Look) -> Record:
         """Return this node's record, updated with the newest decided term in any slot."""
-        me = look.me
-        if me.decided < self._base_term:
-            me = msgspec.structs.replace(me, decided=self._base_term, holder=Value())
-        for record in look.slots:
-            if isinstance(record, Record) and record.decided >= me.decided and _age(record) > _age(me):
-                me = msgspec.structs.replace(me, decided=record.decided, holder=record.holder)
-        return me
+        own_record = scan.me
+        if own_record.decided < self._base_term:
+            own_record = msgspec.structs.replace(own_record, decided=self._base_term, holder=Value())
+        for record in scan.slots:
+            if (
+                isinstance(record, Record)
+                and record.decided >= own_record.decided
+                and _term_order(record) > _term_order(own_record)
+            ):
+                own_record = msgspec.structs.replace(own_record, decided=record.decided, holder=record.holder)
+        return own_record
 
-    def _observe(self, me: Record, look: Look) -> None:
+    def _observe_holder(self, own_record: Record, scan: Look) -> None:
         """Track since when the holder has made no new claim, measured from the end of a read."""
-        holder = look.slots[me.holder.slot] if me.holder.slot < len(look.slots) else None
+        holder = scan.slots[own_record.holder.slot] if own_record.holder.slot < len(scan.slots) else None
         if isinstance(holder, Fault):
             return
-        seen = (me.decided, holder.renewal if holder is not None else 0)
+        seen = (own_record.decided, holder.renewal if holder is not None else 0)
         if seen != self._seen:
-            self._seen, self._seen_at = seen, look.done
+            self._seen, self._seen_at = seen, scan.done
 
-    def _available(self, me: Record, look: Look, question: Question) -> tuple[bool, Sentence]:
+    def _availability(self, own_record: Record, scan: Look, question: Question) -> tuple[bool, Sentence]:
         """Return whether a ballot for the next term may begin, and the reason."""
-        slot = me.holder.slot
+        slot = own_record.holder.slot
         name = self._name(slot)
         if slot == NO_SLOT:
             return True, say("disk.nobody-holds")
-        if slot >= len(look.slots):
-            return False, say("disk.held-without-slot", node=name, term=me.decided)
-        holder = look.slots[slot]
+        if slot >= len(scan.slots):
+            return False, say("disk.held-without-slot", node=name, term=own_record.decided)
+        holder = scan.slots[slot]
         if isinstance(holder, Fault):
-            return False, say("disk.held-with-fault", node=name, term=me.decided, fault=holder.what)
-        if holder.released >= me.decided:
+            return False, say("disk.held-with-fault", node=name, term=own_record.decided, fault=holder.what)
+        if holder.released >= own_record.decided:
             return True, say("disk.given-back", node=name)
-        if holder.boot != me.holder.boot:
+        if holder.boot != own_record.holder.boot:
             return True, say("disk.held-by-former-boot", node=name)
         lease_ms = max(holder.lease_ms, question.lease_ms)
-        wait = stretched_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
-        silent = look.issued - self._seen_at
-        if silent >= wait:
-            return True, say("disk.lapsed", node=name, silent_ms=silent // MILLISECOND)
-        rest = (wait - silent) // MILLISECOND + 1
-        return False, say("disk.held-until", node=name, term=me.decided, rest_ms=rest)
+        wait_ns = stretched_ms(lease_ms + holder.margin_ms, self._drift_ppm) * MILLISECOND
+        silent_ns = scan.issued - self._seen_at
+        if silent_ns >= wait_ns:
+            return True, say("disk.lapsed", node=name, silent_ms=silent_ns // MILLISECOND)
+        remaining_ms = (wait_ns - silent_ns) // MILLISECOND + 1
+        return False, say("disk.held-until", node=name, term=own_record.decided, rest_ms=remaining_ms)
 
-    def _outbid(self, me: Record, look: Look) -> bool:
+    def _is_outbid(self, own_record: Record, scan: Look) -> bool:
         """Return whether another node has a higher ballot for the same term that it has continued or may still
         continue.
         """
         return any(
-            record.accepted > me.tried
-            or (record.tried > me.tried and not (record.given_up and record.accepted < record.tried))
-            for record in self._records(look)
-            if record.term == me.term
+            record.accepted > own_record.tried
+            or (record.tried > own_record.tried and not (record.given_up and record.accepted < record.tried))
+            for record in self._records(scan)
+            if record.term == own_record.term
         )
 
-    def _give_way(self, me: Record, look: Look) -> LeaseStep:
+    def _back_off(self, own_record: Record, scan: Look) -> LeaseStep:
         self._stage = Stage.IDLE
         self._tries += 1
-        self._pause_until = look.done + self._slot * self._tries * _BACKOFF_NS
-        return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True, waits=say("disk.another-stands"))
+        self._pause_until = scan.done + self._slot * self._tries * _BACKOFF_NS
+        return LeaseStep(
+            me=msgspec.structs.replace(own_record, given_up=True), again=True, waits=say("disk.another-stands")
+        )
 
-    def _is_mine(self, me: Record) -> bool:
-        return me.holder.slot == self._slot and me.holder.boot == self._boot and me.released < me.decided
+    def _is_holder(self, own_record: Record) -> bool:
+        return (
+            own_record.holder.slot == self._slot
+            and own_record.holder.boot == self._boot
+            and own_record.released < own_record.decided
+        )
 
-    def _problem(self, slots: Sequence[Record | Fault]) -> Said:
+    def _slot_problem(self, slots: Sequence[Record | Fault]) -> Said:
         for slot, record in enumerate(slots):
             if isinstance(record, Fault) and slot != self._slot:
                 return say("disk.slot", node=self._name(slot), fault=record.what)
         return ""
 
-    def _looked(self, me: Record, look: Look, question: Question) -> ArbiterAnswer:
+    def _status_answer(self, own_record: Record, scan: Look, question: Question) -> ArbiterAnswer:
         """Return the answer to a `LOOK` request, which only asks who holds the lease."""
-        problem = self._problem(look.slots)
-        if self._is_mine(me):
+        problem = self._slot_problem(scan.slots)
+        if self._is_holder(own_record):
             return self._answer(
-                me, question, Verdict.HELD, say("disk.held", node=self._name(self._slot), term=me.decided)
+                own_record,
+                question,
+                Verdict.HELD,
+                say("disk.held", node=self._name(self._slot), term=own_record.decided),
             )
-        free, why = self._available(me, look, question)
-        detail = say("flaws.together", sentences=(why, problem)) if problem else why
-        return self._answer(me, question, Verdict.FREE if free else Verdict.HELD, detail)
+        is_free, reason = self._availability(own_record, scan, question)
+        detail = say("flaws.together", sentences=(reason, problem)) if problem else reason
+        return self._answer(own_record, question, Verdict.FREE if is_free else Verdict.HELD, detail)
 
-    def _answered(self, me: Record, answer: ArbiterAnswer) -> LeaseStep:
+    def _finish_request(self, own_record: Record, answer: ArbiterAnswer) -> LeaseStep:
         """Return a step that delivers the answer and abandons any ballot that was started for it."""
         self._stage = Stage.IDLE
-        if me.given_up:
-            return LeaseStep(me=me, answer=answer)
-        return LeaseStep(me=msgspec.structs.replace(me, given_up=True), again=True, answer=answer)
+        if own_record.given_up:
+            return LeaseStep(me=own_record, answer=answer)
+        return LeaseStep(me=msgspec.structs.replace(own_record, given_up=True), again=True, answer=answer)
 
-    def _answer(self, me: Record, question: Question, verdict: Verdict, detail: Said, token: int = 0) -> ArbiterAnswer:
+    def _answer(
+        self, own_record: Record, question: Question, verdict: Verdict, detail: Said, token: int = 0
+    ) -> ArbiterAnswer:
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
             verdict=verdict,
             token=token,
-            holder=self._name(me.holder.slot) if me.holder.slot != NO_SLOT else "",
-            epoch=me.holder.epoch,
-            lineage=me.holder.lineage,
+            holder=self._name(own_record.holder.slot) if own_record.holder.slot != NO_SLOT else "",
+            epoch=own_record.holder.epoch,
+            lineage=own_record.holder.lineage,
             detail=in_words(detail),
         )
 
-    def _stale(self, me: Record, question: Question) -> Sentence:
+    def _stale_reason(self, own_record: Record, question: Question) -> Sentence:
         return say(
             "disk.stale",
-            node=self._name(me.holder.slot),
-            epoch=me.holder.epoch,
-            lineage=me.holder.lineage,
+            node=self._name(own_record.holder.slot),
+            epoch=own_record.holder.epoch,
+            lineage=own_record.holder.lineage,
             asked_epoch=question.epoch,
             asked_lineage=question.lineage,
         )
@@ -363,5 +387,5 @@ class Lease:
         return self._names[slot] if slot < len(self._names) else f"slot {slot}"
 
 
-def _age(record: Record) -> tuple[int, int, int]:
+def _term_order(record: Record) -> tuple[int, int, int]:
     return record.decided, record.holder.lineage, record.holder.epoch

@@ -35,7 +35,7 @@ VIEW_MS = 3_000
 WATCHDOG_MS_MIN = 2_000
 QUIET_MS = 2_000  # A slot counts as silent only after it is unchanged for this long.
 QUIET_BEATS = 4  # It must also be unchanged for this many of its node's heartbeat intervals.
-REACH_MS = 2_000  # The time that the fence agent itself needs to start, read and write.
+AGENT_OVERHEAD_MS = 2_000  # The time that the fence agent itself needs to start, read and write.
 MARGIN_MS = 1_000
 
 
@@ -55,13 +55,13 @@ class Times(msgspec.Struct, frozen=True, kw_only=True):
     letter_ms: int = 0  # How long that device waits for a poison pill to be acknowledged; 0 means automatic.
 
 
-def times_of(chosen: Settings, arbiter: Arbiter) -> Times:
+def times_of(settings: Settings, arbiter: Arbiter) -> Times:
     """Return the timeouts of a quorum disk and the watchdog as configured in quorate.toml."""
     beat_ms = int(arbiter.options.get("beat_ms") or INTERVAL_MS)
     return Times(
-        token_ms=chosen.token_ms,
-        watchdog_ms=chosen.watchdog.timeout_ms if chosen.watchdog.device else 0,
-        manager_stall_ms=chosen.manager_stall_ms,
+        token_ms=settings.token_ms,
+        watchdog_ms=settings.watchdog.timeout_ms if settings.watchdog.device else 0,
+        manager_stall_ms=settings.manager_stall_ms,
         interval_ms=beat_ms,
         watch_ms=max(WATCH_MS, 6 * beat_ms),
         lease_ms=arbiter.lease_ms,
@@ -82,8 +82,8 @@ def death_ms(times: Times) -> int:
     """
     if not times.watchdog_ms:
         return 0
-    unwatched = max(times.watch_ms, times.token_ms + VIEW_MS + STALE_MS)
-    return unwatched + STALE_MS + STAMP_MS + feed_ms(times.watchdog_ms) + times.watchdog_ms
+    unmonitored_ms = max(times.watch_ms, times.token_ms + VIEW_MS + STALE_MS)
+    return unmonitored_ms + STALE_MS + STAMP_MS + feed_ms(times.watchdog_ms) + times.watchdog_ms
 
 
 def quiet_ms(interval_ms: int) -> int:
@@ -91,9 +91,9 @@ def quiet_ms(interval_ms: int) -> int:
     return max(QUIET_MS, QUIET_BEATS * interval_ms)
 
 
-def letter_wait_ms(death: int, drift_ppm: int) -> int:
+def pill_wait_ms(target_death_ms: int, drift_ppm: int) -> int:
     """Return how long the sender of a poison pill waits, by its own clock, before a silent target counts as off."""
-    return stretched_ms(death, drift_ppm) + MARGIN_MS
+    return stretched_ms(target_death_ms, drift_ppm) + MARGIN_MS
 
 
 def node_end_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
@@ -104,7 +104,7 @@ def node_end_ms(manager_stall_ms: int, watchdog_ms: int) -> int:
     return manager_stall_ms + STAMP_MS + feed_ms(watchdog_ms) + watchdog_ms if watchdog_ms else 0
 
 
-class Misfit(msgspec.Struct, frozen=True, kw_only=True):
+class TimingProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A combination of timeouts that is invalid or unwise."""
 
     what: Sentence  # The problem.
@@ -112,45 +112,51 @@ class Misfit(msgspec.Struct, frozen=True, kw_only=True):
     said: Sentence  # The full message, made of `what` and `remedy`.
 
 
-def _misfit(what: Sentence, remedy: Sentence, whole: str = "flaws.and-remedy") -> Misfit:
-    return Misfit(what=what, remedy=remedy, said=say(whole, problem=what, remedy=remedy))
+def _timing_problem(problem: Sentence, remedy: Sentence, template: str = "flaws.and-remedy") -> TimingProblem:
+    return TimingProblem(what=problem, remedy=remedy, said=say(template, problem=problem, remedy=remedy))
 
 
-def problems(times: Times) -> tuple[Misfit, ...]:
+def problems(times: Times) -> tuple[TimingProblem, ...]:
     """Return the problems with these timeouts, the worst first."""
-    found: list[Misfit] = []
+    results: list[TimingProblem] = []
     if times.fence_ms and not times.watchdog_ms:
-        found.append(_misfit(say("disk.no-watchdog"), say("disk.set-watchdog")))
+        results.append(_timing_problem(say("disk.no-watchdog"), say("disk.set-watchdog")))
     if 0 < times.watchdog_ms < WATCHDOG_MS_MIN:
-        found.append(
-            _misfit(
+        results.append(
+            _timing_problem(
                 say("disk.watchdog-hasty", watchdog_ms=times.watchdog_ms),
                 say("disk.give-more", least_ms=WATCHDOG_MS_MIN),
             )
         )
-    wait = letter_wait_ms(death_ms(times), times.drift_ppm) if times.watchdog_ms else 0
-    longest = wait + quiet_ms(times.interval_ms) + REACH_MS
-    if times.fence_ms and longest > times.fence_ms:
-        what = say("disk.fencing-long", longest_ms=longest, given_ms=times.fence_ms)
-        found.append(_misfit(what, say("disk.raise-timeouts"), "flaws.so"))
-    if times.letter_ms and times.letter_ms < wait:
-        found.append(
-            _misfit(say("disk.letter-short", letter_ms=times.letter_ms, wait_ms=wait), say("disk.raise-or-leave-out"))
+    wait_ms = pill_wait_ms(death_ms(times), times.drift_ppm) if times.watchdog_ms else 0
+    longest_ms = wait_ms + quiet_ms(times.interval_ms) + AGENT_OVERHEAD_MS
+    if times.fence_ms and longest_ms > times.fence_ms:
+        problem = say("disk.fencing-long", longest_ms=longest_ms, given_ms=times.fence_ms)
+        results.append(_timing_problem(problem, say("disk.raise-timeouts"), "flaws.so"))
+    if times.letter_ms and times.letter_ms < wait_ms:
+        results.append(
+            _timing_problem(
+                say("disk.letter-short", letter_ms=times.letter_ms, wait_ms=wait_ms), say("disk.raise-or-leave-out")
+            )
         )
     if times.watch_ms < 3 * times.interval_ms:
-        what = say("disk.read-seldom", interval_ms=times.interval_ms, watch_ms=times.watch_ms)
-        found.append(_misfit(what, say("disk.read-often", most_ms=times.watch_ms // 3)))
+        problem = say("disk.read-seldom", interval_ms=times.interval_ms, watch_ms=times.watch_ms)
+        results.append(_timing_problem(problem, say("disk.read-often", most_ms=times.watch_ms // 3)))
     if times.lease_ms < 2 * times.ask_ms + 2 * times.timeout_ms:
-        what = say("disk.lease-short", lease_ms=times.lease_ms, ask_ms=times.ask_ms, timeout_ms=times.timeout_ms)
-        found.append(
-            _misfit(what, say("disk.longer-lease", least_ms=2 * times.ask_ms + 2 * times.timeout_ms), "flaws.so")
+        problem = say("disk.lease-short", lease_ms=times.lease_ms, ask_ms=times.ask_ms, timeout_ms=times.timeout_ms)
+        results.append(
+            _timing_problem(
+                problem, say("disk.longer-lease", least_ms=2 * times.ask_ms + 2 * times.timeout_ms), "flaws.so"
+            )
         )
     if times.timeout_ms < 8 * 50:
-        found.append(_misfit(say("disk.timeout-short", timeout_ms=times.timeout_ms), say("disk.longer-timeout")))
+        results.append(
+            _timing_problem(say("disk.timeout-short", timeout_ms=times.timeout_ms), say("disk.longer-timeout"))
+        )
     if times.manager_stall_ms and times.watchdog_ms and times.watchdog_ms > 6 * times.manager_stall_ms:
-        what = say("disk.watchdog-slow", watchdog_ms=times.watchdog_ms, stall_ms=times.manager_stall_ms)
-        found.append(_misfit(what, say("disk.shorten-watchdog")))
-    return tuple(found)
+        problem = say("disk.watchdog-slow", watchdog_ms=times.watchdog_ms, stall_ms=times.manager_stall_ms)
+        results.append(_timing_problem(problem, say("disk.shorten-watchdog")))
+    return tuple(results)
 
 
 # Eviction is fencing by poison pill. The sender concludes that the target is off from one of these observations:
@@ -163,7 +169,7 @@ def problems(times: Times) -> tuple[Misfit, ...]:
 #   mailbox all that time. Silence proves nothing about a node whose watchdog is not armed.
 # Anything else is inconclusive, and the fencing eventually fails.
 
-UNGUARDED_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.
+NO_WATCHDOG_WAIT_MS = 10_000  # How long to wait for an acknowledgement when silence proves nothing.
 
 
 class EvictionResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -193,28 +199,28 @@ class Eviction:
         self,
         name: str,
         record: Record,
-        letter: Letter,
+        pill: Letter,
         now: int,
         *,
         drift_ppm: int,
-        letter_ms: int = 0,
+        pill_timeout_ms: int = 0,
         is_named: bool = False,
     ) -> None:
         self._name = name
-        self._letter = letter
-        self._is_certain = is_named
-        self._last = record
-        self._moved_at = now
-        self._answered = False
-        self._in_box_since: int | None = None
+        self._pill = pill
+        self._is_boot_confirmed = is_named
+        self._last_record = record
+        self._changed_at = now
+        self._is_acknowledged = False
+        self._in_mailbox_since: int | None = None
         self._drift_ppm = drift_ppm
-        self._letter_ms = letter_ms
-        self._death_ms = record.death_ms if record.boot == letter.boot else 0
-        self._began = now
+        self._pill_timeout_ms = pill_timeout_ms
+        self._death_ms = record.death_ms if record.boot == pill.boot else 0
+        self._began_at = now
         self.rewrite = True
 
     @staticmethod
-    def refused(name: str, record: Record | Fault) -> Sentence | None:
+    def refusal_reason(name: str, record: Record | Fault) -> Sentence | None:
         """Return why no poison pill can be sent to this slot, or None if one can."""
         if isinstance(record, Fault):
             return say("disk.slot", node=name, fault=record.what)
@@ -227,87 +233,89 @@ class Eviction:
         """How long the pill must be in the mailbox before a silent target counts as off; 0 if silence proves nothing."""
         if not self._death_ms:
             return 0
-        return max(self._letter_ms, letter_wait_ms(self._death_ms, self._drift_ppm))
+        return max(self._pill_timeout_ms, pill_wait_ms(self._death_ms, self._drift_ppm))
 
-    def look(self, record: Record | Fault, box: Letter | Fault | None, began: int, done: int) -> EvictionResult | None:
+    def check(
+        self, record: Record | Fault, mailbox: Letter | Fault | None, read_began: int, read_done: int
+    ) -> EvictionResult | None:
         """Evaluate one read of the target's slot and mailbox. Return None while there is no conclusion.
 
         A change that is seen for the first time may be as recent as `read_done`. A value that is seen again is only
         known to have lasted until `read_began`.
         """
-        self._look_at_box(box, done)
+        self._check_mailbox(mailbox, read_done)
         if isinstance(record, Fault):
             return EvictionResult(off=False, said=say("disk.slot", node=self._name, fault=record.what))
-        if (record.boot, record.sequence) != (self._last.boot, self._last.sequence):
-            if record.boot != self._letter.boot:
-                return self._another_boot()
-            self._is_certain = True
-            self._moved_at = done
+        if (record.boot, record.sequence) != (self._last_record.boot, self._last_record.sequence):
+            if record.boot != self._pill.boot:
+                return self._result_for_other_boot()
+            self._is_boot_confirmed = True
+            self._changed_at = read_done
             if record.death_ms > self._death_ms:
                 self._death_ms = record.death_ms
-                self._in_box_since = self._in_box_since and done
-        self._last = record
-        if not self._answered and record.ending and record.answered == self._answers(box):
-            self._answered, self._began = True, done
-        quiet_ms = (began - self._moved_at) // MILLISECOND
-        if self._is_ending and quiet_ms >= self._still_ms + self._last.end_ms:
+                self._in_mailbox_since = self._in_mailbox_since and read_done
+        self._last_record = record
+        if not self._is_acknowledged and record.ending and record.answered == self._pill_number(mailbox):
+            self._is_acknowledged, self._began_at = True, read_done
+        quiet_ms = (read_began - self._changed_at) // MILLISECOND
+        if self._is_self_fencing and quiet_ms >= self._required_quiet_ms + self._last_record.end_ms:
             return EvictionResult(off=True, said=say("disk.answered", node=self._name))
-        return self._silence(quiet_ms, began)
+        return self._check_silence(quiet_ms, read_began)
 
     @property
-    def _is_ending(self) -> bool:
-        return self._answered and not self._last.end_failed
+    def _is_self_fencing(self) -> bool:
+        return self._is_acknowledged and not self._last_record.end_failed
 
     @property
-    def _still_ms(self) -> int:
-        return quiet_ms(self._last.interval_ms)
+    def _required_quiet_ms(self) -> int:
+        return quiet_ms(self._last_record.interval_ms)
 
-    def _another_boot(self) -> EvictionResult:
-        if self._is_certain:
+    def _result_for_other_boot(self) -> EvictionResult:
+        if self._is_boot_confirmed:
             return EvictionResult(off=True, said=say("disk.boot-over", node=self._name))
         return EvictionResult(off=False, said=say("disk.another-boot", node=self._name))
 
-    def _silence(self, quiet_ms: int, now: int) -> EvictionResult | None:
+    def _check_silence(self, quiet_ms: int, now: int) -> EvictionResult | None:
         if not self.wait_ms:
-            return self._unguarded(quiet_ms, now)
-        since = self._began if self._in_box_since is None else self._in_box_since
+            return self._check_without_watchdog(quiet_ms, now)
+        since = self._began_at if self._in_mailbox_since is None else self._in_mailbox_since
         if (now - since) // MILLISECOND < self.wait_ms:
             return None
-        if self._in_box_since is None:
+        if self._in_mailbox_since is None:
             return EvictionResult(off=False, said=say("disk.letter-gone", node=self._name))
-        if quiet_ms >= self._still_ms:
+        if quiet_ms >= self._required_quiet_ms:
             return EvictionResult(off=True, said=say("disk.silent-long", node=self._name, wait_ms=self.wait_ms))
-        if (self._moved_at - since) // MILLISECOND < self.wait_ms:
+        if (self._changed_at - since) // MILLISECOND < self.wait_ms:
             return None  # The target may have stopped only just now.
         return EvictionResult(off=False, said=say("disk.disobeys", node=self._name))
 
-    def _unguarded(self, quiet_ms: int, now: int) -> EvictionResult | None:
+    def _check_without_watchdog(self, quiet_ms: int, now: int) -> EvictionResult | None:
         """Fail after `NO_WATCHDOG_WAIT_MS` without an acknowledgement. After an acknowledgement, the target gets that
         long again to fall silent.
         """
-        latest = self._moved_at if self._is_ending else now
-        if (latest - self._began) // MILLISECOND < UNGUARDED_MS:
+        latest = self._changed_at if self._is_self_fencing else now
+        if (latest - self._began_at) // MILLISECOND < NO_WATCHDOG_WAIT_MS:
             return None
-        if quiet_ms < self._still_ms:
+        if quiet_ms < self._required_quiet_ms:
             code = "disk.writes-on"
-        elif self._last.boot != self._letter.boot:
+        elif self._last_record.boot != self._pill.boot:
             code = "disk.not-answered-anew"
         else:
             code = "disk.not-answered"
         return EvictionResult(off=False, said=say(code, node=self._name))
 
-    def _answers(self, box: Letter | Fault | None) -> int:
+    def _pill_number(self, mailbox: Letter | Fault | None) -> int:
         """Return the number of the poison pill that the target must acknowledge."""
-        return box.number if isinstance(box, Letter) and box.boot == self._letter.boot else self._letter.number
+        return mailbox.number if isinstance(mailbox, Letter) and mailbox.boot == self._pill.boot else self._pill.number
 
-    def _look_at_box(self, box: Letter | Fault | None, now: int) -> None:
+    def _check_mailbox(self, mailbox: Letter | Fault | None, now: int) -> None:
         """Track whether a poison pill for the targeted boot is in the mailbox. Another sender's pill is as good as
         ours.
         """
-        if isinstance(box, Letter) and box.boot == self._letter.boot:
+        if isinstance(mailbox, Letter) and mailbox.boot == self._pill.boot:
             self.rewrite = False
-            if self._in_box_since is None:
-                self._in_box_since = now
+            if self._in_mailbox_since is None:
+                self._in_mailbox_since = now
         else:
             self.rewrite = True
-            self._in_box_since = None
+            self._in_mailbox_since = None

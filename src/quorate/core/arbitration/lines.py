@@ -18,7 +18,7 @@ from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Nature, Quest
 POSITIVE = (Verdict.GRANTED, Verdict.CLEAR)
 
 
-class ArbiterWord(msgspec.Struct, frozen=True, kw_only=True):
+class LoggedVerdict(msgspec.Struct, frozen=True, kw_only=True):
     """An arbiter's verdict as it was delivered through the replicated log."""
 
     verdict: Verdict
@@ -28,7 +28,7 @@ class ArbiterWord(msgspec.Struct, frozen=True, kw_only=True):
     detail: str = ""
     lineage: int = 0  # The lineage that the arbiter recorded with a grant.
 
-    def counts(self, now: int) -> bool:
+    def is_in_force(self, now: int) -> bool:
         """Return whether the verdict is positive and has not expired."""
         return self.verdict in POSITIVE and now < self.until
 
@@ -41,14 +41,14 @@ class PendingQuestion(msgspec.Struct):
     deadline: int
 
 
-class ArbiterLine(msgspec.Struct):
+class ArbiterState(msgspec.Struct):
     """This node's state for one arbiter."""
 
     arbiter: Arbiter
     # This view's logged verdicts, by holder. For a voting arbiter, only the last one.
-    words: dict[str, ArbiterWord] = msgspec.field(default_factory=dict)
+    words: dict[str, LoggedVerdict] = msgspec.field(default_factory=dict)
     # The verdict in effect for the partition: the one in `words` that expires last.
-    heard: ArbiterWord | None = None
+    heard: LoggedVerdict | None = None
     next_at: int = 0  # When the next request is due.
     open: PendingQuestion | None = None  # The request in flight.
     token: int = 0  # The fencing token of this node's grant.
@@ -70,30 +70,35 @@ class ArbiterLine(msgspec.Struct):
     counted_token: int = 0
 
     @property
-    def votes(self) -> bool:
+    def is_voter(self) -> bool:
         return self.arbiter.nature is Nature.VOTE
 
 
-def lines_of(arbiters: Collection[Arbiter], lines: Mapping[str, ArbiterLine]) -> dict[str, ArbiterLine]:
+def carry_over_states(arbiters: Collection[Arbiter], states: Mapping[str, ArbiterState]) -> dict[str, ArbiterState]:
     """Return the state for each arbiter by name, reusing the existing `states` after a change of the settings.
 
     An arbiter's existing state may be under another name: the temporary one from while it was being added, or the one
     before a rename.
     """
-    left = dict(lines)
-    named = {each.name: _taken(left, each, (each.name, each.name + COMING)) for each in arbiters}
+    unclaimed = dict(states)
+    by_name = {
+        arbiter.name: _claim_state(unclaimed, arbiter, (arbiter.name, arbiter.name + COMING)) for arbiter in arbiters
+    }
     return {
-        each.name: named[each.name] or _taken(left, each, tuple(left)) or ArbiterLine(arbiter=each) for each in arbiters
+        arbiter.name: by_name[arbiter.name]
+        or _claim_state(unclaimed, arbiter, tuple(unclaimed))
+        or ArbiterState(arbiter=arbiter)
+        for arbiter in arbiters
     }
 
 
-def _taken(left: dict[str, ArbiterLine], arbiter: Arbiter, names: Iterable[str]) -> ArbiterLine | None:
+def _claim_state(unclaimed: dict[str, ArbiterState], arbiter: Arbiter, names: Iterable[str]) -> ArbiterState | None:
     """Remove and return the first state under one of `names` that belongs to the same third party as `arbiter`."""
-    name = next((name for name in names if name in left and left[name].arbiter.is_one_with(arbiter)), None)
+    name = next((name for name in names if name in unclaimed and unclaimed[name].arbiter.is_same_party(arbiter)), None)
     if name is None:
         return None
-    known = left.pop(name)
-    if known.arbiter.name != arbiter.name:
-        known.open = None  # The answer would arrive under the old name.
-    known.arbiter = arbiter
-    return known
+    state = unclaimed.pop(name)
+    if state.arbiter.name != arbiter.name:
+        state.open = None  # The answer would arrive under the old name.
+    state.arbiter = arbiter
+    return state

@@ -66,10 +66,10 @@ def manager_grace_until(gone_at: int, grace_ms: int) -> int:
 
 ENGINE_GRACE_MS = 5_000  # By then the node's manager, which has no membership, begins to stop its resources.
 # How long a sign of life is valid: a kernel may reject only one packet per second, and the new engine then has to join.
-SIGN_NS = 3 * SECOND
+SIGN_OF_LIFE_NS = 3 * SECOND
 STEADY_NS = 60 * SECOND  # A node that has been back for this long gets the full wait again.
 # After more losses with no steady period between them, a node gets no wait, even in an engine change.
-ENDS_MAX = 5
+LOSSES_MAX = 5
 
 
 def engine_grace_ms(manager_grace_ms: int, stops_ms: int) -> int:
@@ -93,35 +93,36 @@ def engine_restart_until(lost_at: int, grace_ns: int, spent_ns: int, sign_at: in
     """Return when the wait for an engine ends, given the machine's last sign of life. A machine without power gives
     none.
     """
-    return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_NS)
+    return min(engine_restart_latest(lost_at, grace_ns, spent_ns), sign_at + SIGN_OF_LIFE_NS)
 
 
 # From the announcement to the change. All nodes have received it by then; the supervisors poll twice a second.
 CHANGE_LEAD_NS = 1500 * MILLISECOND
 # How long after the change a node may keep its services without a membership: enough to switch and to switch back.
-CHANGE_AWAY_NS = 15 * SECOND
+CHANGE_GRACE_NS = 15 * SECOND
 
 
-def engine_change_until(told_at: int, token_ms: int, stops_ms: int) -> int:
+def engine_change_until(announced_at: int, token_ms: int, stops_ms: int) -> int:
     """Return when the wait for another node ends while all nodes change their engine. Signs of life do not matter here.
 
     `announced_at` is when this node learned of the change. The other node may begin later, by `CHANGE_LEAD_NS` plus a
     token timeout. `stops_ms` is as for `engine_grace_ms`.
     """
-    own_end = told_at + CHANGE_LEAD_NS + CHANGE_AWAY_NS
+    own_end = announced_at + CHANGE_LEAD_NS + CHANGE_GRACE_NS
     return own_end + CHANGE_LEAD_NS + (token_ms + stops_ms) * MILLISECOND
 
 
-def takeover_delay_until(lost_at: int, word: str, postponing: Iterable[Arbiter]) -> int:
+def failover_delay_until(lost_at: int, decision: str, postponing: Iterable[Arbiter]) -> int:
     """Return when the delay ends that arbiters of the kinds `delay` and `manual` impose. `decision` is the operator's:
     "now", "no" or "".
     """
-    if word == "now":
+    if decision == "now":
         return 0
-    if word == "no":
+    if decision == "no":
         return NEVER
     ends = (
-        NEVER if each.kind == "manual" else lost_at + each.number("takeover_ms") * MILLISECOND for each in postponing
+        NEVER if arbiter.kind == "manual" else lost_at + arbiter.number("takeover_ms") * MILLISECOND
+        for arbiter in postponing
     )
     return max((0, *ends))
 
@@ -185,7 +186,7 @@ def late_order_boot_until(begun_at: int, ended_at: int) -> int:
     return ended_at + (ended_at - begun_at) + BOOT_RESERVE_NS
 
 
-def lapse_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
+def promise_expiry_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
     """Return when a lost node's promise to self-fence expires.
 
     The wait counts from the last instant at which the promise could have been renewed: by a member of this partition,
@@ -195,17 +196,17 @@ def lapse_until(renewed_until: int, granted_at: int, wait_ms: int) -> int:
     return max(renewed_until, granted_at) + wait_ms * MILLISECOND
 
 
-def postponed(takeover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
+def postponed_nodes(failover_delayed: Iterable[str], engine_awaited: Iterable[str]) -> tuple[str, ...]:
     """Return the nodes for `Situation.postponed`, sorted: those in a failover delay, an engine restart or an engine
     change.
 
     Every member knows them, so a node that was about to run a fence agent for the DC also gives up, unless it has
     already begun.
     """
-    return tuple(sorted({*takeover_delayed, *engine_awaited}))
+    return tuple(sorted({*failover_delayed, *engine_awaited}))
 
 
-def holds_back(presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool) -> bool:
+def is_held_back(presence: Presence, *, is_postponed: bool, awaits_never_seen: bool, has_regained_quorum: bool) -> bool:
     """Return whether the DC must neither start fencing a node nor assume that it is off.
 
     The last two arguments say whether the "never seen" and "quorum regained" waits are running.
@@ -217,10 +218,10 @@ def holds_back(presence: Presence, *, is_postponed: bool, awaits_never_seen: boo
     return presence is Presence.LOST and has_regained_quorum
 
 
-def holds_back_request(target: str, postponed_nodes: Collection[str], *, by_operator: bool) -> bool:
+def is_request_held_back(target: str, postponed: Collection[str], *, by_operator: bool) -> bool:
     """Return whether a needed fencing must not be put into the log yet.
 
     An operator's request is never held back. The cluster's own requests also wait for a late order and for the boot
     after it, which the caller checks.
     """
-    return not by_operator and target in postponed_nodes
+    return not by_operator and target in postponed

@@ -45,20 +45,20 @@ from itertools import takewhile
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.quorum.rights import Electorate, Standing
+from quorate.core.quorum.rights import ArbiterAnswers, Electorate
 from quorate.model import entries
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import lost_node_waits as waits
 from .continuity import Continuity
-from .lines import POSITIVE, ArbiterLine, ArbiterWord, PendingQuestion, lines_of
+from .lines import POSITIVE, ArbiterState, LoggedVerdict, PendingQuestion, carry_over_states
 from .lost_node_waits import NEVER
 
 TIMER = "arbitration-next"
-LOOK_EVERY = 5  # An arbiter whose verdict is not needed now is polled once in this many intervals.
+IDLE_POLL_INTERVALS = 5  # An arbiter whose verdict is not needed now is polled once in this many intervals.
 # Favors the partition that runs the services; covers how far apart two healthy nodes notice a split.
-HEAD_START_NS = 500 * MILLISECOND
+PASSIVE_DELAY_NS = 500 * MILLISECOND
 RETRY_NS = 200 * MILLISECOND  # The delay before a retry, for example of an entry that the log lost.
 MARGIN_NS = SECOND  # An arbiter counts as silent when its driver has not answered this long after its timeout.
 
@@ -113,10 +113,10 @@ class Arbitration:
         arbiters: tuple[Arbiter, ...],
         token_ms: int,
         electorate: Electorate,
-        place: Callable[[], tuple[int, int]],
-        serves: Callable[[], bool],
+        epoch_and_lineage: Callable[[], tuple[int, int]],
+        is_active_member: Callable[[], bool],
         all_have: Callable[[int], bool],
-        wall: Callable[[], int] = lambda: 0,
+        wall_clock: Callable[[], int] = lambda: 0,
     ) -> None:
         """Set up arbitration with these callbacks:
 
@@ -134,7 +134,7 @@ class Arbitration:
         self.leaving: frozenset[str] = frozenset()
         self.coming: dict[str, int] = {}  # During a settings change: name -> votes under the new settings.
         # Name -> a second name under which older members count the new settings' votes (see `_log_answer`).
-        self._second: dict[str, str] = {}
+        self._aliases: dict[str, str] = {}
         self.version = 0
         self.facts = NO_FACTS
         # (node, boot id) -> when its loss was agreed, in BOOTTIME ns.
@@ -148,27 +148,29 @@ class Arbitration:
         self._durable_lineage = 0
         self._is_quorate = False
         self._token_ns = token_ms * MILLISECOND
-        self._place = place
-        self._serves = serves
+        self._epoch_and_lineage = epoch_and_lineage
+        self._is_active_member = is_active_member
         self._all_have = all_have
-        self._wall = wall
-        self._given = {each.name: each for each in arbiters}
+        self._wall_clock = wall_clock
+        self._initial_arbiters = {arbiter.name: arbiter for arbiter in arbiters}
         # Names that refer, or referred, to another arbiter than in the settings with which this manager started.
-        self._moved: set[str] = set()
-        self._lines = {a.name: ArbiterLine(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
+        self._reassigned_names: set[str] = set()
+        self._states = {a.name: ArbiterState(arbiter=a) for a in arbiters if a.nature is not Nature.POSTPONE}
         self._postponing = tuple(a for a in arbiters if a.nature is Nature.POSTPONE)
-        self._alarmed: set[tuple[str, str]] = set()
+        self._alerted: set[tuple[str, str]] = set()
         self._key = 0
         self._has_left = False
         self._is_new_view = False
-        self._armed = False  # The partition had quorum, so the next loss of a member starts a grace period.
+        self._is_grace_available = (
+            False  # The partition had quorum, so the next loss of a member starts a grace period.
+        )
         self._grace_until = 0
         self._next_change = 0
-        self._counted: tuple[object, ...] = ()
+        self._last_result: tuple[object, ...] = ()
         self._timer_at = 0
         self._out: list[fx.Effect] = []
 
-    def count_by(self, token_ms: int) -> None:
+    def set_token_timeout(self, token_ms: int) -> None:
         self._token_ns = token_ms * MILLISECOND
 
     def reconfigure(
@@ -186,72 +188,79 @@ class Arbitration:
         its votes; it is asked once, under its current name.
         """
         self.arbiters, self.electorate, self.leaving = arbiters, electorate, leaving
-        present = {
-            each.name: next((other.name for other in arbiters if each.is_one_with(other)), each.name) for each in coming
+        current_names = {
+            arbiter.name: next((other.name for other in arbiters if arbiter.is_same_party(other)), arbiter.name)
+            for arbiter in coming
         }
-        self.coming = {present[each.name]: each.weight for each in coming}
-        self._second = {name: second for second, name in present.items() if name != second}
-        asked = (*arbiters, *(each for each in coming if present[each.name] == each.name))
-        self._moved |= {
-            each.name for each in asked if not (each.name in self._given and self._given[each.name].is_one_with(each))
+        self.coming = {current_names[arbiter.name]: arbiter.weight for arbiter in coming}
+        self._aliases = {name: alias for alias, name in current_names.items() if name != alias}
+        all_arbiters = (*arbiters, *(arbiter for arbiter in coming if current_names[arbiter.name] == arbiter.name))
+        self._reassigned_names |= {
+            arbiter.name
+            for arbiter in all_arbiters
+            if not (
+                arbiter.name in self._initial_arbiters and self._initial_arbiters[arbiter.name].is_same_party(arbiter)
+            )
         }
-        self._lines = lines_of([each for each in asked if each.nature is not Nature.POSTPONE], self._lines)
-        self._postponing = tuple(each for each in arbiters if each.nature is Nature.POSTPONE)
+        self._states = carry_over_states(
+            [arbiter for arbiter in all_arbiters if arbiter.nature is not Nature.POSTPONE], self._states
+        )
+        self._postponing = tuple(arbiter for arbiter in arbiters if arbiter.nature is Nature.POSTPONE)
         self._recount(now)
         self.version += 1
 
     @property
-    def moment_ms(self) -> int:
+    def grace_ms(self) -> int:
         """How long the partition may keep its resources without the votes after it loses a member."""
-        return 2 * max((line.arbiter.timeout_ms for line in self._lines.values()), default=0)
+        return 2 * max((state.arbiter.timeout_ms for state in self._states.values()), default=0)
 
     @property
-    def lines(self) -> tuple[ArbiterLine, ...]:
-        return tuple(self._lines.values())
+    def states(self) -> tuple[ArbiterState, ...]:
+        return tuple(self._states.values())
 
-    def standing(self, now: int, leaving: frozenset[str] | None = None, lineage: int | None = None) -> Standing:
+    def status(self, now: int, leaving: frozenset[str] | None = None, lineage: int | None = None) -> ArbiterAnswers:
         """Return the arbiters' combined verdicts, from which the partition's permissions follow.
 
         With `leaving`, compute them as if these arbiters were about to be removed. With `lineage`, count only grants
         with which the arbiter has recorded that lineage.
         """
         leaving = self.leaving if leaving is None else leaving
-        thinking = now < self._grace_until
-        granted = awaited = going = arriving = 0
+        in_grace = now < self._grace_until
+        granted = awaited = leaving_votes = coming_votes = 0
         objections: list[str] = []
         unheard: list[str] = []
-        for name, line in self._lines.items():
-            heard = line.heard
-            if line.votes:
-                before = line.arbiter.weight if name in leaving else 0
+        for name, state in self._states.items():
+            effective = state.heard
+            if state.is_voter:
+                before = state.arbiter.weight if name in leaving else 0
                 after = self.coming.get(name, 0)
-                votes = before + after if name in leaving or name in self.coming else line.arbiter.weight
-                if heard is not None and heard.counts(now) and lineage in (None, heard.lineage):
-                    granted, going, arriving = granted + votes, going + before, arriving + after
-                elif heard is None:
+                votes = before + after if name in leaving or name in self.coming else state.arbiter.weight
+                if effective is not None and effective.is_in_force(now) and lineage in (None, effective.lineage):
+                    granted, leaving_votes, coming_votes = granted + votes, leaving_votes + before, coming_votes + after
+                elif effective is None:
                     awaited += votes
-            elif heard is not None and heard.counts(now):
+            elif effective is not None and effective.is_in_force(now):
                 continue
-            elif thinking and len(line.words) < len(self.facts.members):
+            elif in_grace and len(state.words) < len(self.facts.members):
                 unheard.append(name)
             else:
                 objections.append(
-                    f"{name}:{'objects' if heard is not None and heard.verdict is Verdict.OBJECTS else 'silent'}"
+                    f"{name}:{'objects' if effective is not None and effective.verdict is Verdict.OBJECTS else 'silent'}"
                 )
-        return Standing(
+        return ArbiterAnswers(
             granted=granted,
-            leaving=going,
-            coming=arriving,
+            leaving=leaving_votes,
+            coming=coming_votes,
             awaited=awaited,
             objections=tuple(objections),
             unheard=tuple(unheard),
-            grace=thinking,
+            grace=in_grace,
         )
 
     @property
     def needed_token(self) -> int:
         """The fencing token of the grant that this partition's quorum depends on, or 0 if it needs none."""
-        tokens = (line.heard.token for line in self._lines.values() if line.votes and line.heard is not None)
+        tokens = (state.heard.token for state in self._states.values() if state.is_voter and state.heard is not None)
         return max(tokens, default=0) if self.facts.votes < self.electorate.needed else 0
 
     @property
@@ -259,25 +268,25 @@ class Arbitration:
         """The highest epoch that this node has adopted from an arbiter, because another partition had used it in a
         request.
         """
-        return max((line.floor for line in self._lines.values()), default=0)
+        return max((state.floor for state in self._states.values()), default=0)
 
     def grant_times(self) -> tuple[list[tuple[int, int, str]], list[tuple[int, int, str]]]:
         """Return (request time, votes, holder) for each grant of this view: one list under the old settings and one
         under the new.
         """
         before, after = [], []
-        for line in self._lines.values():
-            if line.votes and line.heard is not None and line.heard.verdict is Verdict.GRANTED:
-                asked_at = line.heard.until - self._counted_ns(line.arbiter)
-                before.append((asked_at, self._votes_before(line), line.heard.holder))
-                after.append((asked_at, self._votes_after(line), line.heard.holder))
+        for state in self._states.values():
+            if state.is_voter and state.heard is not None and state.heard.verdict is Verdict.GRANTED:
+                asked_at = state.heard.until - self._grant_validity_ns(state.arbiter)
+                before.append((asked_at, self._votes_before(state), state.heard.holder))
+                after.append((asked_at, self._votes_after(state), state.heard.holder))
         return before, after
 
     def may_be_overtaken(self, now: int) -> bool:
         """Return whether another partition may have had quorum through an arbiter's grant since this one last had
         quorum.
         """
-        return self._shortest_lease_ns > 0 and not self.continuity.holds(self._shortest_lease_ns, now)
+        return self._shortest_lease_ns > 0 and not self.continuity.is_unbroken(self._shortest_lease_ns, now)
 
     def continuity_ms(self, now: int) -> int:
         """Return for how long a grant to this partition would still directly follow its own quorum (see `continuity`)."""
@@ -291,94 +300,96 @@ class Arbitration:
 
     @property
     def _shortest_lease_ns(self) -> int:
-        return min((self._counted_ns(line.arbiter) for line in self._lines.values() if line.votes), default=0)
+        return min(
+            (self._grant_validity_ns(state.arbiter) for state in self._states.values() if state.is_voter), default=0
+        )
 
-    def _counted_ns(self, arbiter: Arbiter) -> int:
+    def _grant_validity_ns(self, arbiter: Arbiter) -> int:
         return msgspec.structs.replace(arbiter, lease_ms=self.lease_ms(arbiter)).counted_ms * MILLISECOND
 
-    def postponed(self, now: int) -> tuple[str, ...]:
+    def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes against which no action may be taken yet, sorted."""
         return tuple(lost.name for lost in self.facts.lost if self.postponed_until(lost) > now)
 
-    def ends_itself(self, standing: Standing) -> str:
+    def self_fence_objection(self, status: ArbiterAnswers) -> str:
         """Return the objection that makes this node self-fence at once (arbiter option `reboot`), or "" if there is
         none.
         """
-        for objection in standing.objections:
-            line = self._lines[objection.partition(":")[0]]
-            if line.arbiter.switch("reboot"):
+        for objection in status.objections:
+            state = self._states[objection.partition(":")[0]]
+            if state.arbiter.switch("reboot"):
                 return objection
         return ""
 
-    def pass_time(self, now: int) -> None:
+    def expire(self, now: int) -> None:
         """Stop counting whatever has expired. Call this first for every event."""
         if now >= self._next_change:
             self._recount(now)
 
-    def view_changed(self, now: int) -> list[fx.Effect]:
+    def on_view_changed(self, now: int) -> list[fx.Effect]:
         """Discard all verdicts of the previous view. Start the grace period if `note_quorum` reported that it had
         quorum.
         """
-        if self._armed:
-            self._armed = False
-            self._grace_until = now + self.moment_ms * MILLISECOND
-        for line in self._lines.values():
-            line.words.clear()
-            line.heard = None
-            line.open = None
-            line.next_at = now
-            line.until.clear()
-            line.taken_back_at = 0
+        if self._is_grace_available:
+            self._is_grace_available = False
+            self._grace_until = now + self.grace_ms * MILLISECOND
+        for state in self._states.values():
+            state.words.clear()
+            state.heard = None
+            state.open = None
+            state.next_at = now
+            state.until.clear()
+            state.taken_back_at = 0
         self.granted_at, self.continuity.view_began = 0, now
         self.facts = NO_FACTS
         self._is_new_view = True
         self._recount(now)
         return self._drain()
 
-    def consider(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
+    def update_facts(self, facts: ArbitrationFacts, now: int) -> list[fx.Effect]:
         """Take in the current facts, and send the requests that they call for."""
         before, self.facts = self.facts, facts
         if facts.synced and self._is_new_view:
             self._is_new_view = False
             # The members that are present have forgotten the grants of the previous view.
-            for line in self._lines.values():
-                if set(line.told) - {*facts.members, *facts.joining}:
-                    line.lost_until = min(line.told_until, now + 2 * self._token_ns)
-                line.told = ()
+            for state in self._states.values():
+                if set(state.told) - {*facts.members, *facts.joining}:
+                    state.lost_until = min(state.told_until, now + 2 * self._token_ns)
+                state.told = ()
         if facts.synced:
-            owed = {lost.boot for lost in facts.lost}
-            self.lost_at = {boot: at for boot, at in self.lost_at.items() if boot in owed}
+            lost_boots = {lost.boot for lost in facts.lost}
+            self.lost_at = {boot: at for boot, at in self.lost_at.items() if boot in lost_boots}
         for lost in facts.lost:
             self.lost_at.setdefault(lost.boot, now)
-        if not self._needs(before) and self._needs(facts):
-            for line in self._lines.values():
-                waits = line.votes and not line.arbiter.hold and not facts.leads
-                line.next_at = now + (HEAD_START_NS if waits else 0)
+        if not self._needs_arbiters(before) and self._needs_arbiters(facts):
+            for state in self._states.values():
+                must_wait = state.is_voter and not state.arbiter.hold and not facts.leads
+                state.next_at = now + (PASSIVE_DELAY_NS if must_wait else 0)
         self._recount(now)
         self._advance(now)
         return self._drain()
 
-    def noted(self, now: int, *, quorate: bool) -> None:
+    def note_quorum(self, now: int, *, quorate: bool) -> None:
         """Note whether the partition has quorum. One that had quorum gets a grace period at its next loss of a member."""
-        self._armed, self._is_quorate = self._armed or quorate, quorate
+        self._is_grace_available, self._is_quorate = self._is_grace_available or quorate, quorate
         self._note_continuity(now)
 
-    def recall(self, *, quorate: bool, exclusive_until: int | None) -> None:
+    def restore(self, *, quorate: bool, exclusive_until: int | None) -> None:
         """Restore what the previous manager process of this boot knew."""
-        self._armed, self.continuity.exclusive_until = quorate, exclusive_until
+        self._is_grace_available, self.continuity.exclusive_until = quorate, exclusive_until
 
     def _note_continuity(self, now: int) -> None:
-        ends = [
-            line.heard.until
-            for line in self._lines.values()
-            if line.votes and line.heard is not None and line.heard.counts(now)
+        expiries = [
+            state.heard.until
+            for state in self._states.values()
+            if state.is_voter and state.heard is not None and state.heard.is_in_force(now)
         ]
-        if self._is_quorate and self.facts.synced and ends and self.facts.votes < self.electorate.needed:
-            self.continuity.note(now, leases_until=min(ends))
+        if self._is_quorate and self.facts.synced and expiries and self.facts.votes < self.electorate.needed:
+            self.continuity.note_quorum(now, leases_until=min(expiries))
         else:
-            self.continuity.note(now, by_nodes=self._is_quorate and self.facts.synced)
+            self.continuity.note_quorum(now, by_nodes=self._is_quorate and self.facts.synced)
 
-    def present_lineage(self, trusted: int, durable: int, now: int) -> list[fx.Effect]:
+    def set_lineages(self, trusted: int, durable: int, now: int) -> list[fx.Effect]:
         """Set the lineages that are sent to arbiters: `trusted` to acquire a grant, and `durable` (0: unchanged) to
         renew it.
 
@@ -387,49 +398,49 @@ class Arbitration:
         self._trusted_lineage = trusted
         if durable > self._durable_lineage:
             self._durable_lineage = durable
-            self._hurry_lineage(now)
+            self._renew_for_new_lineage(now)
             self._advance(now)
         return self._drain()
 
-    def _hurry_lineage(self, now: int) -> None:
-        for line in self._lines.values():
-            is_own = line.is_holder and line.heard is not None and line.heard.counts(now)
-            if is_own and line.accepted_lineage < self._lineage_for(line, Operation.RENEW, now):
-                line.next_at = min(line.next_at, now)
+    def _renew_for_new_lineage(self, now: int) -> None:
+        for state in self._states.values():
+            is_own = state.is_holder and state.heard is not None and state.heard.is_in_force(now)
+            if is_own and state.accepted_lineage < self._lineage_for(state, Operation.RENEW, now):
+                state.next_at = min(state.next_at, now)
 
-    def answered(self, answer: ArbiterAnswer, now: int) -> list[fx.Effect]:
-        line = self._lines.get(answer.arbiter)
-        if line is None or line.open is None or line.open.question.key != answer.key:
+    def on_answer(self, answer: ArbiterAnswer, now: int) -> list[fx.Effect]:
+        state = self._states.get(answer.arbiter)
+        if state is None or state.open is None or state.open.question.key != answer.key:
             return []
-        asked, line.open = line.open, None
-        self._take(line, asked, answer, now)
+        pending, state.open = state.open, None
+        self._process_answer(state, pending, answer, now)
         self._advance(now)
         return self._drain()
 
-    def applied(self, entry: entries.ArbiterGrant, now: int, *, mine: bool, index: int) -> list[fx.Effect]:
+    def on_entry_applied(self, entry: entries.ArbiterGrant, now: int, *, mine: bool, index: int) -> list[fx.Effect]:
         """Handle an arbiter's answer that was delivered through the log.
 
         `mine` is true if this node submitted the entry. `index` is its index in the view's log.
         """
-        line = self._lines.get(entry.arbiter)
-        if line is None:
+        state = self._states.get(entry.arbiter)
+        if state is None:
             return []
         try:
             verdict = Verdict(entry.verdict)
         except ValueError:
             return [fx.Report(severity="error", code="arbiter-word-unknown", fields={"arbiter": entry.arbiter})]
-        exact = line.until.pop(entry.key, None) if mine else None
-        until = exact if exact is not None else now + entry.counts_ms * MILLISECOND - self._token_ns
+        own_expiry = state.until.pop(entry.key, None) if mine else None
+        until = own_expiry if own_expiry is not None else now + entry.counts_ms * MILLISECOND - self._token_ns
         if mine:
-            line.taken_back_at = index if entry.takes_back else 0
-        before = line.words.get(entry.holder) if verdict is Verdict.OBJECTS else line.heard
-        if verdict is Verdict.GRANTED and not (before is not None and before.counts(now)):
+            state.taken_back_at = index if entry.is_withdrawal else 0
+        before = state.words.get(entry.holder) if verdict is Verdict.OBJECTS else state.heard
+        if verdict is Verdict.GRANTED and not (before is not None and before.is_in_force(now)):
             self.granted_at = now
         if verdict is Verdict.GRANTED and mine:
-            line.counted_token = entry.token
-        if line.votes:
-            line.words.clear()
-        line.words[entry.holder] = ArbiterWord(
+            state.counted_token = entry.token
+        if state.is_voter:
+            state.words.clear()
+        state.words[entry.holder] = LoggedVerdict(
             verdict=verdict,
             until=until,
             token=entry.token,
@@ -437,10 +448,10 @@ class Arbitration:
             detail=entry.detail,
             lineage=entry.lineage,
         )
-        line.heard = max(line.words.values(), key=lambda word: word.until)
+        state.heard = max(state.words.values(), key=lambda logged: logged.until)
         if verdict is Verdict.GRANTED:
             self._note_continuity(now)
-            self._hurry_lineage(now)
+            self._renew_for_new_lineage(now)
         if entry.unsettles:
             self._report("warning", "settled-no-more", arbiter=entry.arbiter, nodes=" ".join(entry.unsettles))
         if before is None or before.verdict is not verdict:
@@ -453,16 +464,16 @@ class Arbitration:
         self._advance(now)
         return self._drain()
 
-    def lost(self, entry: entries.ArbiterGrant, now: int) -> list[fx.Effect]:
+    def on_entry_lost(self, entry: entries.ArbiterGrant, now: int) -> list[fx.Effect]:
         """Ask the arbiter again soon, because the log lost the entry with its answer."""
-        line = self._lines.get(entry.arbiter)
-        if line is not None:
-            line.until.pop(entry.key, None)
-            line.next_at = min(line.next_at, now + RETRY_NS)
+        state = self._states.get(entry.arbiter)
+        if state is not None:
+            state.until.pop(entry.key, None)
+            state.next_at = min(state.next_at, now + RETRY_NS)
         self._advance(now)
         return self._drain()
 
-    def timer(self, now: int) -> list[fx.Effect]:
+    def on_timer(self, now: int) -> list[fx.Effect]:
         self._timer_at = 0
         self._recount(now)
         self._advance(now)
@@ -473,281 +484,287 @@ class Arbitration:
         further requests are sent.
         """
         self._has_left = True
-        for line in self._lines.values():
-            if line.votes and line.is_holder:
-                if releases and now >= line.lost_until:  # Otherwise the lease is left to expire.
-                    self._ask(line, Operation.RELEASE, now)
-                line.is_holder = False
+        for state in self._states.values():
+            if state.is_voter and state.is_holder:
+                if releases and now >= state.lost_until:  # Otherwise the lease is left to expire.
+                    self._ask(state, Operation.RELEASE, now)
+                state.is_holder = False
         return self._drain()
 
-    def _needs(self, facts: ArbitrationFacts) -> bool:
+    def _needs_arbiters(self, facts: ArbitrationFacts) -> bool:
         """Return whether the arbiters' verdicts matter to the members now."""
         return facts.synced and (bool(facts.lost) or not facts.complete)
 
-    def _wants_grant(self, line: ArbiterLine, now: int) -> bool:
+    def _wants_grant(self, state: ArbiterState, now: int) -> bool:
         former = self.electorate.former
-        if self._wants_votes(line, self.electorate.needed, self._votes_after, now):
+        if self._wants_votes(state, self.electorate.needed, self._votes_after, now):
             return True
-        return former is not None and self._wants_votes(line, former.needed, self._votes_before, now)
+        return former is not None and self._wants_votes(state, former.needed, self._votes_before, now)
 
-    def _votes_before(self, line: ArbiterLine) -> int:
+    def _votes_before(self, state: ArbiterState) -> int:
         """Return an arbiter's votes under the old settings."""
-        name = line.arbiter.name
-        return 0 if name in self.coming and name not in self.leaving else line.arbiter.weight
+        name = state.arbiter.name
+        return 0 if name in self.coming and name not in self.leaving else state.arbiter.weight
 
-    def _votes_after(self, line: ArbiterLine) -> int:
+    def _votes_after(self, state: ArbiterState) -> int:
         """Return an arbiter's votes under the new settings."""
-        name = line.arbiter.name
-        return self.coming.get(name, 0 if name in self.leaving else line.arbiter.weight)
+        name = state.arbiter.name
+        return self.coming.get(name, 0 if name in self.leaving else state.arbiter.weight)
 
-    def _wants_votes(self, line: ArbiterLine, needed: int, votes_of: Callable[[ArbiterLine], int], now: int) -> bool:
+    def _wants_votes(self, state: ArbiterState, needed: int, votes_of: Callable[[ArbiterState], int], now: int) -> bool:
         """Return whether this partition wants an arbiter's votes under one set of settings. `votes_of` returns an
         arbiter's votes under them.
         """
         facts = self.facts
-        if not votes_of(line) or self._within_reach(line, votes_of, now) < needed:
+        if not votes_of(state) or self._reachable_votes(state, votes_of, now) < needed:
             return False  # The votes would not be enough, so leave them to another partition.
         return (
-            line.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
+            state.arbiter.hold or facts.votes < needed or (not facts.complete and facts.votes - facts.largest < needed)
         )
 
-    def _within_reach(self, line: ArbiterLine, votes_of: Callable[[ArbiterLine], int], now: int) -> int:
+    def _reachable_votes(self, state: ArbiterState, votes_of: Callable[[ArbiterState], int], now: int) -> int:
         """Return the most votes that this partition can reach with this arbiter's.
 
         Silent arbiters are left out, and so are arbiters that come earlier in the configuration and are held by another
         partition. So if two halves hold one of two arbiters each, one half yields.
         """
         votes, is_before = self.facts.votes, True
-        for other in self._lines.values():
-            heard, last = other.heard, other.last
-            is_held = is_before and heard is not None and heard.verdict is Verdict.HELD
-            is_gone = is_held or (last is not None and last.verdict is Verdict.SILENT)
-            if other is line:
+        for other in self._states.values():
+            effective, last = other.heard, other.last
+            is_held = is_before and effective is not None and effective.verdict is Verdict.HELD
+            is_unavailable = is_held or (last is not None and last.verdict is Verdict.SILENT)
+            if other is state:
                 is_before = False
-            elif is_gone and not (heard is not None and heard.counts(now)):
+            elif is_unavailable and not (effective is not None and effective.is_in_force(now)):
                 continue
             votes += votes_of(other)
         return votes
 
-    def _is_asker(self, line: ArbiterLine, now: int) -> bool:
+    def _should_hold(self, state: ArbiterState, now: int) -> bool:
         """Return whether this node is the one that should hold the grant for its partition."""
         facts = self.facts
-        if not line.arbiter.hold:
+        if not state.arbiter.hold:
             return facts.is_dc
         if facts.complete and facts.votes >= self.electorate.needed:
-            return self._serves()  # The votes are not needed now, so the holder may change.
-        return (facts.is_dc or line.is_holder) and not self._is_with_another(line, now)
+            return self._is_active_member()  # The votes are not needed now, so the holder may change.
+        return (facts.is_dc or state.is_holder) and not self._is_held_by_peer(state, now)
 
-    def _is_with_another(self, line: ArbiterLine, now: int) -> bool:
+    def _is_held_by_peer(self, state: ArbiterState, now: int) -> bool:
         """Return whether another member of this partition holds the grant, and all members count it."""
-        heard = line.heard
-        return heard is not None and heard.counts(now) and heard.holder in self._others
+        effective = state.heard
+        return effective is not None and effective.is_in_force(now) and effective.holder in self._peers
 
     @property
-    def _others(self) -> tuple[str, ...]:
+    def _peers(self) -> tuple[str, ...]:
         return tuple(name for name in self.facts.members if name != self.node)
 
     def _advance(self, now: int) -> None:
         """Time out overdue requests, send those that are due, and set the timer."""
         facts = self.facts
-        for line in self._lines.values():
-            if line.open is not None and now >= line.open.deadline:
-                asked, line.open = line.open, None
-                silent = ArbiterAnswer(
-                    arbiter=line.arbiter.name,
-                    key=asked.question.key,
+        for state in self._states.values():
+            if state.open is not None and now >= state.open.deadline:
+                pending, state.open = state.open, None
+                silent_answer = ArbiterAnswer(
+                    arbiter=state.arbiter.name,
+                    key=pending.question.key,
                     verdict=Verdict.SILENT,
                     detail="no answer in time",
                 )
-                self._take(line, asked, silent, now)
-            if line.open is None and now >= line.next_at and facts.synced and not self._has_left:
-                self._ask_next(line, now)
-        self._alarm(now)
+                self._process_answer(state, pending, silent_answer, now)
+            if state.open is None and now >= state.next_at and facts.synced and not self._has_left:
+                self._ask_next(state, now)
+        self._alert_operators(now)
         self._set_timer(now)
 
-    def _ask_next(self, line: ArbiterLine, now: int) -> None:
+    def _ask_next(self, state: ArbiterState, now: int) -> None:
         """Send the next request to this arbiter, if one is needed. `state.next_at` is due."""
-        interval = line.arbiter.interval_ms * MILLISECOND
-        if not line.votes:
-            self._ask(line, Operation.LOOK, now)
-            line.next_at = now + interval * (1 if self._needs(self.facts) else LOOK_EVERY)
+        interval = state.arbiter.interval_ms * MILLISECOND
+        if not state.is_voter:
+            self._ask(state, Operation.LOOK, now)
+            state.next_at = now + interval * (1 if self._needs_arbiters(self.facts) else IDLE_POLL_INTERVALS)
             return
-        epoch, _ = self._place()
-        is_counted = line.heard is not None and line.heard.counts(now) and not self._is_with_another(line, now)
-        if self._is_asker(line, now) and self._wants_grant(line, now):
-            if line.unreleased >= max(epoch, line.floor):
-                self._ask(line, Operation.RELEASE, now)
+        epoch, _ = self._epoch_and_lineage()
+        is_counted = state.heard is not None and state.heard.is_in_force(now) and not self._is_held_by_peer(state, now)
+        if self._should_hold(state, now) and self._wants_grant(state, now):
+            if state.unreleased >= max(epoch, state.floor):
+                self._ask(state, Operation.RELEASE, now)
             elif is_counted:
-                self._ask(line, Operation.RENEW, now)
-            elif self._awaits_leaving(line, now):
-                line.next_at = now + RETRY_NS
+                self._ask(state, Operation.RENEW, now)
+            elif self._awaits_old_arbiters(state, now):
+                state.next_at = now + RETRY_NS
                 return
             else:
-                self._ask(line, Operation.ACQUIRE, now)
+                self._ask(state, Operation.ACQUIRE, now)
             is_renewal = self.renewal_interval_ns > 0 and self.facts.votes < self.electorate.needed
-            line.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
-        elif line.is_holder and is_counted:
+            state.next_at = now + (min(interval, self.renewal_interval_ns) if is_renewal else interval)
+        elif state.is_holder and is_counted:
             # A grant with an alias is left to expire: one of its two withdrawal entries might be lost.
-            if line.arbiter.name not in self._second:
-                self._withdraw(line)  # The members must stop counting it before it is released.
-            line.next_at = now + RETRY_NS
-        elif line.is_holder and not self._is_counted_elsewhere(line, now):
-            self._ask(line, Operation.RELEASE, now)
-            line.next_at = now + interval
-        elif line.is_holder:
-            line.next_at = now + RETRY_NS
+            if state.arbiter.name not in self._aliases:
+                self._withdraw(state)  # The members must stop counting it before it is released.
+            state.next_at = now + RETRY_NS
+        elif state.is_holder and not self._is_counted_elsewhere(state, now):
+            self._ask(state, Operation.RELEASE, now)
+            state.next_at = now + interval
+        elif state.is_holder:
+            state.next_at = now + RETRY_NS
         else:
-            rest = interval * LOOK_EVERY
-            if self.facts.is_dc and (not line.arbiter.hold or line.last is None or now >= line.last_at + rest):
-                self._ask(line, Operation.LOOK, now)
+            idle_interval = interval * IDLE_POLL_INTERVALS
+            if self.facts.is_dc and (
+                not state.arbiter.hold or state.last is None or now >= state.last_at + idle_interval
+            ):
+                self._ask(state, Operation.LOOK, now)
             # The services may move to this node in the meantime.
-            line.next_at = now + (interval if line.arbiter.hold else rest)
+            state.next_at = now + (interval if state.arbiter.hold else idle_interval)
 
-    def _awaits_leaving(self, line: ArbiterLine, now: int) -> bool:
+    def _awaits_old_arbiters(self, state: ArbiterState, now: int) -> bool:
         """Return whether this arbiter is new, and an old one that the partition still needs has not accepted the
         lineage yet.
         """
         former = self.electorate.former
-        if former is None or self._votes_before(line) or self.facts.votes >= former.needed:
+        if former is None or self._votes_before(state) or self.facts.votes >= former.needed:
             return False
-        leaving = [other for other in self._lines.values() if self._votes_before(other)]
-        lineage = self._lineage_for(line, Operation.ACQUIRE, now)
+        leaving = [other for other in self._states.values() if self._votes_before(other)]
+        lineage = self._lineage_for(state, Operation.ACQUIRE, now)
         accepted = (
             other
             for other in leaving
-            if other.heard is not None and other.heard.counts(now) and other.heard.lineage >= lineage
+            if other.heard is not None and other.heard.is_in_force(now) and other.heard.lineage >= lineage
         )
         return self.facts.votes + sum(map(self._votes_before, accepted)) < former.needed
 
-    def _ask(self, line: ArbiterLine, operation: Operation, now: int) -> None:
+    def _ask(self, state: ArbiterState, operation: Operation, now: int) -> None:
         self._key += 1
-        epoch, lineage = self._place()[0], self._lineage_for(line, operation, now)
-        arbiter = line.arbiter
-        has_lease = line.is_holder and now < line.told_until
+        epoch, lineage = self._epoch_and_lineage()[0], self._lineage_for(state, operation, now)
+        arbiter = state.arbiter
+        has_lease = state.is_holder and now < state.told_until
         question = Question(
             arbiter=arbiter.name,
             key=self._key,
             operation=operation,
             cluster=self.cluster,
             holder=self.node,
-            epoch=max(epoch, line.floor),
+            epoch=max(epoch, state.floor),
             lineage=lineage,
             lease_ms=self.lease_ms(arbiter),
-            token=line.token if has_lease or operation is not Operation.ACQUIRE else 0,
+            token=state.token if has_lease or operation is not Operation.ACQUIRE else 0,
             members=self.facts.members,
-            party=arbiter if arbiter.name in self._moved else None,
+            party=arbiter if arbiter.name in self._reassigned_names else None,
         )
         if operation is Operation.ACQUIRE:
-            line.is_holder = True  # Assume so from now on, because the answer may be lost.
+            state.is_holder = True  # Assume so from now on, because the answer may be lost.
         elif operation is Operation.RELEASE:
-            line.unreleased = question.epoch
+            state.unreleased = question.epoch
             self.continuity.on_release(now)
-        line.open = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
+        state.open = PendingQuestion(question, now, now + arbiter.timeout_ms * MILLISECOND + MARGIN_NS)
         self._out.append(fx.AskArbiter(question=question))
 
-    def _lineage_for(self, line: ArbiterLine, operation: Operation, now: int) -> int:
+    def _lineage_for(self, state: ArbiterState, operation: Operation, now: int) -> int:
         """Return the lineage to send in a request. Arbiters record a new lineage in configuration order, so two
         partitions never raise one arbiter each.
         """
-        lineage = self._place()[1]
+        lineage = self._epoch_and_lineage()[1]
         if self._trusted_lineage is None or operation not in (Operation.ACQUIRE, Operation.RENEW):
             return lineage
-        known = max(self._trusted_lineage, line.accepted_lineage)
-        earlier = takewhile(lambda other: other is not line, self._lines.values())
-        words = [
-            other.heard for other in earlier if other.votes and other.heard is not None and other.heard.counts(now)
+        confirmed = max(self._trusted_lineage, state.accepted_lineage)
+        earlier = takewhile(lambda other: other is not state, self._states.values())
+        verdicts = [
+            other.heard
+            for other in earlier
+            if other.is_voter and other.heard is not None and other.heard.is_in_force(now)
         ]
-        may_raise = operation is Operation.RENEW and all(word.lineage >= self._durable_lineage for word in words)
-        return min(lineage, max(known, self._durable_lineage) if may_raise else known)
+        may_raise = operation is Operation.RENEW and all(
+            verdict.lineage >= self._durable_lineage for verdict in verdicts
+        )
+        return min(lineage, max(confirmed, self._durable_lineage) if may_raise else confirmed)
 
     def lease_ms(self, arbiter: Arbiter) -> int:
         """Return the lease duration to request from this arbiter."""
-        return arbiter.lease_among(len(self.electorate.names), self._token_ns // MILLISECOND)
+        return arbiter.lease_for_cluster(len(self.electorate.names), self._token_ns // MILLISECOND)
 
-    def _is_counted_elsewhere(self, line: ArbiterLine, now: int) -> bool:
+    def _is_counted_elsewhere(self, state: ArbiterState, now: int) -> bool:
         """Return whether the grant would count in two partitions if the arbiter gave it to another one now.
 
         It may still be counted by a member that has not received the withdrawal yet, or by a lost member that has not
         noticed the loss.
         """
         # All members have the withdrawal, and no other grant is on its way through the log.
-        is_void = bool(line.taken_back_at) and not line.until and self._all_have(line.taken_back_at)
-        return now < line.lost_until or bool(line.told) and not is_void and now < line.told_until
+        is_withdrawn = bool(state.taken_back_at) and not state.until and self._all_have(state.taken_back_at)
+        return now < state.lost_until or bool(state.told) and not is_withdrawn and now < state.told_until
 
-    def _withdraw(self, line: ArbiterLine) -> None:
+    def _withdraw(self, state: ArbiterState) -> None:
         """Log that the members must no longer count this node's grant."""
-        entry = entries.ArbiterGrant(arbiter=line.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
+        entry = entries.ArbiterGrant(arbiter=state.arbiter.name, key=0, verdict=Verdict.FREE.value, detail="not needed")
         self._out.append(fx.Log(entry=entry))
 
-    def _take(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
+    def _process_answer(self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """Update the arbiter's state from an answer, and log what the other members need to know."""
-        silent = answer.verdict is Verdict.SILENT
-        if line.last is None or (line.last.verdict is Verdict.SILENT) != silent:
-            code = "arbiter-silent" if silent else "arbiter-answers"
-            severity = "warning" if silent else "info"
-            if silent or line.last is not None:
-                self._report(severity, code, arbiter=line.arbiter.name, detail=answer.detail)
-        if line.votes and (line.last is None or line.last.verdict is not answer.verdict):
-            for other in self._lines.values():
-                other.next_at = min(other.next_at, now) if other.votes and other is not line else other.next_at
-        line.last, line.last_at = answer, now
-        operation = asked.question.operation
-        if line.votes:
-            self._take_vote(line, asked, answer, operation, now)
-        elif self.facts.synced and not silent:
-            self._tell(line, asked, answer, now)
-        if silent and self._needs(self.facts):
-            line.next_at = min(line.next_at, now + line.arbiter.interval_ms * MILLISECOND // 2)
+        is_silent = answer.verdict is Verdict.SILENT
+        if state.last is None or (state.last.verdict is Verdict.SILENT) != is_silent:
+            code = "arbiter-silent" if is_silent else "arbiter-answers"
+            severity = "warning" if is_silent else "info"
+            if is_silent or state.last is not None:
+                self._report(severity, code, arbiter=state.arbiter.name, detail=answer.detail)
+        if state.is_voter and (state.last is None or state.last.verdict is not answer.verdict):
+            for other in self._states.values():
+                other.next_at = min(other.next_at, now) if other.is_voter and other is not state else other.next_at
+        state.last, state.last_at = answer, now
+        operation = pending.question.operation
+        if state.is_voter:
+            self._process_vote_answer(state, pending, answer, operation, now)
+        elif self.facts.synced and not is_silent:
+            self._log_answer(state, pending, answer, now)
+        if is_silent and self._needs_arbiters(self.facts):
+            state.next_at = min(state.next_at, now + state.arbiter.interval_ms * MILLISECOND // 2)
 
-    def _take_vote(
-        self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, operation: Operation, now: int
+    def _process_vote_answer(
+        self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, operation: Operation, now: int
     ) -> None:
         if answer.verdict is Verdict.SILENT:
             return
-        may_tell = self._may_tell(line, answer, now)
+        may_log = self._may_log(state, answer, now)
         if operation is Operation.RELEASE:
-            line.unreleased = -1
-            line.is_holder = False
-            line.next_at = now if self._is_asker(line, now) and self._wants_grant(line, now) else line.next_at
+            state.unreleased = -1
+            state.is_holder = False
+            state.next_at = now if self._should_hold(state, now) and self._wants_grant(state, now) else state.next_at
             return
         if operation is Operation.LOOK:
             return
-        if answer.verdict is Verdict.STALE and self._is_own_record(asked.question, answer):
-            line.accepted_lineage, line.next_at = answer.lineage, now
+        if answer.verdict is Verdict.STALE and self._is_own_record(pending.question, answer):
+            state.accepted_lineage, state.next_at = answer.lineage, now
             return
         if answer.verdict is Verdict.STALE:
-            self._refused_as_stale(line, asked.question, answer, now)
-            if may_tell:
-                self._tell(line, asked, answer, now)
+            self._on_stale_answer(state, pending.question, answer, now)
+            if may_log:
+                self._log_answer(state, pending, answer, now)
             return
         is_own = answer.verdict is Verdict.HELD and answer.holder == self.node
-        if operation is Operation.RENEW and is_own and answer.token != asked.question.token:
+        if operation is Operation.RENEW and is_own and answer.token != pending.question.token:
             # An acquire request was executed late: continue with its token.
-            line.token, line.next_at = (
+            state.token, state.next_at = (
                 answer.token,
                 now,
             )
             return
         if answer.verdict is Verdict.GRANTED:
-            line.token, line.accepted_lineage = answer.token, max(line.accepted_lineage, asked.question.lineage)
+            state.token, state.accepted_lineage = answer.token, max(state.accepted_lineage, pending.question.lineage)
         elif operation is Operation.RENEW and answer.verdict is Verdict.FREE:
-            line.next_at = now  # The arbiter has forgotten the grant: acquire it again.
+            state.next_at = now  # The arbiter has forgotten the grant: acquire it again.
         if answer.verdict is Verdict.HELD:
-            line.is_holder = False
-            if operation is Operation.ACQUIRE and answer.holder in self._others:
+            state.is_holder = False
+            if operation is Operation.ACQUIRE and answer.holder in self._peers:
                 # This is no verdict against the partition: the member that holds the grant will log it or release it.
-                line.next_at = min(line.next_at, now + line.arbiter.interval_ms * MILLISECOND // 2)
+                state.next_at = min(state.next_at, now + state.arbiter.interval_ms * MILLISECOND // 2)
                 return
-        if may_tell:
-            self._tell(line, asked, answer, now)
+        if may_log:
+            self._log_answer(state, pending, answer, now)
 
     def _is_own_record(self, question: Question, answer: ArbiterAnswer) -> bool:
         """Return whether the arbiter rejects the request because of a lineage that a member sent in a renewal whose
         answer was lost.
         """
-        return question.lineage < answer.lineage <= self._place()[1] and answer.holder in self.facts.members
+        return question.lineage < answer.lineage <= self._epoch_and_lineage()[1] and answer.holder in self.facts.members
 
-    def _refused_as_stale(self, line: ArbiterLine, question: Question, answer: ArbiterAnswer, now: int) -> None:
+    def _on_stale_answer(self, state: ArbiterState, question: Question, answer: ArbiterAnswer, now: int) -> None:
         """Handle a request that the arbiter rejected as stale.
 
         Within the same lineage, an epoch that is too low is raised to the recorded one, which proves that the retry is
@@ -755,11 +772,11 @@ class Arbitration:
         only a node with that configuration may proceed.
         """
         if answer.lineage == question.lineage and answer.epoch > question.epoch:
-            line.floor = answer.epoch
-            line.next_at = now
-        line.is_holder = False
+            state.floor = answer.epoch
+            state.next_at = now
+        state.is_holder = False
 
-    def _may_tell(self, line: ArbiterLine, answer: ArbiterAnswer, now: int) -> bool:
+    def _may_log(self, state: ArbiterState, answer: ArbiterAnswer, now: int) -> bool:
         """Return whether this node may put the answer into the log.
 
         A grant is logged by the node that should hold it. A refusal is also logged by the node whose grant the members
@@ -768,82 +785,84 @@ class Arbitration:
         if not self.facts.synced:
             return False
         if answer.verdict is Verdict.GRANTED:
-            return self._is_asker(line, now)
-        if self._is_with_another(line, now):
+            return self._should_hold(state, now)
+        if self._is_held_by_peer(state, now):
             return False
-        is_counted = line.heard is not None and line.heard.counts(now)
-        return is_counted or self._is_asker(line, now)
+        is_counted = state.heard is not None and state.heard.is_in_force(now)
+        return is_counted or self._should_hold(state, now)
 
-    def _tell(self, line: ArbiterLine, asked: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
+    def _log_answer(self, state: ArbiterState, pending: PendingQuestion, answer: ArbiterAnswer, now: int) -> None:
         """Put an answer into the log if it is new, or if it renews a verdict that the members rely on."""
-        heard = line.heard if line.votes else line.words.get(self.node)
-        if heard is not None and heard.verdict is answer.verdict:
-            if answer.verdict not in POSITIVE or (not line.votes and not self._needs(self.facts)):
+        effective = state.heard if state.is_voter else state.words.get(self.node)
+        if effective is not None and effective.verdict is answer.verdict:
+            if answer.verdict not in POSITIVE or (not state.is_voter and not self._needs_arbiters(self.facts)):
                 return
-        lease_ms = asked.question.lease_ms
-        until = asked.asked_at + msgspec.structs.replace(line.arbiter, lease_ms=lease_ms).counted_ms * MILLISECOND
+        lease_ms = pending.question.lease_ms
+        until = pending.asked_at + msgspec.structs.replace(state.arbiter, lease_ms=lease_ms).counted_ms * MILLISECOND
         if answer.verdict in POSITIVE:
-            if lease_ms < self.lease_ms(line.arbiter):
+            if lease_ms < self.lease_ms(state.arbiter):
                 # The token timeout has grown since the request, so the members' previous grant outlasts this one.
-                line.next_at = now
+                state.next_at = now
                 return
             if until <= now:
                 return  # The answer took so long that it has already expired.
-            line.until[asked.question.key] = until
-            if line.votes:
-                line.told, line.told_until = self._others, until
-        word = entries.ArbiterGrant(
-            arbiter=line.arbiter.name,
-            key=asked.question.key,
+            state.until[pending.question.key] = until
+            if state.is_voter:
+                state.told, state.told_until = self._peers, until
+        entry = entries.ArbiterGrant(
+            arbiter=state.arbiter.name,
+            key=pending.question.key,
             verdict=answer.verdict.value,
             counts_ms=max(0, until - now) // MILLISECOND if answer.verdict in POSITIVE else 0,
             token=answer.token,
-            holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not line.votes else ""),
+            holder=answer.holder or (self.node if answer.verdict is Verdict.GRANTED or not state.is_voter else ""),
             detail=answer.detail[:200],
-            lineage=asked.question.lineage if answer.verdict is Verdict.GRANTED else 0,
-            unsettles=self._unsettled_by(line, answer.token, now) if answer.verdict is Verdict.GRANTED else (),
+            lineage=pending.question.lineage if answer.verdict is Verdict.GRANTED else 0,
+            unsettles=self._possible_interim_holders(state, answer.token, now)
+            if answer.verdict is Verdict.GRANTED
+            else (),
         )
         # Members with version 7 or older of the log rules count an arbiter whose votes change under two names.
-        if second := self._second.get(word.arbiter):
-            self._out.append(fx.Log(entry=msgspec.structs.replace(word, arbiter=second)))
-        self._out.append(fx.Log(entry=word))
+        if alias := self._aliases.get(entry.arbiter):
+            self._out.append(fx.Log(entry=msgspec.structs.replace(entry, arbiter=alias)))
+        self._out.append(fx.Log(entry=entry))
 
-    def _unsettled_by(self, line: ArbiterLine, token: int, now: int) -> tuple[str, ...]:
+    def _possible_interim_holders(self, state: ArbiterState, token: int, now: int) -> tuple[str, ...]:
         """Return the absent nodes that may have held this grant since they were known to be stopped.
 
         The same fencing token, or the next one, shows that no other node held it. A node that left with services
         running is suspected only if the token has jumped. After a restart of the whole cluster no earlier token is
         known, and the node would otherwise be fenced for that.
         """
-        is_only_voter = sum(other.votes for other in self._lines.values()) == 1
+        is_only_voter = sum(other.is_voter for other in self._states.values()) == 1
         if not self.may_be_overtaken(now) or (
-            is_only_voter and line.counted_token and 0 <= token - line.counted_token <= 1
+            is_only_voter and state.counted_token and 0 <= token - state.counted_token <= 1
         ):
             return ()
-        return (*self.facts.settled, *(self.facts.holding if line.counted_token else ()))
+        return (*self.facts.settled, *(self.facts.holding if state.counted_token else ()))
 
     def postponed_until(self, lost: LostNode) -> int:
         """Return when the failover delay for a lost node ends, in BOOTTIME ns."""
-        return waits.takeover_delay_until(self.lost_at.get(lost.boot, 0), lost.word, self._postponing)
+        return waits.failover_delay_until(self.lost_at.get(lost.boot, 0), lost.word, self._postponing)
 
-    def _alarm(self, now: int) -> None:
+    def _alert_operators(self, now: int) -> None:
         """On the DC, alert operators once when a delayed failover reaches its alarm time, and again when it is decided."""
         if self.facts.synced and not self.facts.is_dc:
             # Another DC alerts now. If this node becomes DC again, its old alerts no longer apply.
-            self._alarmed.clear()
+            self._alerted.clear()
             return
         waiting = {lost.boot: self.postponed_until(lost) > now for lost in self.facts.lost}
         for lost in self.facts.lost:
-            if lost.boot in self._alarmed and not waiting[lost.boot]:
+            if lost.boot in self._alerted and not waiting[lost.boot]:
                 by = "a person's word" if lost.word else "time"
                 self._report("warning", "takeover-decided", target=lost.name, boot_id=lost.boot_id, by=by)
-        self._alarmed = {boot for boot in sorted(self._alarmed) if waiting.get(boot, not self.facts.synced)}
+        self._alerted = {boot for boot in sorted(self._alerted) if waiting.get(boot, not self.facts.synced)}
         for lost in self.facts.lost:
             for arbiter in self._postponing:
                 due = self.lost_at[lost.boot] + arbiter.number("alarm_ms") * MILLISECOND
-                if lost.boot in self._alarmed or lost.word or now < due or self.postponed_until(lost) <= now:
+                if lost.boot in self._alerted or lost.word or now < due or self.postponed_until(lost) <= now:
                     continue
-                self._alarmed.add(lost.boot)
+                self._alerted.add(lost.boot)
                 until = self.postponed_until(lost)
                 self._report(
                     "critical",
@@ -852,37 +871,43 @@ class Arbitration:
                     boot_id=lost.boot_id,
                     loss=str(lost.loss),
                     arbiter=arbiter.name,
-                    until="" if until >= NEVER else str(self._wall() + (until - now) // SECOND),
+                    until="" if until >= NEVER else str(self._wall_clock() + (until - now) // SECOND),
                 )
 
-    def _instants(self, now: int) -> list[int]:
+    def _upcoming_changes(self, now: int) -> list[int]:
         """Return the future times at which the partition's permissions may change."""
-        ahead = [line.heard.until for line in self._lines.values() if line.heard is not None and line.heard.counts(now)]
+        times = [
+            state.heard.until
+            for state in self._states.values()
+            if state.heard is not None and state.heard.is_in_force(now)
+        ]
         if self._grace_until > now:
-            ahead.append(self._grace_until)
-        ahead += [at for lost in self.facts.lost if now < (at := self.postponed_until(lost)) < NEVER]
-        return ahead
+            times.append(self._grace_until)
+        times += [at for lost in self.facts.lost if now < (at := self.postponed_until(lost)) < NEVER]
+        return times
 
     def _recount(self, now: int) -> None:
         """Recompute the status and the postponed nodes, and increment `version` if they have changed."""
-        counted = (self.standing(now), self.postponed(now))
-        if counted != self._counted:
-            self._counted = counted
+        result = (self.status(now), self.postponed_nodes(now))
+        if result != self._last_result:
+            self._last_result = result
             self.version += 1
-        self._next_change = min(self._instants(now), default=NEVER)
+        self._next_change = min(self._upcoming_changes(now), default=NEVER)
 
     def _set_timer(self, now: int) -> None:
-        self._next_change = min(self._instants(now), default=NEVER)
-        at = [self._next_change] if self._next_change < NEVER else []
+        self._next_change = min(self._upcoming_changes(now), default=NEVER)
+        deadlines = [self._next_change] if self._next_change < NEVER else []
         if self.facts.synced:
-            for line in self._lines.values():
-                at.append(line.open.deadline if line.open is not None else max(line.next_at, now + MILLISECOND))
+            for state in self._states.values():
+                deadlines.append(
+                    state.open.deadline if state.open is not None else max(state.next_at, now + MILLISECOND)
+                )
             if self.facts.is_dc:
                 for lost in self.facts.lost:
                     for arbiter in self._postponing:
                         due = self.lost_at[lost.boot] + arbiter.number("alarm_ms") * MILLISECOND
-                        at += [due] if due > now else []
-        earliest = min(at, default=0)
+                        deadlines += [due] if due > now else []
+        earliest = min(deadlines, default=0)
         if earliest and earliest != self._timer_at:
             self._timer_at = earliest
             self._out.append(fx.SetTimer(name=TIMER, at=earliest))

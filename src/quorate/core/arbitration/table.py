@@ -13,11 +13,11 @@ import msgspec
 
 from quorate.core.events import Rights
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, rights
+from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, rights
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import Sentence, say
 
-WORDS = {
+VERDICTS = {
     Nature.VOTE: ("granted", "refused", "silent"),
     Nature.VETO: ("clear", "objects", "silent"),
 }
@@ -42,25 +42,25 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
         return say("decisions.keeps" if self.lost.keep else "decisions.stops")
 
 
-def standing_of(arbiters: Sequence[Arbiter], words: Sequence[str], thinking: bool) -> Standing:
+def arbiter_status(arbiters: Sequence[Arbiter], verdicts: Sequence[str], in_grace: bool) -> ArbiterAnswers:
     """Return the combined status that follows from one verdict per voting or vetoing arbiter, in their order."""
     granted = awaited = 0
     objections: list[str] = []
     unheard: list[str] = []
-    for arbiter, word in zip(speaking(arbiters), words, strict=True):
+    for arbiter, verdict in zip(answering_arbiters(arbiters), verdicts, strict=True):
         if arbiter.nature is Nature.VOTE:
-            granted += arbiter.weight if word == "granted" else 0
-            awaited += arbiter.weight if word == "silent" else 0
-        elif word == "silent" and thinking:
+            granted += arbiter.weight if verdict == "granted" else 0
+            awaited += arbiter.weight if verdict == "silent" else 0
+        elif verdict == "silent" and in_grace:
             unheard.append(arbiter.name)
-        elif word != "clear":
-            objections.append(f"{arbiter.name}:{word}")
-    return Standing(
-        granted=granted, awaited=awaited, objections=tuple(objections), unheard=tuple(unheard), grace=thinking
+        elif verdict != "clear":
+            objections.append(f"{arbiter.name}:{verdict}")
+    return ArbiterAnswers(
+        granted=granted, awaited=awaited, objections=tuple(objections), unheard=tuple(unheard), grace=in_grace
     )
 
 
-def speaking(arbiters: Sequence[Arbiter]) -> tuple[Arbiter, ...]:
+def answering_arbiters(arbiters: Sequence[Arbiter]) -> tuple[Arbiter, ...]:
     """Return the arbiters that vote or may veto, leaving out those that only delay a failover."""
     return tuple(arbiter for arbiter in arbiters if arbiter.nature is not Nature.POSTPONE)
 
@@ -69,35 +69,37 @@ def decide(
     electorate: Electorate,
     arbiters: Sequence[Arbiter],
     members: Sequence[str],
-    words: Sequence[str],
+    verdicts: Sequence[str],
     *,
     policy: str = "stop",
-    thinking: bool = False,
+    in_grace: bool = False,
 ) -> Decision:
     """Compute one row. The configuration counts as writable once the absent nodes are fenced, even in a partition
     without a majority of the nodes.
     """
-    standing = standing_of(arbiters, words, thinking)
+    status = arbiter_status(arbiters, verdicts, in_grace)
 
-    def granted(others: Presence) -> Rights:
+    def permissions_with(others: Presence) -> Rights:
         presences = {name: Presence.ONLINE if name in members else others for name in electorate.votes}
-        known = QuorumFacts(
+        facts = QuorumFacts(
             presences=presences,
             seen_all=True,
             synced=True,
             writable=others is Presence.DOWN or electorate.count(tuple(members)) >= electorate.majority,
             policy=policy,
-            standing=standing,
+            standing=status,
         )
-        return rights(electorate, known)
+        return rights(electorate, facts)
 
-    named = tuple((arbiter.name, word) for arbiter, word in zip(speaking(arbiters), words, strict=True))
+    named_verdicts = tuple(
+        (arbiter.name, verdict) for arbiter, verdict in zip(answering_arbiters(arbiters), verdicts, strict=True)
+    )
     return Decision(
         members=tuple(members),
-        words=named,
-        thinking=thinking,
-        lost=granted(Presence.LOST),
-        settled=granted(Presence.DOWN),
+        words=named_verdicts,
+        thinking=in_grace,
+        lost=permissions_with(Presence.LOST),
+        settled=permissions_with(Presence.DOWN),
     )
 
 
@@ -108,7 +110,7 @@ def decisions(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str =
     tie-breaker node are kept apart.
     """
     names = list(electorate.votes)
-    choices = [WORDS[arbiter.nature] for arbiter in speaking(arbiters)]
+    choices = [VERDICTS[arbiter.nature] for arbiter in answering_arbiters(arbiters)]
     seen: set[tuple[int, bool]] = set()
     for size in range(1, len(names)):
         for members in itertools.combinations(names, size):
@@ -116,6 +118,6 @@ def decisions(electorate: Electorate, arbiters: Sequence[Arbiter], policy: str =
             if kind in seen:
                 continue
             seen.add(kind)
-            for words in itertools.product(*choices):
-                for thinking in (True, False) if "silent" in words else (False,):
-                    yield decide(electorate, arbiters, members, words, policy=policy, thinking=thinking)
+            for verdicts in itertools.product(*choices):
+                for in_grace in (True, False) if "silent" in verdicts else (False,):
+                    yield decide(electorate, arbiters, members, verdicts, policy=policy, in_grace=in_grace)

@@ -27,7 +27,7 @@ from quorate.model.options import ClusterOptions
 from .transition import is_fencing
 
 LAPSE_TIMER = "controller-lapse"
-PATIENCE_TIMER = "controller-patience"
+DEADTIME_TIMER = "controller-patience"
 RETURN_TIMER = "controller-return"
 
 
@@ -37,82 +37,84 @@ class Absence:
     def __init__(self, token_ms: int, out: fx.Effects) -> None:
         self.token_ms = token_ms
         self._out = out
-        self.began: int | None = None  # when this manager started, in ns
+        self.started_at: int | None = None  # when this manager started, in ns
         self.awaits_lapse = False  # whether an absent node is still waited for before it counts as stopped
         self._lapsing: set[tuple[str, str]] = set()  # (node, boot id) whose PeerLapsed entry is in flight
         # The lost nodes that were last shown to the scheduler as possibly coming back.
         self._spared: frozenset[str] = frozenset()
         self._could_fence = True  # as of the last agreed membership
         self._gained_at: int | None = None  # when this partition got permission to fence, in ns
-        self._patience_set = 0
+        self._deadtime_timer_at = 0
 
-    def situation_changed(self, situation: ev.Situation, now: int) -> None:
-        if self.began is None:
-            self.began = now
+    def on_situation(self, situation: ev.Situation, now: int) -> None:
+        if self.started_at is None:
+            self.started_at = now
         if situation.synced and not situation.rights.deliberating:
             if situation.rights.fence and not self._could_fence:
                 self._gained_at = now
                 self._out.set_timer(RETURN_TIMER, waits.quorum_regained_until(now, self.token_ms))
             self._could_fence = situation.rights.fence
 
-    def begin(self) -> None:
+    def on_became_dc(self) -> None:
         """Reset the state, because this node has become DC."""
         self._lapsing.clear()
-        self._patience_set = 0
+        self._deadtime_timer_at = 0
 
-    def retire(self) -> None:
+    def on_dc_role_lost(self) -> None:
         self._lapsing.clear()
 
-    def is_patient(self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState) -> bool:
+    def is_within_deadtime(
+        self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState
+    ) -> bool:
         """Return whether nodes never seen are still waited for. They get `dc-deadtime` from this manager's start to
         appear.
         """
-        if self.began is None:
+        if self.started_at is None:
             return False
         unseen = any(state.presence(name) is Presence.UNSEEN for name in situation.absent)
-        return unseen and now < self._patience_end(options)
+        return unseen and now < self._deadtime_end(options)
 
-    def await_patience(self, options: ClusterOptions) -> None:
+    def set_deadtime_timer(self, options: ClusterOptions) -> None:
         """Set a timer for the end of `dc-deadtime`."""
-        if self._patience_set != self._patience_end(options):
-            self._patience_set = self._patience_end(options)
-            self._out.set_timer(PATIENCE_TIMER, self._patience_set)
+        if self._deadtime_timer_at != self._deadtime_end(options):
+            self._deadtime_timer_at = self._deadtime_end(options)
+            self._out.set_timer(DEADTIME_TIMER, self._deadtime_timer_at)
 
-    def _patience_end(self, options: ClusterOptions) -> int:
-        return waits.never_seen_until(self.began or 0, options.dc_deadtime_ms)
+    def _deadtime_end(self, options: ClusterOptions) -> int:
+        return waits.never_seen_until(self.started_at or 0, options.dc_deadtime_ms)
 
     def is_held_back(
-        self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, patient: bool
+        self, node: str, situation: ev.Situation, now: int, state: ReplicatedState, *, within_deadtime: bool
     ) -> bool:
         """Return whether it is too early to act against this absent node. `within_deadtime` is the result of
         `is_within_deadtime`.
         """
         has_regained = self._gained_at is not None and now < waits.quorum_regained_until(self._gained_at, self.token_ms)
-        return not situation.rights.fence or waits.holds_back(
+        return not situation.rights.fence or waits.is_held_back(
             state.presence(node),
             is_postponed=node in situation.postponed,
-            awaits_never_seen=patient,
+            awaits_never_seen=within_deadtime,
             has_regained_quorum=has_regained,
         )
 
-    def spare(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+    def update_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Return the nodes that are spared now, and record that the scheduler is being shown them."""
-        self._spared = self._now_spared(situation, now, state)
+        self._spared = self._spared_nodes(situation, now, state)
         return self._spared
 
-    def no_longer_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+    def pop_no_longer_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Remove and return the nodes that the scheduler saw as spared and that are no longer spared."""
-        over = self._spared and self._spared - self._now_spared(situation, now, state)
-        self._spared -= over
-        return over
+        released = self._spared and self._spared - self._spared_nodes(situation, now, state)
+        self._spared -= released
+        return released
 
-    def _now_spared(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
+    def _spared_nodes(self, situation: ev.Situation, now: int, state: ReplicatedState) -> frozenset[str]:
         """Return the lost nodes whose fencing is held back and has not been requested otherwise.
 
         Actions that would only follow from that fencing are not started either.
         """
         lost = {name for name in situation.absent if state.presence(name) is Presence.LOST}
-        held_back = {name for name in lost if self.is_held_back(name, situation, now, state, patient=False)}
+        held_back = {name for name in lost if self.is_held_back(name, situation, now, state, within_deadtime=False)}
         held_back |= lost & {*situation.unproven} if situation.rights.fence else set()
         return frozenset(held_back - state.being_fenced)
 
@@ -121,8 +123,8 @@ class Absence:
         """Whether an entry that declares a node stopped is in flight."""
         return bool(self._lapsing)
 
-    def lapse(
-        self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState, patient: bool
+    def log_lapsed_nodes(
+        self, situation: ev.Situation, options: ClusterOptions, now: int, state: ReplicatedState, within_deadtime: bool
     ) -> None:
         """Log a `PeerLapsed` entry for each absent node that may now count as stopped without fencing."""
         self.awaits_lapse = False
@@ -134,11 +136,11 @@ class Absence:
                 continue
             if name in situation.unproven:
                 continue  # it is spared, and the other nodes keep running what they have
-            if self.is_held_back(name, situation, now, state, patient=patient):
+            if self.is_held_back(name, situation, now, state, within_deadtime=within_deadtime):
                 self.awaits_lapse = True
                 continue
-            owed = (name, record.boot_id)
-            if owed in self._lapsing:
+            node_boot = (name, record.boot_id)
+            if node_boot in self._lapsing:
                 continue
             lapsed_at = dict(situation.lapsed_at).get(name)
             if lapsed_at is not None and now < lapsed_at:
@@ -148,7 +150,7 @@ class Absence:
             if lapsed_at is None and situation.presumed_off is not None and name not in situation.presumed_off:
                 self.awaits_lapse = True  # the next Situation event will say what this node has promised
                 continue
-            self._lapsing.add(owed)
+            self._lapsing.add(node_boot)
             # the node self-fences in time, so this is proof and not a mere assumption
             if lapsed_at is not None:
                 self._out.report("warning", "right-lapsed", node=name)
@@ -157,7 +159,7 @@ class Absence:
             cause = "lapse" if lapsed_at is not None else "stonith-disabled"
             self._out.log(entries.PeerLapsed(node=name, boot_id=record.boot_id, cause=cause))
 
-    def told(self, entry: entries.PeerLapsed) -> None:
+    def on_lapse_entry_done(self, entry: entries.PeerLapsed) -> None:
         """Stop tracking a `PeerLapsed` entry, because it was applied or lost."""
         self._lapsing.discard((entry.node, entry.boot_id))
 
@@ -178,7 +180,7 @@ class ManagerGrace:
         self._since: dict[str, int] = {}
         self._lapsed: set[tuple[str, int]] = set()  # (node, incarnation) whose ManagerLapsed entry is in flight
 
-    def situation_changed(self, situation: ev.Situation, now: int) -> None:
+    def on_situation(self, situation: ev.Situation, now: int) -> None:
         if not situation.synced:
             return
         for name in sorted(set(self._since) - set(situation.graced)):
@@ -190,7 +192,7 @@ class ManagerGrace:
                 self._out.set_timer(GRACE_TIMER + name, waits.manager_grace_until(now, self._grace_ms))
                 self._out.report("warning", "manager-gone", node=name, grace_ms=str(self._grace_ms))
 
-    def lapse(self, now: int, state: ReplicatedState) -> None:
+    def log_lapsed_managers(self, now: int, state: ReplicatedState) -> None:
         """Log a `ManagerLapsed` entry for each manager whose grace period has expired. Only the DC calls this."""
         for name, since in sorted(self._since.items()):
             if now < waits.manager_grace_until(since, self._grace_ms):
@@ -202,10 +204,10 @@ class ManagerGrace:
             self._out.report("error", "manager-lapsed", node=name, grace_ms=str(self._grace_ms))
             self._out.log(entries.ManagerLapsed(node=name, incarnation=record.incarnation))
 
-    def lost(self, entry: entries.ManagerLapsed) -> None:
+    def on_entry_lost(self, entry: entries.ManagerLapsed) -> None:
         self._lapsed.discard((entry.node, entry.incarnation))
 
-    def begin(self) -> None:
+    def on_became_dc(self) -> None:
         """Forget which lapses were logged, because this node has become DC."""
         self._lapsed.clear()
 
@@ -226,32 +228,34 @@ class RejoinWait:
         # ns, by node; an expired deadline stays while the node should be fenced
         self._until: dict[str, int] = {}
 
-    def begin(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
+    def start_waits(self, graph: Graph, now: int, state: ReplicatedState, dc_deadtime_ms: int) -> tuple[str, ...]:
         """Start the wait for each such node that the graph would fence, and return the nodes whose wait starts now.
 
         If there are any, the graph must be computed again without fencing them.
         """
-        away = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
-        if not away:
+        holding = {name for name, presence in state.presences.items() if presence is Presence.HOLDING}
+        if not holding:
             self._until.clear()
             return ()
         fenced = {action.node or "" for synapse in graph.synapses for action in synapse.actions if is_fencing(action)}
-        wanted = fenced & away
-        new = tuple(sorted(wanted - self._until.keys()))
-        self._until = {node: at for node, at in self._until.items() if node in away and (now < at or node in wanted)}
+        targets = fenced & holding
+        new = tuple(sorted(targets - self._until.keys()))
+        self._until = {
+            node: at for node, at in self._until.items() if node in holding and (now < at or node in targets)
+        }
         self._until |= {node: waits.rejoin_until(now, dc_deadtime_ms) for node in new}
         return new
 
-    def awaits(self, now: int) -> bool:
+    def is_waiting(self, now: int) -> bool:
         return any(now < at for at in self._until.values())
 
     def is_due(self, now: int) -> bool:
         return any(now >= at for at in self._until.values())
 
-    def next_end(self, now: int) -> int:
+    def next_deadline(self, now: int) -> int:
         return min(at for at in self._until.values() if now < at)
 
-    def shown(self, cib: Cib, now: int, lost: Collection[str] = ()) -> Cib:
+    def scheduler_input(self, cib: Cib, now: int, lost: Collection[str] = ()) -> Cib:
         """Return the CIB for the scheduler, with the awaited nodes marked. `lost` has the lost nodes whose fencing is
         held back.
         """

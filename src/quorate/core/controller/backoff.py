@@ -23,7 +23,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.executor.activity import ENDING
+from quorate.core.executor.activity import DEACTIVATING
 from quorate.model.entries import ActionRequest, ActionResult, HistoryCleared
 from quorate.model.graph import Action, ActionKind
 from quorate.model.ids import SECOND
@@ -31,21 +31,21 @@ from quorate.model.sentences import Sentence, say
 
 from .transition import integer
 
-FREE = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
-FREE_ANYWHERE = 16  # for any other resource that runs on only one node, on all nodes together
+FREE_ATTEMPTS = 4  # attempts at full speed on one node; for a numbered instance, on all nodes together
+FREE_ATTEMPTS_ANYWHERE = 16  # for any other resource that runs on only one node, on all nodes together
 PAUSE_NS = SECOND  # the first pause; each further attempt doubles it
 PAUSE_NS_MAX = 60 * SECOND
 QUIET_NS = 10 * SECOND  # the count restarts if an action is not requested for this long after its pause
-HABITS_MAX = 10_000
+RECORDS_MAX = 10_000
 
-Place = tuple[str, str, str, int]  # node, resource, operation, interval in ms
+BackoffKey = tuple[str, str, str, int]  # node, resource, operation, interval in ms
 ANYWHERE = ""  # the node in a key that counts across all nodes
-_NEVER_HELD = ENDING | {"notify", "cancel"}
+_NEVER_HELD = DEACTIVATING | {"notify", "cancel"}
 # these bring a resource to a node; probes, in contrast, run on all nodes at once
-_ARRIVES = ("start", "migrate_to")
+_PLACING_OPERATIONS = ("start", "migrate_to")
 
 
-class Habit(msgspec.Struct):
+class Attempts(msgspec.Struct):
     """The record of an action that repeats, and of the pause before its next attempt."""
 
     times: int = 0  # consecutive attempts
@@ -55,11 +55,11 @@ class Habit(msgspec.Struct):
     told: bool = False  # whether the repetition has been reported
     spared: bool = False  # whether the next attempt skips the pause
 
-    def holds(self, now: int) -> bool:
+    def is_paused(self, now: int) -> bool:
         return self.until > now and not self.spared
 
 
-def place_of(action: Action) -> Place:
+def backoff_key(action: Action) -> BackoffKey:
     interval = integer(action.attributes.get("CRM_meta_interval"), 0) if action.kind is ActionKind.RESOURCE else 0
     return action.node or "", action.resource or "", action.operation, interval
 
@@ -69,32 +69,32 @@ class Backoff:
     pause.
     """
 
-    def __init__(self, tell: Callable[[Action, int], None]) -> None:
-        self._tell = tell
-        self._habits: dict[Place, Habit] = {}
-        self._refused: dict[Place, Habit] = {}
+    def __init__(self, report: Callable[[Action, int], None]) -> None:
+        self._report = report
+        self._attempts: dict[BackoffKey, Attempts] = {}
+        self._refused: dict[BackoffKey, Attempts] = {}
 
-    def spare(self, own: Collection[str] = ()) -> None:
+    def skip_next_pauses(self, own: Collection[str] = ()) -> None:
         """Let each action be tried once immediately, because the configuration has changed.
 
         The resources in `own` are excepted, because their agents may have made the change themselves.
         """
-        for habits in (self._habits, self._refused):
-            for place, habit in habits.items():
-                habit.spared = habit.spared or place[1] not in own
+        for records in (self._attempts, self._refused):
+            for key, attempts in records.items():
+                attempts.spared = attempts.spared or key[1] not in own
 
     def forget(self, cleared: HistoryCleared) -> None:
         """Reset the counts that a cleanup names, because the operator wants those actions tried again."""
-        for habits in (self._habits, self._refused):
-            for place in list(habits):
-                if cleared.concerns(place[1]) and place[0] in (ANYWHERE, cleared.node or place[0]):
-                    del habits[place]
+        for records in (self._attempts, self._refused):
+            for key in list(records):
+                if cleared.concerns(key[1]) and key[0] in (ANYWHERE, cleared.node or key[0]):
+                    del records[key]
 
     def forget_refusals(self) -> None:
         """Forget the refused actions, because the membership or the partition's permissions have changed."""
         self._refused.clear()
 
-    def until(self, action: Action, now: int) -> int:
+    def paused_until(self, action: Action, now: int) -> int:
         """Return the time at which the action may start, or 0 if it may start now."""
         if (
             action.operation in _NEVER_HELD
@@ -102,76 +102,78 @@ class Backoff:
             and action.operation != "clear_failcount"
         ):
             return 0
-        place = place_of(action)
-        refused = self._refused.get(place)
-        if refused is not None and refused.holds(now):
+        key = backoff_key(action)
+        refused = self._refused.get(key)
+        if refused is not None and refused.is_paused(now):
             return refused.until
-        held = [habit for habit in self._habits_of(place) if habit.holds(now)]
+        held = [attempts for attempts in self._records_for(key) if attempts.is_paused(now)]
         if not held:
             return 0
-        longest = max(held, key=lambda habit: habit.until)
+        longest = max(held, key=lambda attempts: attempts.until)
         if not longest.told:
             longest.told = True
-            self._tell(action, longest.times)
+            self._report(action, longest.times)
         return longest.until
 
-    def _habits_of(self, place: Place) -> Iterator[Habit]:
+    def _records_for(self, key: BackoffKey) -> Iterator[Attempts]:
         """Yield the records that can delay the action with this key."""
-        here, anywhere = self._habits.get(place), self._habits.get((ANYWHERE, *place[1:]))
+        here, anywhere = self._attempts.get(key), self._attempts.get((ANYWHERE, *key[1:]))
         if here is not None:
             yield here
             if anywhere is not None and here.last >= anywhere.first:
                 yield anywhere
 
-    def asked(self, request: ActionRequest, now: int) -> None:
-        place = (request.node, request.resource, request.operation, request.interval_ms)
-        self.begins(place, now)
-        if request.operation in _ARRIVES and _runs_once(request.meta):
-            self.begins((ANYWHERE, *place[1:]), now)
+    def on_action_request(self, request: ActionRequest, now: int) -> None:
+        key = (request.node, request.resource, request.operation, request.interval_ms)
+        self.count_attempt(key, now)
+        if request.operation in _PLACING_OPERATIONS and _runs_once(request.meta):
+            self.count_attempt((ANYWHERE, *key[1:]), now)
 
-    def begins(self, place: Place, now: int) -> None:
+    def count_attempt(self, key: BackoffKey, now: int) -> None:
         """Count an attempt, and set the pause before the next one."""
-        habit = self._habits.get(place)
-        if habit is None or now > max(habit.last, habit.until) + QUIET_NS:
-            if len(self._habits) >= HABITS_MAX:
-                self._habits.clear()
-            habit = self._habits[place] = Habit(first=now)
-        habit.times += 1
-        habit.last = now
-        habit.spared = False
-        if habit.times >= _free(place):
-            habit.until = now + _pause(habit.times - _free(place))
+        attempts = self._attempts.get(key)
+        if attempts is None or now > max(attempts.last, attempts.until) + QUIET_NS:
+            if len(self._attempts) >= RECORDS_MAX:
+                self._attempts.clear()
+            attempts = self._attempts[key] = Attempts(first=now)
+        attempts.times += 1
+        attempts.last = now
+        attempts.spared = False
+        if attempts.times >= _free_attempts(key):
+            attempts.until = now + _pause_ns(attempts.times - _free_attempts(key))
 
-    def slowed_down(self, now: int) -> list[Sentence]:
+    def delay_messages(self, now: int) -> list[Sentence]:
         """Return a localized message for each delayed action, for the cluster status."""
         slow = {
-            place: habit.times
-            for place, habit in sorted(self._habits.items())
-            if habit.times > _free(place) and not habit.spared and now <= max(habit.last, habit.until) + QUIET_NS
+            key: attempts.times
+            for key, attempts in sorted(self._attempts.items())
+            if attempts.times > _free_attempts(key)
+            and not attempts.spared
+            and now <= max(attempts.last, attempts.until) + QUIET_NS
         }
-        told = {place[1:] for place in slow if place[0] != ANYWHERE}
+        slow_on_a_node = {key[1:] for key in slow if key[0] != ANYWHERE}
         return [
             say(
                 "manager.slowed-down",
-                operation=place[2],
-                resource=place[1],
-                place=place[0] or say("manager.node-after-node"),
+                operation=key[2],
+                resource=key[1],
+                place=key[0] or say("manager.node-after-node"),
                 times=times,
             )
-            for place, times in slow.items()
-            if place[2] not in _NEVER_HELD and (place[0] != ANYWHERE or place[1:] not in told)
+            for key, times in slow.items()
+            if key[2] not in _NEVER_HELD and (key[0] != ANYWHERE or key[1:] not in slow_on_a_node)
         ]
 
-    def refuse(self, asked: ActionResult, now: int) -> None:
+    def on_refused(self, result: ActionResult, now: int) -> None:
         """Record that an action was refused, for a reason that may last. Even its second attempt is delayed."""
-        place = (asked.node, asked.resource, asked.operation, asked.interval_ms)
-        self._habits.pop(place, None)
-        if (anywhere := self._habits.get((ANYWHERE, *place[1:]))) is not None:
+        key = (result.node, result.resource, result.operation, result.interval_ms)
+        self._attempts.pop(key, None)
+        if (anywhere := self._attempts.get((ANYWHERE, *key[1:]))) is not None:
             anywhere.times, anywhere.until = anywhere.times - 1, 0
-        habit = self._refused.setdefault(place, Habit())
-        habit.times += 1
-        habit.until = now + _pause(habit.times - 1)
-        habit.spared = False
+        attempts = self._refused.setdefault(key, Attempts())
+        attempts.times += 1
+        attempts.until = now + _pause_ns(attempts.times - 1)
+        attempts.spared = False
 
 
 def _runs_once(meta: Mapping[str, str]) -> bool:
@@ -181,9 +183,9 @@ def _runs_once(meta: Mapping[str, str]) -> bool:
     return "clone" not in meta or meta.get("globally_unique") == "true"
 
 
-def _free(place: Place) -> int:
-    return FREE if place[0] != ANYWHERE or ":" in place[1] else FREE_ANYWHERE
+def _free_attempts(key: BackoffKey) -> int:
+    return FREE_ATTEMPTS if key[0] != ANYWHERE or ":" in key[1] else FREE_ATTEMPTS_ANYWHERE
 
 
-def _pause(doublings: int) -> int:
+def _pause_ns(doublings: int) -> int:
     return min(PAUSE_NS_MAX, PAUSE_NS << min(doublings, 10))

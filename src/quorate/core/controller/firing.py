@@ -17,7 +17,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.fencing import Fencer
-from quorate.core.fencing.plan import may_end_itself
+from quorate.core.fencing.plan import may_self_fence
 from quorate.core.quorum.conditions import Method, settled_by
 from quorate.core.replication.notices import Instance, Notice, is_about
 from quorate.core.replication.state import ReplicatedState
@@ -29,7 +29,7 @@ from quorate.model.graph import Action, ActionKind
 
 from . import requests
 from .absence import Absence
-from .backoff import Backoff, place_of
+from .backoff import Backoff, backoff_key
 from .requests import action_request, operation_identity
 from .transition import Flight, Transition, executor_of, fence_action, is_fencing
 
@@ -41,12 +41,12 @@ from .transition import Flight, Transition, executor_of, fence_action, is_fencin
 FIRST_ACTION = 1_000_000  # action number in the transition key; the numbers in graphs stay below it
 
 
-def belated(
+def overdue_notifications(
     owed: Mapping[Instance, Notice],
     pending: Mapping[str, ActionRequest],
-    told_by_graph: Collection[str],
-    serves: Callable[[str], str],
-    tail: str,
+    notified_by_graph: Collection[str],
+    executor_for: Callable[[str], str],
+    key_suffix: str,
 ) -> Iterator[ActionRequest]:
     """Yield the requests for the notifications that are still owed and are not in any graph.
 
@@ -57,20 +57,21 @@ def belated(
     number = FIRST_ACTION
     for _, notice in sorted(owed.items()):
         about = notice.request
-        if about.key in told_by_graph:
+        if about.key in notified_by_graph:
             continue
         for node, resource in notice.to:
-            under_way = any(
-                (one.operation, one.node, one.resource) == ("notify", node, resource) and is_about(one, about)
-                for one in pending.values()
+            is_in_flight = any(
+                (request.operation, request.node, request.resource) == ("notify", node, resource)
+                and is_about(request, about)
+                for request in pending.values()
             )
-            if under_way or not (executor := serves(node)):
+            if is_in_flight or not (executor := executor_for(node)):
                 continue
             number += 1
             meta = about.meta | {"notify_type": "post", "notify_operation": about.operation, "on_node": node}
             yield msgspec.structs.replace(
                 about,
-                key=f"{number}:{tail}",
+                key=f"{number}:{key_suffix}",
                 node=node,
                 executor=executor,
                 resource=resource,
@@ -86,7 +87,7 @@ def belated(
 # (notifications, monitors, and those that are not to be shown) are matched by what they do.
 
 
-_ENDS = ("migrate_source", "migrate_target")
+_MIGRATION_ENDS = ("migrate_source", "migrate_target")
 Identity = tuple[object, ...]
 
 
@@ -96,40 +97,42 @@ def identity(request: ActionRequest) -> Identity:
     """
     meta = request.meta
     if request.operation == "notify":
-        told = tuple(sorted(item for item in meta.items() if item[0].startswith("notify_")))
+        details = tuple(sorted(item for item in meta.items() if item[0].startswith("notify_")))
     else:
-        told = tuple((name, meta[name]) for name in _ENDS if name in meta)
-    return (*operation_identity(request), told)
+        details = tuple((name, meta[name]) for name in _MIGRATION_ENDS if name in meta)
+    return (*operation_identity(request), details)
 
 
-def adoptable(pending: Mapping[str, ActionRequest]) -> dict[Identity, ActionRequest]:
+def requests_by_identity(pending: Mapping[str, ActionRequest]) -> dict[Identity, ActionRequest]:
     return {identity(request): request for _, request in sorted(pending.items())}
 
 
-def take_over(transition: Transition, pending: Mapping[str, ActionRequest], ended: frozenset[str]) -> bool:
+def adopt_in_flight(
+    transition: Transition, pending: Mapping[str, ActionRequest], completed_keys: frozenset[str]
+) -> bool:
     """Adopt the operations in flight into a new transition.
 
     `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
     whether the graph knows about all of them.
     """
-    known: set[str] = set()
+    graph_keys: set[str] = set()
     for action in transition.in_flight():
         key = action.under_way
-        known.add(key)
+        graph_keys.add(key)
         request = pending.get(key)
         if request is not None:
             outdated = request.parameters != action_request(action, key).parameters
             transition.adopt(Flight(action=action, key=key, adopted=True, outdated=outdated))
             continue
         transition.adopt(Flight(action=action, key=key, adopted=True))
-        if key in ended:
+        if key in completed_keys:
             transition.confirm(action)
         else:
             transition.fail(action, f"{action.key} on {action.node} has ended otherwise meanwhile")
-    transition.stand_beside(
-        {key: request for key, request in sorted(pending.items()) if not request.interval_ms and key not in known}
+    transition.add_external(
+        {key: request for key, request in sorted(pending.items()) if not request.interval_ms and key not in graph_keys}
     )
-    return ended <= known
+    return completed_keys <= graph_keys
 
 
 PAUSE_TIMER = "controller-pause"
@@ -153,33 +156,35 @@ class Firing:
         self.in_transit.clear()
         self.pause_at = 0
 
-    def begin(
-        self, transition: Transition, situation: ev.Situation, state: ReplicatedState, ended: frozenset[str]
+    def begin_transition(
+        self, transition: Transition, situation: ev.Situation, state: ReplicatedState, completed_keys: frozenset[str]
     ) -> bool:
         """Adopt the operations in flight, and request the overdue notifications.
 
         `completed_keys` has the keys of the operations that finished as expected since the scheduler run began. Return
         whether the graph knows about all of them.
         """
-        self._adoptable = adoptable(state.pending)
-        knows_all = take_over(transition, state.pending, ended)
-        told = {action.under_way for action in transition.in_flight()}
-        tail = f"{transition.number}:0:{transition.uuid}"
-        for request in belated(state.owed, state.pending, told, serving(situation, state), tail):
+        self._adoptable = requests_by_identity(state.pending)
+        knows_all = adopt_in_flight(transition, state.pending, completed_keys)
+        in_flight_keys = {action.under_way for action in transition.in_flight()}
+        key_suffix = f"{transition.number}:0:{transition.uuid}"
+        for request in overdue_notifications(
+            state.owed, state.pending, in_flight_keys, executor_lookup(situation, state), key_suffix
+        ):
             self.in_transit.add(request.key)
             self._out.log(request)
-        self._out += self._fencer.want_only(transition.fencing_targets())
+        self._out += self._fencer.retain_only(transition.fencing_targets())
         return knows_all
 
     def fire(
-        self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, patient: bool
+        self, transition: Transition, situation: ev.Situation, now: int, state: ReplicatedState, within_deadtime: bool
     ) -> None:
         """Start every action of the transition that may start now. `within_deadtime` says whether nodes never seen are
         still waited for.
         """
 
         def may_fire(action: Action) -> bool:
-            return is_allowed(action) and not self._pauses_now(action, now)
+            return is_allowed(action) and not self._check_backoff(action, now)
 
         def is_allowed(action: Action) -> bool:
             if self._absence.awaits_lapse and not _may_precede_lapse(action):
@@ -191,13 +196,17 @@ class Firing:
                 return transition.is_done_on(action.node or "") and not _is_busy(action.node or "", state)
             if is_fencing(action):
                 target = action.node or ""
-                return may_end_itself(situation, target) or not self._absence.is_held_back(
-                    target, situation, now, state, patient=patient
+                return may_self_fence(situation, target) or not self._absence.is_held_back(
+                    target, situation, now, state, within_deadtime=within_deadtime
                 )
             if action.kind is ActionKind.RESOURCE and not requests.is_delete(action):
-                if patient and not situation.rights.take_over and requests.needs_takeover(action):
+                if within_deadtime and not situation.rights.take_over and requests.needs_takeover(action):
                     return False
-                if requests.connects(action) and not situation.rights.take_over and transition.fencing_targets():
+                if (
+                    requests.is_remote_connect(action)
+                    and not situation.rights.take_over
+                    and transition.fencing_targets()
+                ):
                     return False  # its former host may still be using it, so the executor would refuse
                 return executor_of(action) in situation.online and self._is_free(transition, action)
             return True
@@ -205,9 +214,9 @@ class Firing:
         for action in transition.fire(may_fire):
             self._fire_one(transition, action, now, state)
 
-    def _pauses_now(self, action: Action, now: int) -> bool:
+    def _check_backoff(self, action: Action, now: int) -> bool:
         """Return whether the backoff delays the action, and if so set the timer for the end of the pause."""
-        until = self._backoff.until(action, now)
+        until = self._backoff.paused_until(action, now)
         if until and (not self.pause_at or until < self.pause_at):
             self.pause_at = until
             self._out.set_timer(PAUSE_TIMER, until)
@@ -223,7 +232,7 @@ class Firing:
 
     def _fire_one(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
         key = transition.key(action)
-        if action.kind is ActionKind.PSEUDO and not self._settles_guest(transition, action, state):
+        if action.kind is ActionKind.PSEUDO and not self._declare_guest_stopped(transition, action, state):
             transition.confirm(action)
         elif action.kind is ActionKind.PSEUDO:
             pass  # confirmed when its log entry is applied
@@ -231,7 +240,7 @@ class Firing:
             self._fence(transition, action, now, state)
         elif requests.is_delete(action) or action.operation == "clear_failcount":
             transition.begin(Flight(action=action, key=key))
-            self._backoff.begins(place_of(action), now)
+            self._backoff.count_attempt(backoff_key(action), now)
             self._out.log(requests.history_request(action, key))
         elif action.operation == "do_shutdown":
             transition.begin(Flight(action=action, key=f"left:{action.node}"))
@@ -243,9 +252,9 @@ class Firing:
             transition.begin(Flight(action=action, key=key))
             self._out.log(requests.cancel_request(action, key))
         else:
-            self._request(transition, action, key, state)
+            self._request_operation(transition, action, key, state)
 
-    def _settles_guest(self, transition: Transition, action: Action, state: ReplicatedState) -> bool:
+    def _declare_guest_stopped(self, transition: Transition, action: Action, state: ReplicatedState) -> bool:
         """Log that a guest node is stopped if `action` is its fencing pseudo-action, and return whether this was done.
 
         A guest node is fenced by stopping the resource that provides it. The pseudo-action marks the point after which
@@ -258,7 +267,7 @@ class Firing:
         self._out.log(entries.PeerLapsed(node=node, boot_id=record.boot_id, cause="its host was stopped"))
         return True
 
-    def _request(self, transition: Transition, action: Action, key: str, state: ReplicatedState) -> None:
+    def _request_operation(self, transition: Transition, action: Action, key: str, state: ReplicatedState) -> None:
         request = requests.action_request(action, key)
         if (
             request.operation == "monitor"
@@ -267,29 +276,29 @@ class Firing:
         ):
             request = msgspec.structs.replace(request, meta={**request.meta, entries.AS_STARTED: "true"})
         # with interval-origin, perhaps by a day
-        is_later = request.interval_ms > 0 and request.start_delay_ms > 0
+        is_deferred = request.interval_ms > 0 and request.start_delay_ms > 0
         pending = self._adoptable.pop(identity(request), None)
         outdated = pending is not None and pending.parameters != request.parameters
-        if pending is not None and pending.key in state.pending and not (is_later and outdated):
-            transition.leave(pending.key)
+        if pending is not None and pending.key in state.pending and not (is_deferred and outdated):
+            transition.remove_external(pending.key)
             transition.begin(Flight(action=action, key=pending.key, adopted=True, outdated=outdated))
         else:
             transition.begin(Flight(action=action, key=key))
             self.in_transit.add(key)
             self._out.log(request)
-        if is_later:
+        if is_deferred:
             transition.confirm(action)  # nothing waits for it; its result is handled as a new event
 
     def _fence(self, transition: Transition, action: Action, now: int, state: ReplicatedState) -> None:
-        target, what = action.node or "", fence_action(action)
-        if what != "on" and settled_by(state.presence(target)) is Method.POWER:
+        target, operation = action.node or "", fence_action(action)
+        if operation != "on" and settled_by(state.presence(target)) is Method.POWER:
             transition.confirm(action)  # it was fenced since this was scheduled, so do not fence it twice
             return
-        transition.begin(Flight(action=action, key=fence_key(target, what), blocking=False))
+        transition.begin(Flight(action=action, key=fence_key(target, operation), blocking=False))
         delay = action.attributes.get("CRM_meta_priority_fencing_delay")
-        self._out += self._fencer.want(
+        self._out += self._fencer.request_fencing(
             target,
-            what,
+            operation,
             cause=requests.fence_cause(action, state),
             delay_ms=int(delay) * 1000 if delay and delay.isdecimal() else 0,
             timeout_ms=transition.graph.stonith_timeout_ms,
@@ -298,17 +307,17 @@ class Firing:
         )
 
 
-def serving(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], str]:
+def executor_lookup(situation: ev.Situation, state: ReplicatedState) -> Callable[[str], str]:
     """Return a function that maps a node to the node whose manager executes its actions.
 
     That is the node itself or, for a remote node, its connection host. The function returns "" for an unreachable node.
     """
 
-    def serves(node: str) -> str:
+    def executor_for(node: str) -> str:
         executor = host_of(state.cib, node) if node in remote_names(state.cib) else node
         return executor if executor in situation.online else ""
 
-    return serves
+    return executor_for
 
 
 def _may_precede_lapse(action: Action) -> bool:

@@ -31,11 +31,11 @@ from quorate.core.fencing import Fencer
 from quorate.core.fencing.wall import WallTime
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, settled_by
-from quorate.core.replication.remotes import meets, parts
+from quorate.core.replication.remotes import is_connect_result, is_disconnect_result
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at, status
-from quorate.model.cib.copies import cleaned, copies, found_twice, written
+from quorate.model.cib.copies import cleanup_updates, copies, detect_copies, recording_updates
 from quorate.model.cib.private import is_private_on
 from quorate.model.cib.start_rights import has_lower_requirement
 from quorate.model.cib.status_marks import ENDS_DOUBT
@@ -45,16 +45,16 @@ from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence
 
 from . import firing, requests, tickets
-from .absence import PATIENCE_TIMER, Absence, ManagerGrace, RejoinWait
+from .absence import DEADTIME_TIMER, Absence, ManagerGrace, RejoinWait
 from .backoff import Backoff
-from .firing import PAUSE_TIMER, Firing, fence_key, lapse_key, serving
+from .firing import PAUSE_TIMER, Firing, executor_lookup, fence_key, lapse_key
 from .requests import GUARD_TIMER, ActionTimeouts
 from .scheduler_runs import Failing, Recheck
 from .transition import INFINITY, Transition, actions_at_once
 
 DISCARDS_MAX = 5  # consecutive scheduler results discarded as stale; the next one is used anyway
-MOMENT_NS = 250 * MILLISECOND  # an abort waits this long for operations in flight; most finish by then
-PROBES_NS = 5 * SECOND  # the same wait if probes are in flight
+ABORT_WAIT_NS = 250 * MILLISECOND  # an abort waits this long for operations in flight; most finish by then
+ABORT_WAIT_PROBES_NS = 5 * SECOND  # the same wait if probes are in flight
 RETRY_NS = 200 * MILLISECOND  # delay before resubmitting what the log refused
 ERROR_RETRY_NS = 10 * SECOND  # delay before running the scheduler again after it failed
 
@@ -64,8 +64,8 @@ STREAM_RUNS = 3
 
 RECHECK_TIMER = "controller-recheck"
 RETRY_TIMER = "controller-retry"
-MOMENT_TIMER = "controller-moment"
-AWAY_TIMER = "controller-away"
+ABORT_WAIT_TIMER = "controller-moment"
+REJOIN_TIMER = "controller-away"
 
 # Values for the `urgency` parameter of `_request_schedule`.
 AWAIT = "await"  # abort, and wait briefly for operations in flight
@@ -91,7 +91,7 @@ class Controller(ManagerPart):
         self._grace = ManagerGrace(grace_ms, self._effects)
         self._timeouts = ActionTimeouts(self._effects)
         self._absence = Absence(token_ms, self._effects)
-        self._backoff = Backoff(self._tell_habit)
+        self._backoff = Backoff(self._report_repeating_action)
         self._firing = Firing(fencer, self._absence, self._backoff, self._effects)
         self._incarnation = 0
         self._active = False
@@ -99,18 +99,18 @@ class Controller(ManagerPart):
         self._not_before = 0  # earliest time of the next run, in ns
         # times of the last runs that client writes caused, in ns
         self._stream: deque[int] = deque(maxlen=STREAM_RUNS)
-        self._is_calm = False  # only client writes have requested the next run
+        self._is_batchable = False  # only client writes have requested the next run
         self._run_key = 0
         self._running = False  # whether the scheduler is running
         self._outdated = False  # the membership changed since the scheduler started, so its result is useless
         self._discards = 0
-        self._warned: tuple[str, ...] = ()  # the warnings of the last scheduler run
+        self._last_warnings: tuple[str, ...] = ()  # the warnings of the last scheduler run
         self._transitions = 0
         self._now = 0
         # since when an aborted transition has waited for operations in flight, in ns; 0 if not aborted
         self._aborted_at = 0
-        self._moment_at = 0  # the end of that wait, in ns
-        self._ended: set[str] = set()  # operations that finished as expected during the scheduler run
+        self._abort_deadline = 0  # the end of that wait, in ns
+        self._completed_keys: set[str] = set()  # operations that finished as expected during the scheduler run
         self._gathering_since = 0  # time of the first event since the last run, in ns; 0 if none waits
 
     @property
@@ -134,7 +134,7 @@ class Controller(ManagerPart):
             return "S_POLICY_ENGINE"
         if self.transition is not None:
             return "S_TRANSITION_ENGINE"
-        if self._dirty or self._absence.is_lapsing or self._rejoin_wait.awaits(self._now):
+        if self._dirty or self._absence.is_lapsing or self._rejoin_wait.is_waiting(self._now):
             return "S_INTEGRATION"
         return "S_IDLE"
 
@@ -151,50 +151,50 @@ class Controller(ManagerPart):
         self._now = now
         match event:
             case ev.Started():
-                self._absence.began, self._incarnation = now, event.incarnation
+                self._absence.started_at, self._incarnation = now, event.incarnation
                 self._wall.set(event.wall, now, event.zone)
             case ev.WallClock():
                 self._wall.set(event.wall, now, event.zone)
                 return []  # a new time of day alone triggers nothing; the event that it came with does
             case ev.Situation():
-                self._situation_changed(event, now, state)
+                self._on_situation(event, now, state)
             case ev.Applied():
-                self._applied(event, now, state)
+                self._on_applied(event, now, state)
             case ev.EntryLost():
-                self._lost(event, now)
+                self._on_entry_lost(event, now)
             case ev.Scheduled():
-                self._scheduled(event, now, state)
+                self._on_scheduled(event, now, state)
             case ev.TimerFired():
-                self._timer(event.name, now, state)
+                self._on_timer(event.name, now, state)
             case _:
                 return []
         if self._active:
             self._advance(now, state)
         return self._effects.take()
 
-    def _situation_changed(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
         before, self.situation = self.situation, situation
-        self._absence.situation_changed(situation, now)
+        self._absence.on_situation(situation, now)
         self._incarnation = situation.incarnation
-        self._grace.situation_changed(situation, now)
+        self._grace.on_situation(situation, now)
         active = situation.synced and situation.dc == self.node
         if not active:
             if self._active:
-                self._retire()
+                self._step_down()
             return
         if not self._active:
-            self._take_office(situation, now, state)
+            self._become_dc(situation, now, state)
             return
         if before is None or before.rights != situation.rights:
             self._not_before = 0
             self._backoff.forget_refusals()  # what was refused may be allowed now
-        if before is None or self._differs(before, situation):
+        if before is None or self._affects_scheduling(before, situation):
             self._not_before = 0
             self._backoff.forget_refusals()
-            self._want("the members or their rights have changed", AT_ONCE)
+            self._request_schedule("the members or their rights have changed", AT_ONCE)
 
     @staticmethod
-    def _differs(before: ev.Situation, after: ev.Situation) -> bool:
+    def _affects_scheduling(before: ev.Situation, after: ev.Situation) -> bool:
         """Return whether the change can affect what should run.
 
         A new minor view alone cannot. Neither can the permission to take over resources, which fencing grants in the
@@ -219,81 +219,93 @@ class Controller(ManagerPart):
 
         return facts(before) != facts(after)
 
-    def _take_office(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _become_dc(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
         self._active = True
-        self._absence.begin()
+        self._absence.on_became_dc()
         self._timeouts.forget()
         self._firing.forget()
-        self._grace.begin()
+        self._grace.on_became_dc()
         self._discards = 0
-        self._warned = ()
+        self._last_warnings = ()
         self._not_before = 0
         self._backoff.forget_refusals()
         for key in sorted(state.pending):
             self._timeouts.watch(state.pending[key], now, self.options(state).cluster_delay_ms)
-        self._want("this node has become DC", AT_ONCE)
+        self._request_schedule("this node has become DC", AT_ONCE)
         self._effects.report("notice", "dc-active", transition_uuid=self._uuid(), members=" ".join(situation.online))
 
-    def _retire(self) -> None:
+    def _step_down(self) -> None:
         """Forget the work in progress, because this node is no longer DC. The new DC finds it in the replicated state."""
         self._active = False
         self.transition = None
         self._running = False
         self._dirty = ""
-        self._absence.retire()
+        self._absence.on_dc_role_lost()
         self._timeouts.forget()
         self._rejoin_wait.forget()
-        self.fencer.release()
-        for name in (RECHECK_TIMER, RETRY_TIMER, PATIENCE_TIMER, GUARD_TIMER, MOMENT_TIMER, PAUSE_TIMER, AWAY_TIMER):
+        self.fencer.drop_cluster_requests()
+        for name in (
+            RECHECK_TIMER,
+            RETRY_TIMER,
+            DEADTIME_TIMER,
+            GUARD_TIMER,
+            ABORT_WAIT_TIMER,
+            PAUSE_TIMER,
+            REJOIN_TIMER,
+        ):
             self._effects.cancel_timer(name)
 
-    def _applied(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
+    def _on_applied(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
         entry = event.entry
-        self._count(event, now, state)
+        self._update_backoff(event, now, state)
         if not self._active:
             return
         match entry:
             case entries.Change():
                 if event.rc == 0 and event.changed:  # agents write the same attribute at each monitor
-                    self._want(f"{entry.kind} by {entry.client or entry.user or entry.origin}", AWAIT, calm=True)
+                    self._request_schedule(
+                        f"{entry.kind} by {entry.client or entry.user or entry.origin}", AWAIT, batchable=True
+                    )
             case entries.AttributeUpdate():
                 if (
                     not self._confirm_key(entry.request)
                     and event.changed
                     and not is_private_on(state.cib, entry.node, entry.name)
                 ):
-                    self._want(f"attribute {entry.name} of {entry.node}", AWAIT)
+                    self._request_schedule(f"attribute {entry.name} of {entry.node}", AWAIT)
             case entries.ActionRequest():
                 self._firing.in_transit.discard(entry.key)
                 self._timeouts.watch(entry, now, self.options(state).cluster_delay_ms)
             case entries.ActionResult():
-                self._result(entry, now)
-                self._tell_copies(entry, state)
-                if requests.is_of_nobody(entry, state):
-                    self._effects.log(requests.forgotten(entry))
+                self._on_action_result(entry, now)
+                self._report_multiple_active(entry, state)
+                if requests.is_orphaned_probe(entry, state):
+                    self._effects.log(requests.internal_cleanup(entry))
             case entries.ActionCancel():
                 self._confirm_key(entry.key)
             case entries.HistoryCleared():
                 # probe the cleared resources at once, whatever is in flight
                 if not self._confirm_key(entry.request):
-                    self._want("history was cleared", AT_ONCE)
-                    self._forget_copies(entry, state)
+                    self._request_schedule("history was cleared", AT_ONCE)
+                    self._clear_multiple_active(entry, state)
             case entries.ShutdownDone():
                 self._confirm_key(f"left:{entry.node}")
             case entries.FenceRequest():
                 pass
             case entries.FenceResult():
                 if event.rc == 0:
-                    self._fenced(entry, state)
+                    self._on_fence_result(entry, state)
             case entries.ManagerLapsed() | entries.ShutdownAsked():
-                self._want(f"{type(entry).__name__} of {entry.node}", AWAIT)
+                self._request_schedule(f"{type(entry).__name__} of {entry.node}", AWAIT)
             case entries.PeerLapsed() if self._confirm_key(lapse_key(entry.node)):
                 pass  # a guest node, as the graph expects
             case entries.PeerLapsed():
-                self._absence.told(entry)
-                self._want(f"{entry.node} is taken for off ({entry.cause})", AT_ONCE)
+                self._absence.on_lapse_entry_done(entry)
+                self._request_schedule(f"{entry.node} is taken for off ({entry.cause})", AT_ONCE)
             case entries.ArbiterGrant() if entry.unsettles:
-                self._want(f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", AT_ONCE)
+                self._request_schedule(
+                    f"{' '.join(entry.unsettles)} may have had the grant of {entry.arbiter}", AT_ONCE
+                )
             case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
                 pass
             case entries.IdleAsked() | entries.Noted() | entries.ArbiterGrant() | entries.TakeoverWord():
@@ -301,53 +313,53 @@ class Controller(ManagerPart):
             case _:
                 assert_never(entry)
 
-    def _count(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
+    def _update_backoff(self, event: ev.Applied, now: int, state: ReplicatedState) -> None:
         """Update the backoff from a log entry. Every node does this, because any node may become DC."""
         match event.entry:
             case entries.ActionRequest():
-                self._backoff.asked(event.entry, now)
+                self._backoff.on_action_request(event.entry, now)
             case entries.ActionResult(rc=status.RC_REFUSED):
-                self._backoff.refuse(event.entry, now)
+                self._backoff.on_refused(event.entry, now)
             case entries.Change() if event.rc == 0 and event.changed:
                 writers = {
                     request.resource for request in state.pending.values() if request.executor == event.entry.origin
                 }
-                self._backoff.spare(own=writers)  # the change may have fixed the problem
-            case entries.HistoryCleared(failcounts=True, history=True, fences=False) if not requests.is_forgotten(
-                event.entry
+                self._backoff.skip_next_pauses(own=writers)  # the change may have fixed the problem
+            case entries.HistoryCleared(failcounts=True, history=True, fences=False) if (
+                not requests.is_internal_cleanup(event.entry)
             ):
                 self._backoff.forget(event.entry)  # the operator wants it tried again
                 self._firing.cleared_at = state.cib.version.epoch
             case _:
                 pass
 
-    def slowed_down(self) -> list[Sentence]:
+    def delay_messages(self) -> list[Sentence]:
         """Return a localized message for each action that is delayed because it keeps repeating."""
-        return self._backoff.slowed_down(self._now)
+        return self._backoff.delay_messages(self._now)
 
-    def _result(self, entry: entries.ActionResult, now: int) -> None:
-        self._timeouts.ended(entry.key)
+    def _on_action_result(self, entry: entries.ActionResult, now: int) -> None:
+        self._timeouts.unwatch(entry.key)
         expected = status.transition_target(entry.key) or 0
-        fine = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected
+        is_expected = entry.status == status.COMPLETE and status.effective_rc(entry.rc) == expected
         flight = self.transition.flight_of(entry.key) if self.transition is not None else None
         if flight is None or self.transition is None:
             if self.transition is not None:
-                self.transition.leave(entry.key)
+                self.transition.remove_external(entry.key)
             if entry.operation == "notify":
                 return  # its result says nothing about the resource
-            if self._running and fine and not entry.interval_ms:
-                self._ended.add(entry.key)  # the graph being computed has it as in flight
-                self._looks_there(entry)
+            if self._running and is_expected and not entry.interval_ms:
+                self._completed_keys.add(entry.key)  # the graph being computed has it as in flight
+                self._check_remote_connection(entry)
             elif entry.status != status.CANCELLED:
-                self._want(f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", AWAIT)
+                self._request_schedule(f"{entry.resource} {entry.operation} on {entry.node}: {entry.rc}", AWAIT)
             return
-        if fine or entry.status == status.CANCELLED:
+        if is_expected or entry.status == status.CANCELLED:
             self.transition.confirm(flight.action)
-            self._looks_there(entry)
+            self._check_remote_connection(entry)
             if f"{requests.META_PREFIX}{ENDS_DOUBT}" in flight.action.attributes:
-                self._want(f"{entry.node} is no longer in doubt about {entry.resource}", AWAIT)
+                self._request_schedule(f"{entry.node} is no longer in doubt about {entry.resource}", AWAIT)
             if flight.outdated:
-                self._want(f"{entry.resource} {entry.operation} ran with former parameters", AWAIT)
+                self._request_schedule(f"{entry.resource} {entry.operation} ran with former parameters", AWAIT)
             return
         probe = entry.operation == "monitor" and not entry.interval_ms
         self._effects.report(
@@ -366,47 +378,47 @@ class Controller(ManagerPart):
         self.transition.fail(flight.action, reason)
         self._dirty = self._dirty or reason
 
-    def _tell_copies(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
+    def _report_multiple_active(self, entry: entries.ActionResult, state: ReplicatedState) -> None:
         """Record and report that a resource was found active on more than one node.
 
         The cluster resolves this immediately, so the record is needed for an operator who looks later.
         """
         online = self.situation.online if self.situation is not None else ()
-        found = found_twice(state.cib, entry, online, self._wall.seconds(self._now))
-        if found is not None:
-            for mark in written(found, f"copies:{entry.key}"):
+        duplicate = detect_copies(state.cib, entry, online, self._wall.seconds(self._now))
+        if duplicate is not None:
+            for mark in recording_updates(duplicate, f"copies:{entry.key}"):
                 self._effects.log(mark)
-            self._effects.report("error", "found-twice", resource=found.resource, nodes=" ".join(found.nodes))
+            self._effects.report("error", "found-twice", resource=duplicate.resource, nodes=" ".join(duplicate.nodes))
 
-    def _forget_copies(self, entry: entries.HistoryCleared, state: ReplicatedState) -> None:
+    def _clear_multiple_active(self, entry: entries.HistoryCleared, state: ReplicatedState) -> None:
         """Remove those records after an operator's cleanup, which shows that the operator has seen them.
 
         It does not count if the cluster itself clears a history, or if only the fencing history is cleared.
         """
-        if entry.fences or not entry.request or requests.is_forgotten(entry):
+        if entry.fences or not entry.request or requests.is_internal_cleanup(entry):
             return
-        for found in copies(state.cib.root):
-            if entry.resource in (None, found.resource):
-                for mark in cleaned(found, f"copies:{entry.request}"):
+        for duplicate in copies(state.cib.root):
+            if entry.resource in (None, duplicate.resource):
+                for mark in cleanup_updates(duplicate, f"copies:{entry.request}"):
                     self._effects.log(mark)
 
-    def _looks_there(self, entry: entries.ActionResult) -> None:
+    def _check_remote_connection(self, entry: entries.ActionResult) -> None:
         """Request a new scheduler run if the result opened or closed the connection to a remote node.
 
         After a connect, the current graph rests on outdated knowledge of that node. After a disconnect, the connection
         may have to be started again.
         """
-        if meets(entry) and entry.operation != "migrate_from":
-            self._want(f"{entry.resource} is connected, and what runs there is looked for", AWAIT)
-        elif parts(entry):
+        if is_connect_result(entry) and entry.operation != "migrate_from":
+            self._request_schedule(f"{entry.resource} is connected, and what runs there is looked for", AWAIT)
+        elif is_disconnect_result(entry):
             # Do not abort, because the current graph may start it again.
             self._dirty = self._dirty or f"the connection to {entry.resource} was stopped"
 
-    def _fenced(self, entry: entries.FenceResult, state: ReplicatedState) -> None:
+    def _on_fence_result(self, entry: entries.FenceResult, state: ReplicatedState) -> None:
         flight = self.transition.flight_of(fence_key(entry.target, entry.action)) if self.transition else None
         if flight is None or self.transition is None:
             if entry.confirmed:
-                self._want(f"{entry.target} is fenced", AWAIT)
+                self._request_schedule(f"{entry.target} is fenced", AWAIT)
             return
         if entry.confirmed and (entry.action == "on" or settled_by(state.presence(entry.target)) is not None):
             if entry.action == "on":
@@ -445,20 +457,20 @@ class Controller(ManagerPart):
         self.transition.confirm(flight.action)
         return True
 
-    def _lost(self, event: ev.EntryLost, now: int) -> None:
+    def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         entry = event.entry
         match entry:
             case entries.PeerLapsed():
-                self._absence.told(entry)
+                self._absence.on_lapse_entry_done(entry)
             case entries.ManagerLapsed():
-                self._grace.lost(entry)
+                self._grace.on_entry_lost(entry)
             case entries.ActionRequest():
                 self._firing.in_transit.discard(entry.key)
             case _:
                 pass
         if not self._active:
             return
-        ours = (
+        controller_entry_types = (
             entries.ActionRequest,
             entries.ActionCancel,
             entries.HistoryCleared,
@@ -466,36 +478,38 @@ class Controller(ManagerPart):
             entries.PeerLapsed,
             entries.ManagerLapsed,
         )
-        if isinstance(entry, ours):
+        if isinstance(entry, controller_entry_types):
             self._not_before = now + RETRY_NS
-            self._want(f"an entry was lost: {event.cause}", AT_ONCE)
+            self._request_schedule(f"an entry was lost: {event.cause}", AT_ONCE)
             self._effects.set_timer(RETRY_TIMER, self._not_before)
 
-    def _timer(self, name: str, now: int, state: ReplicatedState) -> None:
+    def _on_timer(self, name: str, now: int, state: ReplicatedState) -> None:
         if not self._active:
             return
         if name == RECHECK_TIMER:
             if self._recheck.is_due(now, self._wall.seconds(now)):
-                self._want("time has passed", AWAIT)
+                self._request_schedule("time has passed", AWAIT)
             else:
-                self._await_recheck(now)
+                self._set_recheck_timer(now)
         elif name == PAUSE_TIMER:
             self._firing.pause_at = 0
         elif name == GUARD_TIMER:
             online = self.situation.online if self.situation is not None else ()
-            self._timeouts.look(now, state, online, self.options(state).cluster_delay_ms, self._wall.seconds(now))
-        elif name == AWAY_TIMER:
+            self._timeouts.check_deadlines(
+                now, state, online, self.options(state).cluster_delay_ms, self._wall.seconds(now)
+            )
+        elif name == REJOIN_TIMER:
             if self._rejoin_wait.is_due(now):
-                self._want("a node that left with services has had its time to come back", AWAIT)
-            self._await_return(now)
+                self._request_schedule("a node that left with services has had its time to come back", AWAIT)
+            self._set_rejoin_timer(now)
         # The other timers only cause `_advance` to run again.
 
-    def _want(self, reason: str, urgency: str, *, calm: bool = False) -> None:
+    def _request_schedule(self, reason: str, urgency: str, *, batchable: bool = False) -> None:
         """Request a scheduler run and abort the current transition, because something has changed.
 
         If `batchable` is true, the run may be delayed to combine several such changes.
         """
-        self._is_calm = calm and (self._is_calm or not self._dirty)
+        self._is_batchable = batchable and (self._is_batchable or not self._dirty)
         self._dirty = self._dirty or reason
         if self._running and urgency == AT_ONCE:
             self._outdated = True
@@ -509,56 +523,58 @@ class Controller(ManagerPart):
         """Do what is possible now: log expired waits for absent nodes, execute the transition, or run the scheduler."""
         situation = self.situation
         assert situation is not None
-        patient = self._absence.is_patient(situation, self.options(state), now, state)
-        if patient:
-            self._absence.await_patience(self.options(state))
-        self._grace.lapse(now, state)
-        self._absence.lapse(situation, self.options(state), now, state, patient)
-        moving = self._may_move(situation, state)
+        within_deadtime = self._absence.is_within_deadtime(situation, self.options(state), now, state)
+        if within_deadtime:
+            self._absence.set_deadtime_timer(self.options(state))
+        self._grace.log_lapsed_managers(now, state)
+        self._absence.log_lapsed_nodes(situation, self.options(state), now, state, within_deadtime)
+        may_act = self._may_act(situation, state)
         if self.transition is not None:
-            for key in [key for key in self.transition.beside if key not in state.pending]:
-                self.transition.leave(key)  # its node is down, so no result will come
-            if moving:
-                self._firing.fire(self.transition, situation, now, state, patient)
+            for key in [key for key in self.transition.external if key not in state.pending]:
+                self.transition.remove_external(key)  # its node is down, so no result will come
+            if may_act:
+                self._firing.fire(self.transition, situation, now, state, within_deadtime)
         # This comes after firing, so that fencing that may start does not wait for a new graph.
-        if over := self._absence.no_longer_spared(situation, now, state):
-            self._want(f"{' '.join(sorted(over))} is not waited for any longer", AWAIT)
+        if released := self._absence.pop_no_longer_spared(situation, now, state):
+            self._request_schedule(f"{' '.join(sorted(released))} is not waited for any longer", AWAIT)
         if self.transition is not None:
-            if self.transition.is_aborted and not self._awaits_a_moment(self.transition, now):
+            if self.transition.is_aborted and not self._wait_for_in_flight(self.transition, now):
                 self._end_transition()
             elif self.transition.is_over:
-                unwatched = self.transition.leaves_unwatched
+                unwatched = self.transition.leaves_unmonitored
                 self._end_transition()
                 if unwatched:  # Pacemaker's graphs rely on the earlier monitors, which a demotion has ended
-                    self._want("a resource in a new role has no monitor yet", AWAIT)
+                    self._request_schedule("a resource in a new role has no monitor yet", AWAIT)
                 elif not self._firing.in_transit and any(
-                    firing.belated(state.owed, state.pending, (), serving(situation, state), "")
+                    firing.overdue_notifications(state.owed, state.pending, (), executor_lookup(situation, state), "")
                 ):
-                    self._want("instances are to be told what has become of others", AWAIT)
-        if not self._dirty or self._running or self.transition is not None or not moving or now < self._not_before:
+                    self._request_schedule("instances are to be told what has become of others", AWAIT)
+        if not self._dirty or self._running or self.transition is not None or not may_act or now < self._not_before:
             return
         if self._firing.in_transit:
             return  # requested actions must be in the status section before the next run
-        if self._absence.is_lapsing or (patient and not self.options(state).stonith_enabled):
+        if self._absence.is_lapsing or (within_deadtime and not self.options(state).stonith_enabled):
             return  # it must first be known what the absent nodes are running
         if self._absence.awaits_lapse and not has_lower_requirement(state.cib):
             return  # no action could start yet
-        if self._restores_tickets(situation, now, state) or self._gathers(now, state):
+        if self._restore_tickets(situation, now, state) or self._wait_transition_delay(now, state):
             return
-        if self._is_calm:
+        if self._is_batchable:
             if len(self._stream) == STREAM_RUNS and now < self._stream[0] + STREAM_NS:
                 self._effects.set_timer(RETRY_TIMER, self._stream[0] + STREAM_NS)
                 return
             self._stream.append(now)
         self._run_key += 1
         self._running, self._outdated = True, False
-        self._ended.clear()
+        self._completed_keys.clear()
         self._effects.report("debug", "scheduling", reason=self._dirty, run=str(self._run_key))
         self._dirty = ""
-        spared = self._absence.spare(situation, now, state)
-        self._effects.append(fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.shown(state.cib, now, spared)))
+        spared = self._absence.update_spared(situation, now, state)
+        self._effects.append(
+            fx.RunScheduler(key=self._run_key, cib=self._rejoin_wait.scheduler_input(state.cib, now, spared))
+        )
 
-    def _restores_tickets(self, situation: ev.Situation, now: int, state: ReplicatedState) -> bool:
+    def _restore_tickets(self, situation: ev.Situation, now: int, state: ReplicatedState) -> bool:
         """Submit the entries that restore held tickets before the next scheduler run, and return whether there are any.
 
         If they are lost, they are submitted again after a moment.
@@ -571,7 +587,7 @@ class Controller(ManagerPart):
             self._effects.set_timer(RETRY_TIMER, self._not_before)
         return bool(restoring)
 
-    def _gathers(self, now: int, state: ReplicatedState) -> bool:
+    def _wait_transition_delay(self, now: int, state: ReplicatedState) -> bool:
         """Return whether transition-delay is still running, and if so set a timer for its end.
 
         The delay counts from the first event that requested a new run.
@@ -584,7 +600,7 @@ class Controller(ManagerPart):
         self._gathering_since = 0
         return False
 
-    def _awaits_a_moment(self, transition: Transition, now: int) -> bool:
+    def _wait_for_in_flight(self, transition: Transition, now: int) -> bool:
         """Return whether an aborted transition still waits for operations in flight, and set the timer for that wait.
 
         Probes get longer, because a graph that does not know their results yet would stop the services that depend on
@@ -593,13 +609,13 @@ class Controller(ManagerPart):
         if not transition.is_blocked:
             return False
         self._aborted_at = self._aborted_at or now
-        until = self._aborted_at + (PROBES_NS if transition.has_probes else MOMENT_NS)
-        if until != self._moment_at:
-            self._moment_at = until
-            self._effects.set_timer(MOMENT_TIMER, until)
+        until = self._aborted_at + (ABORT_WAIT_PROBES_NS if transition.has_probes else ABORT_WAIT_NS)
+        if until != self._abort_deadline:
+            self._abort_deadline = until
+            self._effects.set_timer(ABORT_WAIT_TIMER, until)
         return now < until
 
-    def _may_move(self, situation: ev.Situation, state: ReplicatedState) -> bool:
+    def _may_act(self, situation: ev.Situation, state: ReplicatedState) -> bool:
         """Return whether the controller may start actions.
 
         It may not while the decision of an arbiter (a tie-breaker) is awaited. It may not during a manager's grace
@@ -611,21 +627,21 @@ class Controller(ManagerPart):
             return True
         return any(state.presence(name) is Presence.LOST for name in situation.absent)
 
-    def _scheduled(self, event: ev.Scheduled, now: int, state: ReplicatedState) -> None:
+    def _on_scheduled(self, event: ev.Scheduled, now: int, state: ReplicatedState) -> None:
         if not self._active or not self._running or event.key != self._run_key:
             return
         self._running = False
         for message in event.messages:
-            if message not in self._warned:  # report it once, not after each later change
+            if message not in self._last_warnings:  # report it once, not after each later change
                 self._effects.report("warning", "scheduler", text=message)
-        self._warned = event.messages
-        said = (
-            self._failing.succeeded(state)
+        self._last_warnings = event.messages
+        failure_update = (
+            self._failing.on_success(state)
             if event.graph is not None
-            else self._failing.failed(state, event.error, event.input_name)
+            else self._failing.on_failure(state, event.error, event.input_name)
         )
-        if said is not None:
-            self._effects.log(said)
+        if failure_update is not None:
+            self._effects.log(failure_update)
         if event.graph is None:
             self._effects.report("error", "scheduling-failed", error=event.error, input=event.input_name)
             self._dirty = self._dirty or "the scheduler failed"
@@ -636,25 +652,25 @@ class Controller(ManagerPart):
             self._discards += 1
             return
         self._discards = 0
-        patience_ms = self.options(state).dc_deadtime_ms
-        if away := self._rejoin_wait.begin(event.graph, now, state, patience_ms):
-            for name in away:
-                self._effects.report("notice", "return-awaited", node=name, patience_ms=str(patience_ms))
-            self._await_return(now)
-            self._want(f"{' '.join(away)} may be on the way back", AT_ONCE)
+        deadtime_ms = self.options(state).dc_deadtime_ms
+        if awaited_nodes := self._rejoin_wait.start_waits(event.graph, now, state, deadtime_ms):
+            for name in awaited_nodes:
+                self._effects.report("notice", "return-awaited", node=name, patience_ms=str(deadtime_ms))
+            self._set_rejoin_timer(now)
+            self._request_schedule(f"{' '.join(awaited_nodes)} may be on the way back", AT_ONCE)
             return
-        self._begin(event.graph, event.input_name, now, state)
+        self._begin_transition(event.graph, event.input_name, now, state)
 
-    def _await_return(self, now: int) -> None:
-        if self._rejoin_wait.awaits(now):
-            self._effects.set_timer(AWAY_TIMER, self._rejoin_wait.next_end(now))
+    def _set_rejoin_timer(self, now: int) -> None:
+        if self._rejoin_wait.is_waiting(now):
+            self._effects.set_timer(REJOIN_TIMER, self._rejoin_wait.next_deadline(now))
 
-    def _begin(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
+    def _begin_transition(self, graph: Graph, input_name: str, now: int, state: ReplicatedState) -> None:
         situation = self.situation
         assert situation is not None
         self._transitions += 1
         self.transition = Transition(graph, self._transitions, self._uuid(), actions_at_once(self.options(state)))
-        knows_all = self._firing.begin(self.transition, situation, state, frozenset(self._ended))
+        knows_all = self._firing.begin_transition(self.transition, situation, state, frozenset(self._completed_keys))
         if not knows_all:
             self._dirty = self._dirty or "something has ended that the graph does not know of"
         self._set_recheck(graph, now, state)
@@ -664,28 +680,28 @@ class Controller(ManagerPart):
                 "transition-begun",
                 number=str(self._transitions),
                 input=input_name,
-                actions=str(self.transition.left),
+                actions=str(self.transition.unfired_count),
             )
         if self._dirty:
             # After too many changes in a row, the first actions of this graph are better than none, unless one would
             # undo what just finished.
-            if knows_all and self._may_move(situation, state):
-                patient = self._absence.is_patient(situation, self.options(state), now, state)
-                self._firing.fire(self.transition, situation, now, state, patient)
+            if knows_all and self._may_act(situation, state):
+                within_deadtime = self._absence.is_within_deadtime(situation, self.options(state), now, state)
+                self._firing.fire(self.transition, situation, now, state, within_deadtime)
             self.transition.abort(INFINITY, self._dirty)
 
     def _set_recheck(self, graph: Graph, now: int, state: ReplicatedState) -> None:
         self._recheck.begin(self.options(state).cluster_recheck_interval_ms, graph.recheck_at, now)
-        self._await_recheck(now)
+        self._set_recheck_timer(now)
 
-    def _await_recheck(self, now: int) -> None:
-        at = self._recheck.next_look(now, self._wall.seconds(now))
+    def _set_recheck_timer(self, now: int) -> None:
+        at = self._recheck.next_check_at(now, self._wall.seconds(now))
         if at is not None:
             self._effects.set_timer(RECHECK_TIMER, at)
 
     def _end_transition(self) -> None:
         transition, self.transition = self.transition, None
-        self._aborted_at = self._moment_at = 0
+        self._aborted_at = self._abort_deadline = 0
         if transition is None or not transition.graph.synapses:
             return
         self._effects.report(
@@ -694,11 +710,11 @@ class Controller(ManagerPart):
             number=str(transition.number),
             confirmed=str(transition.confirmed),
             failed=str(transition.failed),
-            left=str(transition.left),
+            left=str(transition.unfired_count),
             reason=transition.abort_reason,
         )
 
-    def _tell_habit(self, action: Action, times: int) -> None:
+    def _report_repeating_action(self, action: Action, times: int) -> None:
         self._effects.report(
             "warning",
             "action-repeats",

@@ -15,7 +15,7 @@ from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.failures import failed_resource, failure_on
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from quorate.model.cib.remotes import CONNECTION, remote_names
 from quorate.model.cib.start_rights import START_REQUIRES
 from quorate.model.graph import Action
@@ -52,7 +52,7 @@ def requires_less(action: Action) -> bool:
     return f"{META_PREFIX}{START_REQUIRES}" in action.attributes
 
 
-def connects(action: Action) -> bool:
+def is_remote_connect(action: Action) -> bool:
     """Return whether the action starts the connection to a remote node."""
     agent = (action.resource_class, action.resource_provider, action.resource_type)
     return needs_takeover(action) and agent == CONNECTION
@@ -115,25 +115,25 @@ def history_request(action: Action, key: str) -> entries.HistoryCleared:
     )
 
 
-def is_of_nobody(result: entries.ActionResult, state: ReplicatedState) -> bool:
+def is_orphaned_probe(result: entries.ActionResult, state: ReplicatedState) -> bool:
     """Return whether this is an unanswered probe of a remote node that was deleted before it was ever connected.
 
     If it stayed in the history, it would imply that services may be running on the next node with that name.
     """
-    tells_nothing = result.operation == "monitor" and not result.interval_ms and result.status != status.COMPLETE
-    if not tells_nothing or result.node == result.executor or result.node in state.boot_ids:
+    is_inconclusive = result.operation == "monitor" and not result.interval_ms and result.status != status.COMPLETE
+    if not is_inconclusive or result.node == result.executor or result.node in state.boot_ids:
         return False
     return result.node not in remote_names(state.cib)
 
 
-def forgotten(result: entries.ActionResult) -> entries.HistoryCleared:
+def internal_cleanup(result: entries.ActionResult) -> entries.HistoryCleared:
     """Return the entry by which the cluster itself removes this result from the history."""
     return entries.HistoryCleared(
         request=f"{_FORGOTTEN}{result.key}", node=result.node, resource=result.resource, exact=True
     )
 
 
-def is_forgotten(cleared: entries.HistoryCleared) -> bool:
+def is_internal_cleanup(cleared: entries.HistoryCleared) -> bool:
     """Return whether the entry comes from the cluster itself (`internal_cleanup`) and not from a user's request."""
     return cleared.request.startswith(_FORGOTTEN)
 
@@ -143,7 +143,7 @@ def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResu
 
     It is a timeout, so that the scheduler recovers from it. A notification never fails.
     """
-    is_notice, reason = request.operation == "notify", say("reasons.unanswered", node=request.executor)
+    is_notification, reason = request.operation == "notify", say("reasons.unanswered", node=request.executor)
     return entries.ActionResult(
         key=request.key,
         node=request.node,
@@ -154,8 +154,8 @@ def lost_result(request: entries.ActionRequest, wall: int) -> entries.ActionResu
         agent=request.agent,
         operation=request.operation,
         interval_ms=request.interval_ms,
-        rc=0 if is_notice else 1,
-        status=0 if is_notice else 2,
+        rc=0 if is_notification else 1,
+        status=0 if is_notification else 2,
         call_id=-1,
         reason=in_words(reason),
         started_at=wall - request.timeout_ms // 1000,
@@ -171,20 +171,20 @@ def fence_cause(action: Action, state: ReplicatedState) -> Said:
     """Return the reason why the graph fences this node, as a message for the fencing history."""
     node = action.node or ""
     if state.presence(node) is Presence.HOLDING:
-        left = ", ".join(held(state.cib, node))
-        return say("reasons.came-back", node=node, why=left)
-    given = action.attributes.get("CRM_meta_reason") or action.attributes.get("reason")
-    if given:
-        return given
+        held_resources = ", ".join(possibly_active(state.cib, node))
+        return say("reasons.came-back", node=node, why=held_resources)
+    stated_reason = action.attributes.get("CRM_meta_reason") or action.attributes.get("reason")
+    if stated_reason:
+        return stated_reason
     presence, record = state.presence(node).value, state.nodes.get(node)
     is_remote = record is None or not record.id  # the log does not track its presence
     if action.reason and (presence == "online" or is_remote):
         failed = failed_resource(action.reason)
         return failed and failure_on(state.cib, node, failed) or action.reason
-    return say(_OF_PRESENCE.get(presence, "reasons.scheduler"))
+    return say(_REASON_BY_PRESENCE.get(presence, "reasons.scheduler"))
 
 
-_OF_PRESENCE = {
+_REASON_BY_PRESENCE = {
     "lost": "reasons.gone",
     "unseen": "reasons.unseen",
     "graced": "reasons.manager-gone",
@@ -217,14 +217,16 @@ class ActionTimeouts:
             self._at = at
             self._out.set_timer(GUARD_TIMER, at)
 
-    def ended(self, key: str) -> None:
+    def unwatch(self, key: str) -> None:
         self._watched.pop(key, None)
 
     def forget(self) -> None:
         self._watched.clear()
         self._at = 0
 
-    def look(self, now: int, state: ReplicatedState, online: Collection[str], delay_ms: int, wall: int) -> None:
+    def check_deadlines(
+        self, now: int, state: ReplicatedState, online: Collection[str], delay_ms: int, wall: int
+    ) -> None:
         """Log a timeout for each overdue action whose executor is online, and set the timer for the next deadline."""
         for key in [key for key, at in self._watched.items() if at <= now]:
             request = state.pending.get(key)

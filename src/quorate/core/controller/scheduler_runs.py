@@ -16,7 +16,7 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 
-LOOK_NS = 30 * SECOND
+WALL_CLOCK_POLL_NS = 30 * SECOND
 
 
 class Recheck(msgspec.Struct):
@@ -32,14 +32,14 @@ class Recheck(msgspec.Struct):
     def is_due(self, now: int, wall: int) -> bool:
         return (self.date is not None and wall >= self.date) or bool(self.end and now >= self.end)
 
-    def next_look(self, now: int, wall: int) -> int | None:
+    def next_check_at(self, now: int, wall: int) -> int | None:
         """Return the time for which to set the timer, or None if nothing is awaited.
 
         A date that has already passed is checked after one second, to avoid a busy loop.
         """
         times = [self.end] if self.end else []
         if self.date is not None:
-            times.append(now + min(max(1, self.date - wall) * SECOND, LOOK_NS))
+            times.append(now + min(max(1, self.date - wall) * SECOND, WALL_CLOCK_POLL_NS))
         return min(times, default=None)
 
 
@@ -49,7 +49,7 @@ class Recheck(msgspec.Struct):
 
 
 ATTRIBUTE = "#scheduler-fails"
-TIMES = 2  # consecutive failures; a single one may be transient
+FAILURES_TO_REPORT = 2  # consecutive failures; a single one may be transient
 ERROR_MAX = 300  # characters
 
 
@@ -61,31 +61,33 @@ class Failing(msgspec.Struct):
     planned: int = -1  # epoch of the last configuration that was scheduled successfully, or -1 if none is known
     number: int = 0  # counter that makes the request ids unique
 
-    def failed(self, state: ReplicatedState, error: str, input_name: str) -> entries.Entry | None:
+    def on_failure(self, state: ReplicatedState, error: str, input_name: str) -> entries.Entry | None:
         """Count a failure, and return the entry that publishes it to all nodes if one is needed."""
         self.times += 1
-        if self.times < TIMES:
+        if self.times < FAILURES_TO_REPORT:
             return None
-        return self._say(state, f"{error[:ERROR_MAX].rstrip('.')}. {_input(input_name)}{self._changes(state.cib)}")
+        return self._attribute_update(
+            state, f"{error[:ERROR_MAX].rstrip('.')}. {_format_input(input_name)}{self._format_changes(state.cib)}"
+        )
 
-    def succeeded(self, state: ReplicatedState) -> entries.Entry | None:
+    def on_success(self, state: ReplicatedState) -> entries.Entry | None:
         """Reset the count, and return the entry that deletes the attribute if it is set."""
         self.times, self.planned = 0, state.cib.version.epoch
-        return self._say(state, None)
+        return self._attribute_update(state, None)
 
-    def _say(self, state: ReplicatedState, text: str | None) -> entries.Entry | None:
+    def _attribute_update(self, state: ReplicatedState, text: str | None) -> entries.Entry | None:
         if known_attribute(state.cib, self.node, ATTRIBUTE) == text:
             return None
         self.number += 1
         request = f"scheduler:{self.node}:{state.record(self.node).incarnation}:{self.number}"
         return entries.AttributeUpdate(request=request, node=self.node, name=ATTRIBUTE, value=text, private=True)
 
-    def _changes(self, cib: Cib) -> str:
+    def _format_changes(self, cib: Cib) -> str:
         if cib.version.epoch == self.planned:
             return "The configuration is the one that could be planned before, so look at the status in it and at `quorate history`"
         author = " ".join(
-            f"{word} {value}"
-            for word, name in (
+            f"{preposition} {value}"
+            for preposition, name in (
                 ("by", "update-user"),
                 ("with", "update-client"),
                 ("on", "update-origin"),
@@ -104,13 +106,13 @@ class Failing(msgspec.Struct):
         )
 
 
-def _input(name: str) -> str:
+def _format_input(name: str) -> str:
     return f"The input is {name}. " if name else ""
 
 
-def said(cib: Cib, dc: str | None) -> Sentence | None:
+def failure_message(cib: Cib, dc: str | None) -> Sentence | None:
     """Return the localized message that the DC's scheduler is failing, or None. Any node can show it in the cluster
     status.
     """
-    told = known_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
-    return None if dc is None or told is None else say("manager.scheduler-fails", node=dc, error=told)
+    error = known_attribute(cib, dc, ATTRIBUTE) if dc is not None else None
+    return None if dc is None or error is None else say("manager.scheduler-fails", node=dc, error=error)

@@ -20,7 +20,7 @@ def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) ->
     A partition without quorum grants nothing. The tickets are created, not modified. The log refuses that if any ticket
     command has been applied since the cluster started, so a revocation always wins.
     """
-    found: list[entries.Entry] = []
+    log_entries: list[entries.Entry] = []
     for node in situation.online if situation.rights.fence else ():
         text = status.get_attribute(cib, node, ATTRIBUTE)
         if text is None:
@@ -37,6 +37,6 @@ def restoring_entries(cib: Cib, situation: ev.Situation, wall: int, run: str) ->
                 xml=xml,
                 at=wall,
             )
-            found.append(change)
-        found.append(entries.AttributeUpdate(request=request, node=node, name=ATTRIBUTE, value=None))
-    return found
+            log_entries.append(change)
+        log_entries.append(entries.AttributeUpdate(request=request, node=node, name=ATTRIBUTE, value=None))
+    return log_entries

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
-from quorate.core.executor.activity import ENDING
+from quorate.core.executor.activity import DEACTIVATING
 from quorate.core.executor.machine import PARALLEL_MAX
 from quorate.model.entries import ActionRequest
 from quorate.model.graph import Action, ActionKind, Graph
@@ -56,7 +56,7 @@ class Transition:
         self.abort_priority = 0
         self.abort_reason = ""
         self.flights: dict[int, Flight] = {}  # by action id
-        self.beside: dict[str, ActionRequest] = {}  # operations in flight that are not in the graph, by key
+        self.external: dict[str, ActionRequest] = {}  # operations in flight that are not in the graph, by key
         # the same by (node, resource), without notifications
         self._occupied: dict[tuple[str, str], ActionRequest] = {}
         self.failed = 0
@@ -80,7 +80,7 @@ class Transition:
         self._missing: list[int] = []  # unconfirmed inputs, by synapse
         self._dependents: dict[int, list[int]] = {}
         self._ready: list[_Entry] = []  # heap: highest priority, then the graph's order
-        self._points: list[_Entry] = []  # the same for pseudo-actions, to which no limit applies
+        self._ready_pseudo: list[_Entry] = []  # the same for pseudo-actions, to which no limit applies
         self._unfired = sum(len(synapse.actions) for synapse in graph.synapses)
         for index, synapse in enumerate(graph.synapses):
             inputs = sorted({number for number in synapse.inputs if number in self._synapse_of})
@@ -115,10 +115,10 @@ class Transition:
         """Whether nothing is in flight and nothing more can start: all actions are done, or the rest depend on one that
         failed.
         """
-        return not self.flights and not self.beside and not self._has_fireable()
+        return not self.flights and not self.external and not self._has_fireable()
 
     @property
-    def left(self) -> int:
+    def unfired_count(self) -> int:
         """The number of actions that have not started."""
         return self._unfired
 
@@ -131,27 +131,27 @@ class Transition:
         return self._open_on.get(node, 0) == 0
 
     @property
-    def leaves_unwatched(self) -> bool:
+    def leaves_unmonitored(self) -> bool:
         """Whether a resource has changed its role, which ended its monitors, and this graph starts no new monitor for
         it.
         """
-        watched = {
+        monitored = {
             (action.node, action.resource)
             for synapse in self.graph.synapses
             for action in synapse.actions
             if action.operation == "monitor" and integer(action.attributes.get("CRM_meta_interval"), 0)
         }
-        return not self._changed_role <= watched
+        return not self._changed_role <= monitored
 
     def fencing_targets(self) -> tuple[tuple[str, str], ...]:
         """Return (node, action) for every fencing action in the graph."""
-        found = {
+        targets = {
             (action.node, fence_action(action))
             for synapse in self.graph.synapses
             for action in synapse.actions
             if is_fencing(action) and action.node is not None
         }
-        return tuple(sorted(found))
+        return tuple(sorted(targets))
 
     def in_flight(self) -> Iterator[Action]:
         """Yield the graph's actions that were already in flight when it was computed."""
@@ -166,7 +166,7 @@ class Transition:
         An operation that is still waiting for its start-delay does not prevent stopping the resource.
         """
         other = self._occupied.get((action.node or "", action.resource or ""))
-        return other is not None and not (other.start_delay_ms and action.operation in ENDING)
+        return other is not None and not (other.start_delay_ms and action.operation in DEACTIVATING)
 
     def adopt(self, flight: Flight) -> None:
         """Track an action that is already in flight, without waiting for its inputs. Call this before the first `fire`."""
@@ -176,22 +176,22 @@ class Transition:
         self._unfired -= 1
         self.begin(flight)
 
-    def stand_beside(self, requests: Mapping[str, ActionRequest]) -> None:
+    def add_external(self, requests: Mapping[str, ActionRequest]) -> None:
         """Track operations that are in flight but not in the graph. They count towards the limits."""
         for key, request in requests.items():
-            self.beside[key] = request
+            self.external[key] = request
             if request.operation != "notify":
                 self._occupied[request.node, request.resource] = request
-            place = request.executor, request.operation in ENDING
-            self._load[place] = self._load.get(place, 0) + 1
+            load_key = request.executor, request.operation in DEACTIVATING
+            self._load[load_key] = self._load.get(load_key, 0) + 1
 
-    def leave(self, key: str) -> ActionRequest | None:
+    def remove_external(self, key: str) -> ActionRequest | None:
         """Stop tracking an external operation and return its request, or None if there is none with this key."""
-        request = self.beside.pop(key, None)
+        request = self.external.pop(key, None)
         if request is not None:
             if self._occupied.get((request.node, request.resource)) is request:
                 del self._occupied[request.node, request.resource]
-            self._free((request.executor, request.operation in ENDING))
+            self._release_slot((request.executor, request.operation in DEACTIVATING))
         return request
 
     def abort(self, priority: int, reason: str) -> None:
@@ -207,13 +207,13 @@ class Transition:
         in the next call.
         """
         refused: list[_Entry] = []
-        while self._points or self._ready:
-            if self._points and (not self._ready or self._points[0] < self._ready[0]):
-                heap = self._points
+        while self._ready_pseudo or self._ready:
+            if self._ready_pseudo and (not self._ready or self._ready_pseudo[0] < self._ready[0]):
+                heap = self._ready_pseudo
             elif self._ready and not self._is_full():
                 heap = self._ready
-            elif self._points:
-                heap = self._points
+            elif self._ready_pseudo:
+                heap = self._ready_pseudo
             else:
                 break
             entry = heapq.heappop(heap)
@@ -259,11 +259,11 @@ class Transition:
         flight = self.flights.pop(action.id, None)
         if flight is not None:
             self._by_key.pop(flight.key, None)
-            self._free(_load_key(action))
+            self._release_slot(_load_key(action))
 
-    def _free(self, place: tuple[str, bool]) -> None:
-        self._load[place] -= 1
-        if parked := self._parked.get(place):
+    def _release_slot(self, load_key: tuple[str, bool]) -> None:
+        self._load[load_key] -= 1
+        if parked := self._parked.get(load_key):
             self._push(heapq.heappop(parked))
 
     def _make_ready(self, index: int) -> None:
@@ -272,14 +272,14 @@ class Transition:
             self._push((-synapse.priority, index, action.id, action))
 
     def _has_fireable(self) -> bool:
-        return any(-heap[0][0] >= self.abort_priority for heap in (self._points, self._ready) if heap)
+        return any(-heap[0][0] >= self.abort_priority for heap in (self._ready_pseudo, self._ready) if heap)
 
     def _push(self, entry: _Entry) -> None:
-        heapq.heappush(self._points if entry[3].kind is ActionKind.PSEUDO else self._ready, entry)
+        heapq.heappush(self._ready_pseudo if entry[3].kind is ActionKind.PSEUDO else self._ready, entry)
 
     def _is_full(self) -> bool:
         limit = self.graph.batch_limit
-        return limit > 0 and len(self.flights) + len(self.beside) >= limit
+        return limit > 0 and len(self.flights) + len(self.external) >= limit
 
     def _may_migrate(self, action: Action) -> bool:
         if self.graph.migration_limit < 0 or action.operation not in MIGRATIONS or action.kind is ActionKind.PSEUDO:
@@ -289,7 +289,7 @@ class Transition:
             for flight in self.flights.values()
         )
         moving += sum(
-            request.operation in MIGRATIONS and request.node == action.node for request in self.beside.values()
+            request.operation in MIGRATIONS and request.node == action.node for request in self.external.values()
         )
         return moving < self.graph.migration_limit
 
@@ -300,7 +300,7 @@ def _is_probe(action: Action) -> bool:
 
 
 def _load_key(action: Action) -> tuple[str, bool]:
-    return executor_of(action), action.operation in ENDING
+    return executor_of(action), action.operation in DEACTIVATING
 
 
 def executor_of(action: Action) -> str:

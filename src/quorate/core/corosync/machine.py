@@ -64,9 +64,9 @@ from quorate.core.corosync.messages import Outgoing
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 
-ROOM_BYTES = 32 * 1024 * 1024
+SEND_BUFFER_BYTES = 32 * 1024 * 1024
 _BACK_OFF_NS = tuple(int(ms * MILLISECOND) for ms in (0.2, 0.5, 1, 2, 5, 10))
-_AGAIN_NS = 500 * MILLISECOND  # an agreement that has not completed by then is restarted with a Nudge
+_AGREEMENT_RETRY_NS = 500 * MILLISECOND  # an agreement that has not completed by then is restarted with a Nudge
 _CONTROL_MAX = 64
 
 
@@ -88,11 +88,11 @@ class CorosyncGroup:
         self._node = node
         self._first_number = first_number
         self.epoch = 0  # of the settings
-        self._count_by(token_ms)
+        self._set_timeouts(token_ms)
         self._now = 0
         self._effects: list[Effect] = []
         self._hold_until = 0
-        self._young_until = 0  # until then, the peers of a newly found Corosync may still join
+        self._startup_until = 0  # until then, the peers of a newly found Corosync may still join
         self._is_found = False
         self._quorum_ring: Ring | None = None
         self._quorate = False
@@ -106,7 +106,7 @@ class CorosyncGroup:
         self._forget_group()
         self._forget_manager()
 
-    def _count_by(self, token_ms: int) -> None:
+    def _set_timeouts(self, token_ms: int) -> None:
         self._hold_ns = 3 * token_ms * MILLISECOND
         self._silent_ns = max(2 * token_ms, 1000) * MILLISECOND
 
@@ -117,7 +117,7 @@ class CorosyncGroup:
         self._members: tuple[int, ...] = ()  # engines in the group
         self._excluded: tuple[int, ...] = ()  # the members that do not answer
         self._mark = 0  # identifies the last change; the same on all nodes that saw it
-        self._standings: dict[int, messages.EngineStanding] = {}
+        self._member_states: dict[int, messages.EngineStanding] = {}
         self._latest = NO_VIEW
         self._frozen = True
         self._frozen_since = 0
@@ -126,8 +126,8 @@ class CorosyncGroup:
         self._serials: dict[int, int] = {}  # serial of each sender's last message in this view
         self._sent_serial = 0
         self._control: list[bytes] = []
-        self._calling: bytes | None = None  # a multicast that Corosync has not accepted yet
-        self._calling_control = False
+        self._pending_multicast: bytes | None = None  # a multicast that Corosync has not accepted yet
+        self._pending_is_control = False
         self._waiting_to_send = False
         self._current: group.View | None = None
 
@@ -137,9 +137,9 @@ class CorosyncGroup:
         self._delivered = 0
         self._digest = 0
         self._outgoing = Outgoing()
-        self._told_room: int | None = None
-        if self._calling is not None and not self._calling_control:
-            self._calling = None
+        self._reported_free_bytes: int | None = None
+        if self._pending_multicast is not None and not self._pending_is_control:
+            self._pending_multicast = None
 
     @property
     def ring_nodes(self) -> tuple[int, ...] | None:
@@ -182,22 +182,24 @@ class CorosyncGroup:
                 self._on_timer(name, now)
             case Paused(gap_ms=gap_ms):
                 self._report("paused", gap_ms=str(gap_ms))
-                self._tell(group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": str(gap_ms)}))
+                self._notify_manager(
+                    group.Diagnosis(code="paused", peer=None, link=None, fields={"gap_ms": str(gap_ms)})
+                )
                 self._hold_until = now + self._hold_ns
             case CorosyncFound():
                 self._is_found = True
-                self._young_until = now + self._silent_ns
+                self._startup_until = now + self._silent_ns
                 self._forget_group()
                 self._effects.append(JoinGroup())
             case Lost(cause=cause):
                 self._on_lost(cause)
             case ManagerGone(cause=cause):
                 self._report("manager-gone", cause=cause)
-                self._leave(tell=False)
+                self._leave(report_lost=False)
                 self._stalled = True
             case ManagerBack():
                 if self._stalled:
-                    self._tell(group.EngineGone(cause="the manager stalled and was taken out; join again"))
+                    self._notify_manager(group.EngineGone(cause="the manager stalled and was taken out; join again"))
                 self._stalled = False
             case _:
                 assert_never(event)
@@ -205,13 +207,13 @@ class CorosyncGroup:
     def _on_request(self, request: group.EngineRequest) -> None:
         match request:
             case group.Join(incarnation=incarnation):
-                self._leave(tell=False)
+                self._leave(report_lost=False)
                 self._stalled = False
                 self._incarnation = incarnation or 1
-                self._tell_room()
+                self._send_flow_control()
                 self._nudge()
             case group.Leave():
-                self._leave(tell=True)
+                self._leave(report_lost=True)
             case group.Submit(token=token, payload=payload):
                 self._submit(token, payload)
             case group.StatusAsked():
@@ -219,8 +221,8 @@ class CorosyncGroup:
             case group.Reconfigure(agreed=agreed):
                 if agreed.epoch >= self.epoch:  # the driver has changed Corosync
                     self.epoch = agreed.epoch
-                    self._count_by(agreed.token_ms)
-                self._tell(group.Reconfigured(epoch=self.epoch, problem=""))
+                    self._set_timeouts(agreed.token_ms)
+                self._notify_manager(group.Reconfigured(epoch=self.epoch, problem=""))
             case _:
                 assert_never(request)
 
@@ -229,26 +231,26 @@ class CorosyncGroup:
             self._refuse(token, "left")
         elif len(payload) > group.MESSAGE_BYTES_MAX:
             self._refuse(token, "too-long")
-        elif self._outgoing.queued_bytes + len(payload) > 2 * ROOM_BYTES:
+        elif self._outgoing.queued_bytes + len(payload) > 2 * SEND_BUFFER_BYTES:
             self._refuse(token, "overflow")
         else:
             self._outgoing.put(token, payload)
-            self._tell_room()
+            self._send_flow_control()
 
     def _refuse(self, token: int, cause: str) -> None:
         self.counters["refused"] += 1
-        self._tell(group.SubmissionLost(token=token, cause=cause))
+        self._notify_manager(group.SubmissionLost(token=token, cause=cause))
 
-    def _leave(self, tell: bool, cause: str = "left") -> None:
+    def _leave(self, report_lost: bool, cause: str = "left") -> None:
         """Take the manager out of the group from the next view on. It receives no more events.
 
         If `report_lost` is true, it is first notified that its pending submissions are lost.
         """
         if not self._incarnation:
             return
-        if tell:
-            for token in self._outgoing.lose_all():
-                self._tell(group.SubmissionLost(token=token, cause=cause))
+        if report_lost:
+            for token in self._outgoing.abandon_all():
+                self._notify_manager(group.SubmissionLost(token=token, cause=cause))
         self._incarnation = 0
         self._forget_manager()
         self._nudge()
@@ -264,8 +266,8 @@ class CorosyncGroup:
         self._forget_group()
         self._effects += (CancelTimer(name="again"), LeaveGroup())
         if self._incarnation:
-            self._leave(tell=True, cause="view-change")
-            self._tell(group.EngineGone(cause=cause))
+            self._leave(report_lost=True, cause="view-change")
+            self._notify_manager(group.EngineGone(cause=cause))
         if self._is_found:
             self._effects.append(JoinGroup())
 
@@ -277,7 +279,7 @@ class CorosyncGroup:
         changed = {*event.left, *event.joined}
         self._excluded = tuple(node for node in self._excluded if node not in changed)
         for node in event.left:
-            self._standings.pop(node, None)
+            self._member_states.pop(node, None)
         self._freeze(f"members {self._members} {sorted(event.left)} {sorted(event.joined)}")
 
     def _on_ring(self, ring: Ring, nodes: tuple[int, ...]) -> None:
@@ -287,14 +289,14 @@ class CorosyncGroup:
         is_first = self._ring is None and self._mark != 0
         self._ring = ring
         self._ring_nodes = tuple(sorted(nodes))
-        self._standings = {}
+        self._member_states = {}
         self._excluded = ()
         self._freeze("" if is_first else f"ring {ring.sequence} {ring.node}")
 
     def _on_quorum(self, event: QuorumChanged, now: int) -> None:
-        same = event.ring == self._quorum_ring
+        is_same_ring = event.ring == self._quorum_ring
         if event.quorate != self._quorate:
-            if same and not self._dirty:
+            if is_same_ring and not self._dirty:
                 self._nudge()
             self._report("votequorum", quorate=str(event.quorate).lower())
         self._quorum_ring = event.ring
@@ -321,8 +323,8 @@ class CorosyncGroup:
         if now < self._hold_until and not set(former) <= set(self._ring_nodes):
             self._effects.append(SetTimer(name="hold", at=self._hold_until))
             return  # this node was paused, so the others are probably still there
-        if self._current is None and now < self._young_until and not self._quorate and not self._is_awaited:
-            self._effects.append(SetTimer(name="hold", at=self._young_until))
+        if self._current is None and now < self._startup_until and not self._quorate and not self._is_awaited:
+            self._effects.append(SetTimer(name="hold", at=self._startup_until))
             return
         self._dirty = False
         self._send_control(
@@ -341,12 +343,14 @@ class CorosyncGroup:
                 incarnation=self._incarnation,
             )
         )
-        self._effects.append(SetTimer(name="again", at=now + _AGAIN_NS))
+        self._effects.append(SetTimer(name="again", at=now + _AGREEMENT_RETRY_NS))
 
     @property
     def _is_awaited(self) -> bool:
         """Whether another engine in the ring had a view, so that its manager is waiting for the next."""
-        return any(each.previous != NO_VIEW for node, each in self._standings.items() if node != self._node)
+        return any(
+            member_state.previous != NO_VIEW for node, member_state in self._member_states.items() if node != self._node
+        )
 
     def _nudge(self, without: tuple[int, ...] = ()) -> None:
         """Ask all engines to agree again, excluding the nodes in `without`."""
@@ -364,16 +368,16 @@ class CorosyncGroup:
             self.counters["agreements_again"] += 1
             silent: tuple[int, ...] = ()
             if now - self._frozen_since > self._silent_ns:
-                silent = tuple(member for member in self._members if member not in self._standings)
+                silent = tuple(member for member in self._members if member not in self._member_states)
             self._nudge(silent)
-            self._effects.append(SetTimer(name="again", at=now + _AGAIN_NS))
+            self._effects.append(SetTimer(name="again", at=now + _AGREEMENT_RETRY_NS))
 
     def _on_nudge(self, node: int, nudge: messages.Nudge) -> None:
         if self._ring != Ring(nudge.ring_sequence, nudge.ring_node) or not self._members:
             return
         self._excluded = tuple(sorted({*nudge.without} & {*self._members} - {node}))
         if not nudge.without:
-            self._standings = {}  # a member that has not answered by the next nudge counts as silent
+            self._member_states = {}  # a member that has not answered by the next nudge counts as silent
         self._freeze(f"nudge {node} {nudge.serial}")
         if self._node in self._excluded:
             self._nudge()  # this node is late but alive
@@ -382,30 +386,34 @@ class CorosyncGroup:
     def _agreeing(self) -> tuple[int, ...]:
         return tuple(member for member in self._members if member not in self._excluded)
 
-    def _on_standing(self, node: int, standing: messages.EngineStanding) -> None:
-        if self._ring is None or Ring(standing.ring_sequence, standing.ring_node) != self._ring:
+    def _on_member_state(self, node: int, member_state: messages.EngineStanding) -> None:
+        if self._ring is None or Ring(member_state.ring_sequence, member_state.ring_node) != self._ring:
             return
-        if standing.format != messages.FORMAT:
-            self._report("version", peer=str(node), format=str(standing.format))
+        if member_state.format != messages.FORMAT:
+            self._report("version", peer=str(node), format=str(member_state.format))
             return
-        self._standings[node] = standing
+        self._member_states[node] = member_state
         if self._frozen:
-            self._install()
+            self._install_view()
 
-    def _install(self) -> None:
+    def _install_view(self) -> None:
         """Install the new view if all members have sent matching states."""
         agreeing = self._agreeing
-        told = [self._standings[member] for member in agreeing if member in self._standings]
-        agreed = [each for each in told if each.mark == self._mark and each.members == agreeing]
+        received = [self._member_states[member] for member in agreeing if member in self._member_states]
+        agreed = [
+            member_state
+            for member_state in received
+            if member_state.mark == self._mark and member_state.members == agreeing
+        ]
         if len(agreed) < len(agreeing) or self._ring is None or self._node not in agreeing:
             return
-        mine = self._standings[self._node]
+        own_state = self._member_states[self._node]
         id = self._next_id(self._ring, agreed)
         if id <= self._latest or id <= self._previous:
             self._end_session(f"Corosync's ring went back from {max(self._latest, self._previous)} to {id}")
             return
-        standing_of = dict(zip(agreeing, agreed, strict=True))
-        members = tuple(member for member in agreeing if standing_of[member].incarnation)
+        state_of = dict(zip(agreeing, agreed, strict=True))
+        members = tuple(member for member in agreeing if state_of[member].incarnation)
         self._latest = id
         self._frozen = False
         self._frozen_since = 0
@@ -417,40 +425,40 @@ class CorosyncGroup:
             nodes=tuple(NodeId(node) for node in self._ring_nodes),
             members=tuple(NodeId(node) for node in members),
             transitional=tuple(
-                NodeId(node) for node in members if node == self._node or _came_along(standing_of[node], mine)
+                NodeId(node) for node in members if node == self._node or _is_transitional(state_of[node], own_state)
             ),
-            vetoed=not all(each.quorate for each in agreed),
+            vetoed=not all(member_state.quorate for member_state in agreed),
         )
         self.counters["views"] += 1
         self._effects.append(CancelTimer(name="again"))
-        if mine.incarnation and mine.incarnation == self._incarnation:
+        if own_state.incarnation and own_state.incarnation == self._incarnation:
             self._begin_view(self._current)
 
     def _next_id(self, ring: Ring, agreed: list[messages.EngineStanding]) -> ViewId:
         """Return the next view id. Numbering within a ring continues from the highest that any member knows."""
         known = [
-            each.latest.minor
-            for each in agreed
-            if (each.latest.counter, each.latest.coordinator) == (ring.sequence, ring.node)
+            member_state.latest.minor
+            for member_state in agreed
+            if (member_state.latest.counter, member_state.latest.coordinator) == (ring.sequence, ring.node)
         ]
-        number = max(known) + 1 if known else max(each.first_number for each in agreed)
+        number = max(known) + 1 if known else max(member_state.first_number for member_state in agreed)
         return ViewId(ring.sequence, ring.node, number)
 
     def _begin_view(self, view: group.View) -> None:
         """Start a view for the manager, and notify it."""
         if (self._previous.counter, self._previous.coordinator) == (view.id.counter, view.id.coordinator):
-            self._outgoing.again()
+            self._outgoing.requeue_in_flight()
         else:
-            for token in self._outgoing.lose_begun():
-                self._tell(group.SubmissionLost(token=token, cause="view-change"))
-        if not self._calling_control:
-            self._calling = None  # it belongs to the previous view
+            for token in self._outgoing.abandon_in_flight():
+                self._notify_manager(group.SubmissionLost(token=token, cause="view-change"))
+        if not self._pending_is_control:
+            self._pending_multicast = None  # it belongs to the previous view
         self._previous = view.id
         self._delivered = self._digest = 0
         self.view = view
         self._report("view", id=str(view.id), members=" ".join(str(member) for member in view.members))
-        self._tell(group.ViewChanged(view=view))
-        self._tell_room()
+        self._notify_manager(group.ViewChanged(view=view))
+        self._send_flow_control()
 
     def _on_received(self, node: int, data: bytes) -> None:
         try:
@@ -465,7 +473,7 @@ class CorosyncGroup:
             case messages.Data(view=view, serial=serial, pieces=pieces):
                 self._on_data(node, view, serial, pieces)
             case messages.EngineStanding():
-                self._on_standing(node, packet)
+                self._on_member_state(node, packet)
             case messages.Nudge():
                 self._on_nudge(node, packet)
             case _:
@@ -484,20 +492,20 @@ class CorosyncGroup:
             return
         self._serials[node] = serial
         if node == self._node:
-            self._outgoing.came_back()
+            self._outgoing.on_own_message_delivered()
         for piece in pieces:
-            payload = self._assembled(node, piece)
+            payload = self._reassemble(node, piece)
             if payload is None:
                 continue
-            token = self._outgoing.delivered(piece.number) if node == self._node else None
+            token = self._outgoing.complete_submission(piece.number) if node == self._node else None
             self._delivered += 1
             self._digest = zlib.crc32(b"%d %d %d" % (node, piece.number, len(payload)), self._digest)
             self.counters["delivered"] += 1
-            self._tell(group.Delivered(view=view, sender=NodeId(node), payload=payload, token=token))
+            self._notify_manager(group.Delivered(view=view, sender=NodeId(node), payload=payload, token=token))
         if node == self._node:
-            self._tell_room()
+            self._send_flow_control()
 
-    def _assembled(self, node: int, piece: messages.SubmissionPiece) -> bytes | None:
+    def _reassemble(self, node: int, piece: messages.SubmissionPiece) -> bytes | None:
         """Add a piece to the sender's message. Return the whole message if this was its last piece, or else None."""
         assembly = self._assemblies.get(node)
         if assembly is None or assembly.number != piece.number:
@@ -524,26 +532,26 @@ class CorosyncGroup:
         """Start the next multicast. Only one is pending at a time, and its `Sent` event triggers the next."""
         if self._waiting_to_send or not self._members:
             return
-        if self._calling is not None:
+        if self._pending_multicast is not None:
             pass  # Corosync did not accept it last time
         elif self._control:
-            self._calling = self._control.pop(0)
-            self._calling_control = True
+            self._pending_multicast = self._control.pop(0)
+            self._pending_is_control = True
         elif not self._frozen and self.view is not None and self._outgoing.may_send:
             self._sent_serial += 1
             data = messages.Data(self.view.id, self._sent_serial, self._outgoing.next_pieces())
-            self._calling = messages.encode(data)
-            self._calling_control = False
-        if self._calling is not None:
-            self._effects.append(Multicast(data=self._calling))
+            self._pending_multicast = messages.encode(data)
+            self._pending_is_control = False
+        if self._pending_multicast is not None:
+            self._effects.append(Multicast(data=self._pending_multicast))
 
     def _on_sent(self, accepted: bool, now: int) -> None:
-        if self._calling is None:
+        if self._pending_multicast is None:
             return
         if accepted:
             self.counters["sent"] += 1
             self._refusals = 0
-            self._calling = None
+            self._pending_multicast = None
             return
         self.counters["try_again"] += 1
         self._waiting_to_send = True
@@ -551,28 +559,32 @@ class CorosyncGroup:
         self._refusals += 1
         self._effects.append(SetTimer(name="send", at=now + pause))
 
-    def _tell_room(self) -> None:
+    def _send_flow_control(self) -> None:
         """Report the free space in the send buffer to the manager, if it has changed significantly."""
         if not self._incarnation:
             return
-        room = max(0, ROOM_BYTES - self._outgoing.queued_bytes)
-        told = self._told_room
-        if told is None or (room == 0) != (told == 0) or abs(room - told) * 4 >= ROOM_BYTES:
-            self._told_room = room
-            self._tell(group.FlowControl(room_bytes=room))
+        free_bytes = max(0, SEND_BUFFER_BYTES - self._outgoing.queued_bytes)
+        reported = self._reported_free_bytes
+        if (
+            reported is None
+            or (free_bytes == 0) != (reported == 0)
+            or abs(free_bytes - reported) * 4 >= SEND_BUFFER_BYTES
+        ):
+            self._reported_free_bytes = free_bytes
+            self._notify_manager(group.FlowControl(room_bytes=free_bytes))
 
-    def _tell(self, event: group.EngineEvent) -> None:
+    def _notify_manager(self, event: group.EngineEvent) -> None:
         self._effects.append(ToManager(event=event))
 
     def _report(self, code: str, **fields: str) -> None:
         self._effects.append(EngineReport(code=code, fields=tuple(sorted(fields.items()))))
 
 
-def _came_along(other: messages.EngineStanding, mine: messages.EngineStanding) -> bool:
+def _is_transitional(other: messages.EngineStanding, own_state: messages.EngineStanding) -> bool:
     """Return whether the other node was in the same previous view and delivered the same messages."""
     return (
-        mine.previous != NO_VIEW
-        and other.previous == mine.previous
-        and other.delivered == mine.delivered
-        and other.digest == mine.digest
+        own_state.previous != NO_VIEW
+        and other.previous == own_state.previous
+        and other.delivered == own_state.delivered
+        and other.digest == own_state.digest
     )

@@ -125,41 +125,41 @@ class Outgoing:
     def next_pieces(self) -> tuple[SubmissionPiece, ...]:
         """Return the content of the next message, and count that message as in flight."""
         pieces: list[SubmissionPiece] = []
-        room = MESSAGE_BYTES
-        while self._waiting and (room > _PIECE_OVERHEAD or not pieces):
+        free_bytes = MESSAGE_BYTES
+        while self._waiting and (free_bytes > _PIECE_OVERHEAD or not pieces):
             first = self._waiting[0]
-            left = len(first.payload) - self._offset
-            if pieces and left + _PIECE_OVERHEAD > room:
+            remaining = len(first.payload) - self._offset
+            if pieces and remaining + _PIECE_OVERHEAD > free_bytes:
                 break  # do not split a small submission just to fill a message
-            end = self._offset + min(left, room - _PIECE_OVERHEAD)
+            end = self._offset + min(remaining, free_bytes - _PIECE_OVERHEAD)
             is_last = end == len(first.payload)
             pieces.append(SubmissionPiece(first.number, is_last, first.payload[self._offset : end]))
-            room -= end - self._offset + _PIECE_OVERHEAD
+            free_bytes -= end - self._offset + _PIECE_OVERHEAD
             self._offset = end
             if is_last:
                 self._sent.append(self._waiting.popleft())
                 self._offset = 0
-        size = MESSAGE_BYTES - room
+        size = MESSAGE_BYTES - free_bytes
         self._flight.append(size)
         self._flight_bytes += size
         return tuple(pieces)
 
-    def came_back(self) -> None:
+    def on_own_message_delivered(self) -> None:
         """Free the window slot of the oldest message in flight, which was delivered in the view in which it was sent."""
         if self._flight:
             self._flight_bytes -= self._flight.popleft()
 
-    def delivered(self, number: int) -> int | None:
+    def complete_submission(self, number: int) -> int | None:
         """Remove a submission that has been delivered in full and return its token, or None if it is not the oldest one
         sent.
         """
         if not self._sent or self._sent[0].number != number:
             return None
-        done = self._sent.popleft()
-        self.queued_bytes -= len(done.payload)
-        return done.token
+        submission = self._sent.popleft()
+        self.queued_bytes -= len(submission.payload)
+        return submission.token
 
-    def again(self) -> None:
+    def requeue_in_flight(self) -> None:
         """Queue all undelivered submissions again from their start. This is for a new view in the same ring, where no
         node has received them.
         """
@@ -169,20 +169,20 @@ class Outgoing:
         self._flight.clear()
         self._flight_bytes = 0
 
-    def lose_begun(self) -> list[int]:
+    def abandon_in_flight(self) -> list[int]:
         """Drop the submissions that were sent, even in part, and return their tokens. Some node may have received them.
         The others stay queued.
         """
         lost = list(self._sent)
         if self._offset:
             lost.append(self._waiting.popleft())
-        self.queued_bytes -= sum(len(each.payload) for each in lost)
+        self.queued_bytes -= sum(len(submission.payload) for submission in lost)
         self._sent.clear()
-        self.again()
-        return [each.token for each in lost]
+        self.requeue_in_flight()
+        return [submission.token for submission in lost]
 
-    def lose_all(self) -> list[int]:
-        tokens = self.lose_begun() + [each.token for each in self._waiting]
+    def abandon_all(self) -> list[int]:
+        tokens = self.abandon_in_flight() + [submission.token for submission in self._waiting]
         self._waiting.clear()
         self.queued_bytes = 0
         return tokens

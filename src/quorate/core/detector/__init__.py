@@ -45,7 +45,7 @@ class Role(enum.Enum):
     ANY = "any"  # no node is preferred: two holders are an error, but either node may be the holder
 
 
-class NodeSeen(msgspec.Struct, frozen=True, kw_only=True):
+class NodeObservation(msgspec.Struct, frozen=True, kw_only=True):
     """What the probes observed of one node."""
 
     name: str
@@ -62,7 +62,7 @@ class NodeSeen(msgspec.Struct, frozen=True, kw_only=True):
     locks: Mapping[str, Truth] = msgspec.field(default_factory=dict)
 
 
-class AddressSeen(msgspec.Struct, frozen=True, kw_only=True):
+class AddressObservation(msgspec.Struct, frozen=True, kw_only=True):
     """What the probes observed of one virtual IP (floating IP)."""
 
     address: str
@@ -79,8 +79,8 @@ class ProbeFailure(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
-    nodes: tuple[NodeSeen, ...]
-    addresses: tuple[AddressSeen, ...]
+    nodes: tuple[NodeObservation, ...]
+    addresses: tuple[AddressObservation, ...]
     failures: tuple[ProbeFailure, ...] = ()
 
 
@@ -117,14 +117,14 @@ def worst(findings: Sequence[Judgement]) -> PluginState:
     return max((finding.state for finding in findings), key=_WEIGHT.__getitem__, default=PluginState.OK)
 
 
-def judge(seen: Observation) -> tuple[Judgement, ...]:
+def check_observation(observation: Observation) -> tuple[Judgement, ...]:
     """Return the findings for an observation: the worst first, then in the order of nodes and addresses."""
     findings: list[Judgement] = []
-    for address in seen.addresses:
-        findings += _address(address, seen.nodes)
-    findings += _dcs(seen.nodes)
-    findings += _locks(seen.nodes)
-    findings += _silent(seen.nodes)
+    for address in observation.addresses:
+        findings += _check_address(address, observation.nodes)
+    findings += _check_dcs(observation.nodes)
+    findings += _check_locks(observation.nodes)
+    findings += _check_liveness(observation.nodes)
     findings += [
         Judgement(
             state=PluginState.UNKNOWN,
@@ -133,7 +133,7 @@ def judge(seen: Observation) -> tuple[Judgement, ...]:
             what=failure.what,
             remedy=say("detector.make-it-possible"),
         )
-        for failure in seen.failures
+        for failure in observation.failures
     ]
     return _worst_first(findings)
 
@@ -142,22 +142,22 @@ def _worst_first(findings: Iterable[Judgement]) -> tuple[Judgement, ...]:
     return tuple(sorted(findings, key=lambda finding: -_WEIGHT[finding.state]))
 
 
-def holders(address: AddressSeen, nodes: Sequence[NodeSeen]) -> tuple[str, ...]:
+def holders(address: AddressObservation, nodes: Sequence[NodeObservation]) -> tuple[str, ...]:
     """Return the nodes that certainly hold the address, because they report it or their NIC answers for it."""
     return tuple(
         node.name for node in nodes if node.holds.get(address.address) is Truth.YES or (node.macs & address.macs)
     )
 
 
-def _address(address: AddressSeen, nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
+def _check_address(address: AddressObservation, nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
     holding = holders(address, nodes)
-    named = [node for node in nodes if node.name in holding]
-    strangers = address.macs - {mac for node in nodes for mac in node.macs}
-    virtual = {mac for mac in strangers if mac.startswith(_VIRTUAL_MACS)}
-    words = {node.holds.get(address.address, Truth.UNKNOWN) for node in nodes}
-    if virtual and words != {Truth.NO}:
-        strangers -= virtual
-        if Truth.UNKNOWN in words:
+    holder_nodes = [node for node in nodes if node.name in holding]
+    unknown_macs = address.macs - {mac for node in nodes for mac in node.macs}
+    virtual = {mac for mac in unknown_macs if mac.startswith(_VIRTUAL_MACS)}
+    answers = {node.holds.get(address.address, Truth.UNKNOWN) for node in nodes}
+    if virtual and answers != {Truth.NO}:
+        unknown_macs -= virtual
+        if Truth.UNKNOWN in answers:
             yield Judgement(
                 state=PluginState.UNKNOWN,
                 code="look-failed",
@@ -165,23 +165,23 @@ def _address(address: AddressSeen, nodes: Sequence[NodeSeen]) -> Iterator[Judgem
                 what=say("detector.virtual-mac", address=address.address),
                 remedy=say("detector.ask-nodes"),
             )
-    yield from _twice(address, named, strangers)
+    yield from _check_duplicates(address, holder_nodes, unknown_macs)
     primaries = [node for node in nodes if _is_primary(node, address)]
-    for node in named:
+    for node in holder_nodes:
         if primaries and not _is_primary(node, address):
-            yield _standby(address, node, primaries)
+            yield _standby_finding(address, node, primaries)
     all_macs_known = all(node.macs for node in nodes)
-    if strangers and all_macs_known:
+    if unknown_macs and all_macs_known:
         yield Judgement(
             state=PluginState.WARNING,
             code="stranger-holds",
             subject=address.address,
-            what=say("detector.stranger-holds", address=address.address, macs=tuple(sorted(strangers))),
+            what=say("detector.stranger-holds", address=address.address, macs=tuple(sorted(unknown_macs))),
             remedy=say("detector.find-stranger"),
         )
-    said_no = [node for node in nodes if node.holds.get(address.address) is Truth.NO]
+    non_holders = [node for node in nodes if node.holds.get(address.address) is Truth.NO]
     nobody_answers = address.could_ask and not address.macs
-    if not holding and not address.macs and (nobody_answers or (nodes and len(said_no) == len(nodes))):
+    if not holding and not address.macs and (nobody_answers or (nodes and len(non_holders) == len(nodes))):
         yield Judgement(
             state=PluginState.WARNING,
             code="nobody-holds",
@@ -191,15 +191,17 @@ def _address(address: AddressSeen, nodes: Sequence[NodeSeen]) -> Iterator[Judgem
         )
 
 
-def _is_primary(node: NodeSeen, address: AddressSeen) -> bool:
+def _is_primary(node: NodeObservation, address: AddressObservation) -> bool:
     return node.name == address.primary if address.primary else node.role is Role.PRIMARY
 
 
-def _twice(address: AddressSeen, named: Sequence[NodeSeen], strangers: frozenset[str]) -> Iterator[Judgement]:
+def _check_duplicates(
+    address: AddressObservation, holder_nodes: Sequence[NodeObservation], unknown_macs: frozenset[str]
+) -> Iterator[Judgement]:
     # By the kernel's default, two NICs of one node on the same network both answer for its address. That is not a
     # duplicate.
-    owners = {node.name for node in named if node.macs & address.macs}
-    if len(address.macs) > 1 and (len(owners) + len(strangers) > 1):
+    owners = {node.name for node in holder_nodes if node.macs & address.macs}
+    if len(address.macs) > 1 and (len(owners) + len(unknown_macs) > 1):
         yield Judgement(
             state=PluginState.SPLIT_BRAIN,
             code="duplicate-address",
@@ -208,8 +210,8 @@ def _twice(address: AddressSeen, named: Sequence[NodeSeen], strangers: frozenset
             remedy=say("detector.cut-one-off"),
             nodes=tuple(sorted(owners)),
         )
-    if len(named) > 1:
-        names = tuple(node.name for node in named)
+    if len(holder_nodes) > 1:
+        names = tuple(node.name for node in holder_nodes)
         yield Judgement(
             state=PluginState.SPLIT_BRAIN,
             code="two-holders",
@@ -220,8 +222,10 @@ def _twice(address: AddressSeen, named: Sequence[NodeSeen], strangers: frozenset
         )
 
 
-def _standby(address: AddressSeen, node: NodeSeen, primaries: Sequence[NodeSeen]) -> Judgement:
-    living = [primary for primary in primaries if _serves(primary)]
+def _standby_finding(
+    address: AddressObservation, node: NodeObservation, primaries: Sequence[NodeObservation]
+) -> Judgement:
+    living = [primary for primary in primaries if _is_serving(primary)]
     if living:
         first = living[0]
         return Judgement(
@@ -243,15 +247,15 @@ def _standby(address: AddressSeen, node: NodeSeen, primaries: Sequence[NodeSeen]
     )
 
 
-def _serves(node: NodeSeen) -> bool:
+def _is_serving(node: NodeObservation) -> bool:
     """Return whether the node and each of its services are certainly alive."""
-    are_its_own = not node.has_shared
-    return node.alive is Truth.YES and are_its_own and all(truth is Truth.YES for truth in node.services.values())
+    has_own_answers = not node.has_shared
+    return node.alive is Truth.YES and has_own_answers and all(truth is Truth.YES for truth in node.services.values())
 
 
-def _dcs(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
+def _check_dcs(nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
     claimants = tuple(node.name for node in nodes if node.dc == node.name)
-    named = {node.dc for node in nodes if node.dc}
+    named_dcs = {node.dc for node in nodes if node.dc}
     if len(claimants) > 1:
         yield Judgement(
             state=PluginState.SPLIT_BRAIN,
@@ -261,18 +265,18 @@ def _dcs(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
             remedy=say("detector.stop-part-without-quorum"),
             nodes=claimants,
         )
-    elif len(named) > 1:
-        said = tuple(say("detector.names-dc", node=node.name, dc=node.dc) for node in nodes if node.dc)
+    elif len(named_dcs) > 1:
+        statements = tuple(say("detector.names-dc", node=node.name, dc=node.dc) for node in nodes if node.dc)
         yield Judgement(
             state=PluginState.WARNING,
             code="dc-unclear",
             subject="DC",
-            what=say("detector.dc-unclear", said=said),
+            what=say("detector.dc-unclear", said=statements),
             remedy=say("detector.wait-for-dc"),
         )
 
 
-def _locks(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
+def _check_locks(nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
     for lock in dict.fromkeys(name for node in nodes for name in node.locks):
         holding = tuple(node.name for node in nodes if node.locks.get(lock) is Truth.YES)
         if len(holding) > 1:
@@ -286,7 +290,7 @@ def _locks(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
             )
 
 
-def _silent(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
+def _check_liveness(nodes: Sequence[NodeObservation]) -> Iterator[Judgement]:
     for node in nodes:
         if node.alive is Truth.NO:
             yield Judgement(
@@ -310,7 +314,7 @@ def _silent(nodes: Sequence[NodeSeen]) -> Iterator[Judgement]:
                 )
 
 
-class _Known(msgspec.Struct):
+class _TrackedFinding(msgspec.Struct):
     finding: Judgement
     seen: int = 0  # number of rounds that saw it
     missed: int = 0  # number of consecutive rounds that did not
@@ -323,28 +327,28 @@ class Confirmation:
     So a failover in progress raises no alarm, and an intermittent problem does not count as healthy.
     """
 
-    def __init__(self, looks: int) -> None:
-        self._looks = max(1, looks)
-        self._known: dict[tuple[str, str, tuple[str, ...]], _Known] = {}
+    def __init__(self, rounds: int) -> None:
+        self._rounds = max(1, rounds)
+        self._tracked: dict[tuple[str, str, tuple[str, ...]], _TrackedFinding] = {}
 
-    def take(self, findings: Sequence[Judgement]) -> None:
+    def add_round(self, findings: Sequence[Judgement]) -> None:
         """Add the findings of one more round of probes."""
-        for known in self._known.values():
-            known.missed += 1
+        for tracked in self._tracked.values():
+            tracked.missed += 1
         for key, finding in {finding.key: finding for finding in findings}.items():
-            known = self._known.setdefault(key, _Known(finding))
-            known.finding, known.seen, known.missed = finding, known.seen + 1, 0
-        self._known = {key: known for key, known in self._known.items() if known.missed < self._looks}
+            tracked = self._tracked.setdefault(key, _TrackedFinding(finding))
+            tracked.finding, tracked.seen, tracked.missed = finding, tracked.seen + 1, 0
+        self._tracked = {key: tracked for key, tracked in self._tracked.items() if tracked.missed < self._rounds}
 
     @property
-    def told(self) -> tuple[Judgement, ...]:
-        return _worst_first(known.finding for known in self._known.values() if known.seen >= self._looks)
+    def confirmed_findings(self) -> tuple[Judgement, ...]:
+        return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen >= self._rounds)
 
     @property
-    def unconfirmed(self) -> tuple[Judgement, ...]:
-        return _worst_first(known.finding for known in self._known.values() if known.seen < self._looks)
+    def unconfirmed_findings(self) -> tuple[Judgement, ...]:
+        return _worst_first(tracked.finding for tracked in self._tracked.values() if tracked.seen < self._rounds)
 
     @property
     def is_waiting(self) -> bool:
         """Whether another round may change the confirmed findings."""
-        return any(known.seen < self._looks or known.missed for known in self._known.values())
+        return any(tracked.seen < self._rounds or tracked.missed for tracked in self._tracked.values())

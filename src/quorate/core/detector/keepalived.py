@@ -20,10 +20,12 @@ def compare(configurations: Mapping[str, KeepalivedConf]) -> tuple[Judgement, ..
     findings: list[Judgement] = []
     names = list(configurations)
     for node in names:
-        findings += _within(node, configurations[node])
-    for place, one in enumerate(names):
-        for other in names[place + 1 :]:
-            findings += _between(one, configurations[one].instances, other, configurations[other].instances)
+        findings += _check_node(node, configurations[node])
+    for index, first_node in enumerate(names):
+        for second_node in names[index + 1 :]:
+            findings += _check_node_pair(
+                first_node, configurations[first_node].instances, second_node, configurations[second_node].instances
+            )
     return tuple(findings)
 
 
@@ -37,24 +39,24 @@ def primaries(configurations: Mapping[str, KeepalivedConf]) -> dict[str, str]:
         for instance in configuration.instances:
             for address in instance.addresses:
                 best.setdefault(address, []).append((instance.priority, node, instance.preempts))
-    found = {}
+    primary_by_address = {}
     for address, claims in best.items():
         highest = max(claims)[0]
         leading = [(node, preempts) for priority, node, preempts in claims if priority == highest]
-        found[address] = leading[0][0] if len(leading) == 1 and leading[0][1] else ""
-    return found
+        primary_by_address[address] = leading[0][0] if len(leading) == 1 and leading[0][1] else ""
+    return primary_by_address
 
 
-def _within(node: str, configuration: KeepalivedConf) -> Iterator[Judgement]:
+def _check_node(node: str, configuration: KeepalivedConf) -> Iterator[Judgement]:
     for problem in configuration.problems:
-        place = say("vrrp.file-of", file=problem.file or "keepalived.conf", node=node)
+        location = say("vrrp.file-of", file=problem.file or "keepalived.conf", node=node)
         if problem.line:
-            place = say("flaws.line-of", element=place, line=problem.line)
-        what = say("flaws.at", place=place, problem=problem.what)
-        yield _finding("keepalived-unreadable", node, what, say("vrrp.correct-it"), (node,))
+            location = say("flaws.line-of", element=location, line=problem.line)
+        description = say("flaws.at", place=location, problem=problem.what)
+        yield _finding("keepalived-unreadable", node, description, say("vrrp.correct-it"), (node,))
     if not configuration.instances:
-        what = say("vrrp.no-instance", node=node)
-        yield _finding("no-instance", node, what, say("vrrp.add-instance"), (node,))
+        description = say("vrrp.no-instance", node=node)
+        yield _finding("no-instance", node, description, say("vrrp.add-instance"), (node,))
     seen: dict[tuple[str, int, bool], str] = {}
     for instance in configuration.instances:
         if instance.router_id is None:
@@ -79,98 +81,117 @@ def _within(node: str, configuration: KeepalivedConf) -> Iterator[Judgement]:
         seen.setdefault(key, instance.name)
 
 
-def _between(one: str, ours: Sequence[Instance], other: str, theirs: Sequence[Instance]) -> Iterator[Judgement]:
+def _check_node_pair(
+    first_node: str, first_instances: Sequence[Instance], second_node: str, second_instances: Sequence[Instance]
+) -> Iterator[Judgement]:
     paired: set[str] = set()
-    for mine in ours:
-        partner = next((each for each in theirs if each.name == mine.name), None) or next(
-            (each for each in theirs if set(each.addresses) & set(mine.addresses)), None
+    for instance in first_instances:
+        partner = next((candidate for candidate in second_instances if candidate.name == instance.name), None) or next(
+            (candidate for candidate in second_instances if set(candidate.addresses) & set(instance.addresses)), None
         )
         if partner is not None:
             paired.add(partner.name)
-            yield from _pair(one, mine, other, partner)
-    for mine in ours:
-        for stranger in theirs:
-            related = stranger.name == mine.name or set(stranger.addresses) & set(mine.addresses)
+            yield from _check_instance_pair(first_node, instance, second_node, partner)
+    for instance in first_instances:
+        for other_instance in second_instances:
+            related = other_instance.name == instance.name or set(other_instance.addresses) & set(instance.addresses)
             if (
                 not related
-                and mine.router_id is not None
-                and mine.router_id == stranger.router_id
-                and mine.interface == stranger.interface
+                and instance.router_id is not None
+                and instance.router_id == other_instance.router_id
+                and instance.interface == other_instance.interface
             ):
                 yield _finding(
                     "router-id-clash",
-                    f"{mine.name}/{stranger.name}",
+                    f"{instance.name}/{other_instance.name}",
                     say(
                         "vrrp.router-id-clash",
-                        one=mine.name,
-                        one_node=one,
-                        other=stranger.name,
-                        other_node=other,
-                        id=mine.router_id,
-                        interface=mine.interface,
+                        one=instance.name,
+                        one_node=first_node,
+                        other=other_instance.name,
+                        other_node=second_node,
+                        id=instance.router_id,
+                        interface=instance.interface,
                     ),
                     say("vrrp.other-router-id"),
-                    (one, other),
+                    (first_node, second_node),
                 )
 
 
-def _pair(one: str, mine: Instance, other: str, partner: Instance) -> Iterator[Judgement]:
+def _check_instance_pair(
+    first_node: str, instance: Instance, second_node: str, partner: Instance
+) -> Iterator[Judgement]:
     """Yield the findings for two instances that belong together."""
-    for code, what, remedy in (*_differences(one, mine, other, partner), *_conflicts(one, mine, other, partner)):
-        yield _finding(code, mine.name, what, remedy, (one, other))
+    for code, description, remedy in (
+        *_differences(first_node, instance, second_node, partner),
+        *_conflicts(first_node, instance, second_node, partner),
+    ):
+        yield _finding(code, instance.name, description, remedy, (first_node, second_node))
 
 
-def _differences(one: str, mine: Instance, other: str, partner: Instance) -> Iterator[tuple[str, Sentence, Sentence]]:
+def _differences(
+    first_node: str, instance: Instance, second_node: str, partner: Instance
+) -> Iterator[tuple[str, Sentence, Sentence]]:
     """Yield (code, description, remedy) for each setting that must be equal and is not."""
-    name = mine.name
-    if mine.router_id != partner.router_id:
-        ours, theirs = _shown(mine.router_id), _shown(partner.router_id)
-        what = say("vrrp.router-id-mismatch", instance=name, id=ours, one=one, other_id=theirs, other=other)
-        yield "router-id-mismatch", what, say("vrrp.same-router-id")
-    if mine.version != partner.version:
-        what = say(
+    name = instance.name
+    if instance.router_id != partner.router_id:
+        first_id, second_id = _format_router_id(instance.router_id), _format_router_id(partner.router_id)
+        description = say(
+            "vrrp.router-id-mismatch", instance=name, id=first_id, one=first_node, other_id=second_id, other=second_node
+        )
+        yield "router-id-mismatch", description, say("vrrp.same-router-id")
+    if instance.version != partner.version:
+        description = say(
             "vrrp.version-mismatch",
             instance=name,
-            version=mine.version,
-            one=one,
+            version=instance.version,
+            one=first_node,
             other_version=partner.version,
-            other=other,
+            other=second_node,
         )
-        yield "vrrp-version-mismatch", what, say("vrrp.same-version")
-    if mine.authentication != partner.authentication:
-        what = say("vrrp.authentication-mismatch", instance=name, one=one, other=other)
-        yield "authentication-mismatch", what, say("vrrp.same-authentication")
-    if (seconds := mine.advertisement_s) != partner.advertisement_s:
-        what = say(
+        yield "vrrp-version-mismatch", description, say("vrrp.same-version")
+    if instance.authentication != partner.authentication:
+        description = say("vrrp.authentication-mismatch", instance=name, one=first_node, other=second_node)
+        yield "authentication-mismatch", description, say("vrrp.same-authentication")
+    if (seconds := instance.advertisement_s) != partner.advertisement_s:
+        description = say(
             "vrrp.interval-mismatch",
             instance=name,
             seconds=seconds,
-            one=one,
+            one=first_node,
             other_seconds=partner.advertisement_s,
-            other=other,
+            other=second_node,
         )
-        yield "interval-mismatch", what, say("vrrp.same-interval")
-    if only := tuple(sorted(set(mine.addresses) ^ set(partner.addresses))):
-        what = say("vrrp.addresses-mismatch", instance=name, addresses=only, one=one, other=other)
-        yield "addresses-mismatch", what, say("vrrp.same-addresses")
+        yield "interval-mismatch", description, say("vrrp.same-interval")
+    if unshared := tuple(sorted(set(instance.addresses) ^ set(partner.addresses))):
+        description = say(
+            "vrrp.addresses-mismatch", instance=name, addresses=unshared, one=first_node, other=second_node
+        )
+        yield "addresses-mismatch", description, say("vrrp.same-addresses")
 
 
-def _conflicts(one: str, mine: Instance, other: str, partner: Instance) -> Iterator[tuple[str, Sentence, Sentence]]:
+def _conflicts(
+    first_node: str, instance: Instance, second_node: str, partner: Instance
+) -> Iterator[tuple[str, Sentence, Sentence]]:
     """Yield (code, description, remedy) for settings that are valid on each node alone but conflict with each other."""
-    if mine.state == partner.state == "MASTER" and mine.priority == partner.priority:
-        what = say("vrrp.both-master", instance=mine.name, one=one, other=other, priority=mine.priority)
-        yield "both-master", what, say("vrrp.make-one-backup")
-    if bool(mine.peers) != bool(partner.peers):
+    if instance.state == partner.state == "MASTER" and instance.priority == partner.priority:
+        description = say(
+            "vrrp.both-master", instance=instance.name, one=first_node, other=second_node, priority=instance.priority
+        )
+        yield "both-master", description, say("vrrp.make-one-backup")
+    if bool(instance.peers) != bool(partner.peers):
         yield (
             "method-mismatch",
-            say("vrrp.method-mismatch", instance=mine.name, one=one, other=other),
+            say("vrrp.method-mismatch", instance=instance.name, one=first_node, other=second_node),
             say("vrrp.same-method"),
         )
 
 
-def _finding(code: str, subject: str, what: Sentence, remedy: Sentence, nodes: tuple[str, ...]) -> Judgement:
-    return Judgement(state=PluginState.WARNING, code=code, subject=subject, what=what, remedy=remedy, nodes=nodes)
+def _finding(code: str, subject: str, description: Sentence, remedy: Sentence, nodes: tuple[str, ...]) -> Judgement:
+    return Judgement(
+        state=PluginState.WARNING, code=code, subject=subject, what=description, remedy=remedy, nodes=nodes
+    )
 
 
-def _shown(router_id: int | None) -> Said:
+def _format_router_id(router_id: int | None) -> Said:
     return say("vrrp.not-given") if router_id is None else str(router_id)

@@ -15,22 +15,22 @@ import msgspec
 from quorate.model.sentences import Sentence, say
 
 from . import bonds, fencing, live, outages, promises, quorum, services, storage, timing
-from .bonds import left_behind
-from .condition import UNDER_WAY, State, serves, state_of, with_failures
-from .departure import cost_of_leaving, objection_to_reload, services_lost_by_rest
-from .facts import Card, Facts, MachineFacts, MachineProblem, Peer, Running, stance_of
-from .findings import Finding, Point, Rank, Severity, as_line, in_full
-from .live import problem_of_room, problem_of_run_directory
-from .next_loss import Crowded, crowded, sizes_of
-from .seen import NodeState, being_fenced, state_beside, state_of_node
-from .services import unwatched
+from .bonds import databases_with_local_data
+from .condition import TRANSITIONAL_STATES, State, failed_resource_ids, is_serving, state_of
+from .departure import cost_of_leaving, objection_to_reload, services_lost_by_standby
+from .facts import Facts, MachineFacts, MachineProblem, NetworkInterface, Peer, Running, stance_of
+from .findings import Finding, Point, Rank, Severity, format_point, format_point_with_command
+from .live import disk_space_problem, run_directory_problem
+from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
+from .seen import NodeState, being_fenced, state_of_node, state_of_remote_node
+from .services import unmonitored_ids
 from .standing import verdict
 
 __all__ = [
     "CODES",
-    "UNDER_WAY",
-    "Card",
-    "Crowded",
+    "TRANSITIONAL_STATES",
+    "NetworkInterface",
+    "MemoryShortage",
     "Diagnosis",
     "Facts",
     "Finding",
@@ -43,26 +43,26 @@ __all__ = [
     "Running",
     "Severity",
     "State",
-    "as_line",
+    "format_point_with_command",
     "being_fenced",
     "cost_of_leaving",
-    "crowded",
+    "memory_shortages",
     "examine",
-    "in_full",
-    "left_behind",
+    "format_point",
+    "databases_with_local_data",
     "meaning",
     "objection_to_reload",
-    "problem_of_room",
-    "problem_of_run_directory",
-    "serves",
-    "services_lost_by_rest",
-    "sizes_of",
-    "state_beside",
+    "disk_space_problem",
+    "run_directory_problem",
+    "is_serving",
+    "services_lost_by_standby",
+    "peak_memory_by_service",
+    "state_of_remote_node",
     "state_of",
     "state_of_node",
-    "unwatched",
+    "unmonitored_ids",
     "verdict",
-    "with_failures",
+    "failed_resource_ids",
 ]
 
 CODES = (
@@ -136,7 +136,7 @@ CODES = (
     storage.NFS_CLIENTS,
     "accepted-unknown",
 )
-OF_THE_LOG = ("wire-", "cause-")  # network problems keep the codes that they have in the log
+NETWORK_CODE_PREFIXES = ("wire-", "cause-")  # network problems keep the codes that they have in the log
 
 
 def meaning(code: str) -> Sentence:
@@ -160,13 +160,13 @@ def examine(facts: Facts) -> Diagnosis:
     """Run all rules, and return their findings: outages first, then by severity."""
     facts = storage.relevant(facts)
     stance, points = stance_of(facts), outages.points(facts)
-    found = [
-        *live.waiting(facts, points),
+    all_findings = [
+        *live.waiting_findings(facts, points),
         *outages.findings(facts, points),
-        *outages.copies(facts, points),
-        *live.nodes(facts, points),
+        *outages.multiple_active_findings(facts, points),
+        *live.node_findings(facts, points),
         *live.unhealthy_nodes(facts),
-        *live.machine(facts, points),
+        *live.machine_findings(facts, points),
         *fencing.findings(facts, stance),
         *quorum.findings(facts, stance),
         *quorum.shared_paths(facts),
@@ -176,7 +176,7 @@ def examine(facts: Facts) -> Diagnosis:
         *timing.timeouts(facts),
         *bonds.findings(facts),
         *bonds.data_left_behind(facts),
-        *services.placing_findings(facts),
+        *services.placement_findings(facts),
         *outages.drill_findings(facts),
         *storage.findings(facts),
         *storage.nfs_exports(facts),
@@ -185,10 +185,10 @@ def examine(facts: Facts) -> Diagnosis:
         *promises.findings(facts, stance),
     ]
     reasons = facts.settings.accepted
-    accepted = [finding for finding in found if finding.code in reasons and finding.severity < Severity.BROKEN]
-    left = [finding for finding in found if finding not in accepted]
-    unknown = [code for code in reasons if code not in CODES and not code.startswith(OF_THE_LOG)]
-    left += [
+    accepted = [finding for finding in all_findings if finding.code in reasons and finding.severity < Severity.BROKEN]
+    remaining = [finding for finding in all_findings if finding not in accepted]
+    unknown = [code for code in reasons if code not in CODES and not code.startswith(NETWORK_CODE_PREFIXES)]
+    remaining += [
         Finding(
             code="accepted-unknown",
             severity=Severity.ADVICE,
@@ -200,6 +200,6 @@ def examine(facts: Facts) -> Diagnosis:
     ]
     return Diagnosis(
         # The sort is stable, so equal findings keep the order of the rules.
-        findings=tuple(sorted(left, key=lambda finding: (not finding.is_down, -finding.severity))),
+        findings=tuple(sorted(remaining, key=lambda finding: (not finding.is_down, -finding.severity))),
         accepted=tuple((finding, reasons[finding.code]) for finding in accepted),
     )

@@ -21,10 +21,10 @@ from .findings import Finding, Severity, in_configuration
 from .services import all_primitives, kind_of, parameters_of, primitives_in, started_after, top_of
 
 CODES = ("bound-to-device", "starts-before-disk")
-_MOUNTS = "Filesystem"
+_MOUNT_AGENT = "Filesystem"
 
 
-class Bond(msgspec.Struct, frozen=True, kw_only=True):
+class DeviceDependency(msgspec.Struct, frozen=True, kw_only=True):
     """A constraint or group that lets a service run only where, or only after, a fence device runs."""
 
     by: str  # id of the constraint or group
@@ -32,7 +32,7 @@ class Bond(msgspec.Struct, frozen=True, kw_only=True):
     device: str
 
 
-class Early(msgspec.Struct, frozen=True, kw_only=True):
+class EarlyStart(msgspec.Struct, frozen=True, kw_only=True):
     """A service that uses a `path` on the file system that the resource `disk` mounts, but is not ordered after that
     resource.
     """
@@ -45,15 +45,15 @@ class Early(msgspec.Struct, frozen=True, kw_only=True):
 def findings(facts: Facts) -> Iterator[Finding]:
     if facts.cib is None:
         return
-    for bond in bonds_to_devices(facts.cib):
+    for dependency in device_dependencies(facts.cib):
         yield Finding(
             code="bound-to-device",
             severity=Severity.WARNING,
-            what=say("advice.bound-to-device", service=bond.service, device=bond.device),
-            where=in_configuration(bond.by),
+            what=say("advice.bound-to-device", service=dependency.service, device=dependency.device),
+            where=in_configuration(dependency.by),
             remedy=say("advice.unbind"),
-            lines=(f"crm configure delete {bond.by}",)
-            if _is_constraint(facts.cib, bond.by)
+            lines=(f"crm configure delete {dependency.by}",)
+            if _is_constraint(facts.cib, dependency.by)
             else ("crm configure edit",),
         )
     for early in started_early(facts.cib):
@@ -69,74 +69,74 @@ def findings(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def bonds_to_devices(cib: Cib) -> tuple[Bond, ...]:
+def device_dependencies(cib: Cib) -> tuple[DeviceDependency, ...]:
     """Return each constraint or group that makes a service depend on a fence device, with the first such service and
     device.
     """
-    devices = {each.get("id", "") for each in all_primitives(cib) if kind_of(cib, each)[0] == "stonith"}
+    devices = {primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[0] == "stonith"}
     if not devices:
         return ()
-    found = []
-    for by, depends, needed in _dependences(cib):
+    dependencies = []
+    for by, depends, needed in _dependencies(cib):
         service = next((name for top in depends for name in primitives_in(cib, top) if name not in devices), None)
         device = next((name for top in needed for name in primitives_in(cib, top) if name in devices), None)
         if service is not None and device is not None:
-            found.append(Bond(by=by, service=service, device=device))
-    return tuple({bond.by: bond for bond in reversed(found)}.values())[::-1]
+            dependencies.append(DeviceDependency(by=by, service=service, device=device))
+    return tuple({dependency.by: dependency for dependency in reversed(dependencies)}.values())[::-1]
 
 
-def _dependences(cib: Cib) -> Iterator[tuple[str, Iterable[str], Iterable[str]]]:
+def _dependencies(cib: Cib) -> Iterator[tuple[str, Iterable[str], Iterable[str]]]:
     """Yield (constraint or group, dependents, prerequisites) for resources that must run together or in order.
 
     Within resource sets, the dependency counts in both directions.
     """
     resources = cib.section("resources")
     for group in resources.iter("group") if resources is not None else ():
-        members = [each.get("id", "") for each in group.iterchildren("primitive")]
+        members = [primitive.get("id", "") for primitive in group.iterchildren("primitive")]
         yield from ((group.get("id", ""), [later], [earlier]) for earlier, later in pairwise(members))
     constraints = cib.section("constraints")
-    for each in constraints.iterchildren("rsc_colocation", "rsc_order") if constraints is not None else ():
-        name = each.get("id", "")
-        is_must = each.get("kind", "Mandatory") == "Mandatory" if each.tag == "rsc_order" else True
-        if not is_must or each.get("score", "INFINITY").lstrip("+").upper() != "INFINITY":
+    for constraint in constraints.iterchildren("rsc_colocation", "rsc_order") if constraints is not None else ():
+        name = constraint.get("id", "")
+        is_mandatory = constraint.get("kind", "Mandatory") == "Mandatory" if constraint.tag == "rsc_order" else True
+        if not is_mandatory or constraint.get("score", "INFINITY").lstrip("+").upper() != "INFINITY":
             continue
-        if sets := [reference.get("id", "") for reference in each.iterfind("resource_set/resource_ref")]:
+        if sets := [reference.get("id", "") for reference in constraint.iterfind("resource_set/resource_ref")]:
             yield name, sets, sets
-        elif each.tag == "rsc_order":
-            yield name, [each.get("then", "")], [each.get("first", "")]
+        elif constraint.tag == "rsc_order":
+            yield name, [constraint.get("then", "")], [constraint.get("first", "")]
         else:
-            yield name, [each.get("rsc", "")], [each.get("with-rsc", "")]
+            yield name, [constraint.get("rsc", "")], [constraint.get("with-rsc", "")]
 
 
 def _is_constraint(cib: Cib, name: str) -> bool:
-    found = cib.find_id(name)
-    return found is not None and found.tag != "group"
+    element = cib.find_id(name)
+    return element is not None and element.tag != "group"
 
 
-def started_early(cib: Cib) -> tuple[Early, ...]:
+def started_early(cib: Cib) -> tuple[EarlyStart, ...]:
     """Return the services that may start before the file system with their data.
 
     For each service, the first such path is reported. A path belongs to the nearest cluster-managed mount point above
     it.
     """
-    services = [each for each in all_primitives(cib) if kind_of(cib, each)[0] != "stonith"]
+    services = [primitive for primitive in all_primitives(cib) if kind_of(cib, primitive)[0] != "stonith"]
     mounts: dict[str, list[str]] = {}
-    for each in services:
-        if kind_of(cib, each)[2] == _MOUNTS and (directory := parameters_of(cib, each).get("directory", "")).startswith(
-            "/"
-        ):
-            mounts.setdefault(normpath(directory), []).append(each.get("id", ""))
+    for primitive in services:
+        if kind_of(cib, primitive)[2] == _MOUNT_AGENT and (
+            directory := parameters_of(cib, primitive).get("directory", "")
+        ).startswith("/"):
+            mounts.setdefault(normpath(directory), []).append(primitive.get("id", ""))
     if not mounts:
         return ()
-    after, found = started_after(cib), []
-    for each in services:
-        name = each.get("id", "")
-        for path in _paths(cib, each):
-            disks = _mounted_at(mounts, path, name)
-            if disks and not any(name in _later(after, disk) for disk in disks):
-                found.append(Early(service=name, disk=disks[0], path=path))
+    after, early_starts = started_after(cib), []
+    for primitive in services:
+        name = primitive.get("id", "")
+        for path in _paths(cib, primitive):
+            disks = _mounting_resources(mounts, path, name)
+            if disks and not any(name in _successors(after, disk) for disk in disks):
+                early_starts.append(EarlyStart(service=name, disk=disks[0], path=path))
                 break
-    return tuple(found)
+    return tuple(early_starts)
 
 
 def _paths(cib: Cib, primitive: Element) -> Iterator[str]:
@@ -146,7 +146,7 @@ def _paths(cib: Cib, primitive: Element) -> Iterator[str]:
             yield normpath(value)
 
 
-def _mounted_at(mounts: Mapping[str, list[str]], path: str, name: str) -> list[str]:
+def _mounting_resources(mounts: Mapping[str, list[str]], path: str, name: str) -> list[str]:
     """Return the resources that mount the file system of `path`, or nothing if that is the resource `name` itself."""
     above = path
     while above != "/":
@@ -159,15 +159,15 @@ def _mounted_at(mounts: Mapping[str, list[str]], path: str, name: str) -> list[s
     return []
 
 
-def _later(after: Mapping[str, set[str]], first: str) -> set[str]:
+def _successors(after: Mapping[str, set[str]], first: str) -> set[str]:
     """Return all resources that are started after `first`, directly or indirectly."""
-    found: set[str] = set()
+    successors: set[str] = set()
     waiting = [first]
     while waiting:
-        more = after.get(waiting.pop(), set()) - found
-        found |= more
+        more = after.get(waiting.pop(), set()) - successors
+        successors |= more
         waiting += more
-    return found
+    return successors
 
 
 # The finding for a database whose data stays behind: each node has its own files, so different data is served after a
@@ -203,7 +203,7 @@ def is_database(cib: Cib, primitive: Element) -> bool:
 def data_left_behind(facts: Facts) -> Iterator[Finding]:
     if facts.cib is None or len(facts.settings.nodes) < 2:
         return
-    for name in left_behind(facts.cib, all_primitives(facts.cib)):
+    for name in databases_with_local_data(facts.cib, all_primitives(facts.cib)):
         yield Finding(
             code=DATA_STAYS,
             severity=Severity.WARNING,
@@ -213,40 +213,46 @@ def data_left_behind(facts: Facts) -> Iterator[Finding]:
         )
 
 
-def left_behind(cib: Cib, primitives: Iterable[Element]) -> tuple[str, ...]:
+def databases_with_local_data(cib: Cib, primitives: Iterable[Element]) -> tuple[str, ...]:
     """Return the single-instance databases among `primitives` that depend on no resource that moves their data.
 
     Clones and bundles have several instances, which replicate their data themselves.
     """
-    single = [each for each in primitives if next(each.iterancestors("clone", "master", "bundle"), None) is None]
-    found = [each.get("id", "") for each in single if _is_database(cib, each)]
-    if not found:
+    single = [
+        primitive
+        for primitive in primitives
+        if next(primitive.iterancestors("clone", "master", "bundle"), None) is None
+    ]
+    databases = [primitive.get("id", "") for primitive in single if _is_non_replicating_database(cib, primitive)]
+    if not databases:
         return ()
-    disks = {each.get("id", "") for each in all_primitives(cib) if kind_of(cib, each)[2] in _DISKS}
-    return tuple(name for name in found if disks.isdisjoint(_needed(cib, name)))
+    disks = {primitive.get("id", "") for primitive in all_primitives(cib) if kind_of(cib, primitive)[2] in _DISKS}
+    return tuple(name for name in databases if disks.isdisjoint(_prerequisites(cib, name)))
 
 
-def _is_database(cib: Cib, primitive: Element) -> bool:
+def _is_non_replicating_database(cib: Cib, primitive: Element) -> bool:
     standard, _, kind = kind_of(cib, primitive)
     if standard == "ocf":
         return kind in _AGENTS
     return standard in ("systemd", "service", "lsb") and kind.removesuffix(".service").partition("@")[0] in _UNITS
 
 
-def _needed(cib: Cib, name: str) -> set[str]:
+def _prerequisites(cib: Cib, name: str) -> set[str]:
     """Return all resources that this one must run with or after, directly or indirectly, and the members of its group."""
-    found = {name, *primitives_in(cib, top_of(cib, name))}
-    waiting = list(found)
-    bonds = [
+    prerequisites = {name, *primitives_in(cib, top_of(cib, name))}
+    waiting = list(prerequisites)
+    dependencies = [
         (
-            {each for top in depends for each in primitives_in(cib, top)},
-            {each for top in needed for each in primitives_in(cib, top)},
+            {primitive for top in depends for primitive in primitives_in(cib, top)},
+            {primitive for top in needed for primitive in primitives_in(cib, top)},
         )
-        for _, depends, needed in _dependences(cib)
+        for _, depends, needed in _dependencies(cib)
     ]
     while waiting:
-        here = waiting.pop()
-        more = {each for depends, needed in bonds if here in depends for each in needed} - found
-        found |= more
+        current = waiting.pop()
+        more = {
+            primitive for depends, needed in dependencies if current in depends for primitive in needed
+        } - prerequisites
+        prerequisites |= more
         waiting += more
-    return found
+    return prerequisites

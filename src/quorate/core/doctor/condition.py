@@ -17,16 +17,18 @@ from quorate.core.scheduler.working_set.parts import current_role, is_ordered
 
 State = Literal["running", "partly", "starting", "stopping", "stopped", "disabled", "failed", "blocked", "unknown"]
 
-UNDER_WAY: tuple[State, ...] = ("starting", "stopping")
+TRANSITIONAL_STATES: tuple[State, ...] = ("starting", "stopping")
 _TASKS: Mapping[str, State] = {"Starting": "starting", "Stopping": "stopping", "Migrating": "starting"}
 _WORST: tuple[State, ...] = ("blocked", "unknown", "failed", "stopped")
 
 
-def with_failures(ws: WorkingSet) -> frozenset[str]:
+def failed_resource_ids(ws: WorkingSet) -> frozenset[str]:
     """Return the history ids of the resources that have failed on an online node. A probe that reports "cannot run
     here" is not a failure.
     """
-    return frozenset(each.history_id for each in ws.failures if each.node.online and not is_masked_probe(each))
+    return frozenset(
+        failure.history_id for failure in ws.failures if failure.node.online and not is_masked_probe(failure)
+    )
 
 
 def parts_of(rsc: Resource) -> Iterator[Resource]:
@@ -47,35 +49,35 @@ def is_disabled(rsc: Resource) -> bool:
     return rsc.target_role is Role.STOPPED or (rsc.target_role is Role.UNPROMOTED and rsc.top.promotable)
 
 
-def wanted_parts(group: Resource) -> list[Resource]:
+def enabled_members(group: Resource) -> list[Resource]:
     """Return the members of a group that should run. In an ordered group, those after a disabled member wait for it and
     are left out.
     """
-    found: list[Resource] = []
+    members: list[Resource] = []
     for part in group.children:
         if not is_disabled(part) or part.running_on:
-            found.append(part)
+            members.append(part)
         elif is_ordered(group):
             break
-    return found
+    return members
 
 
 def state_of(rsc: Resource, failures: Collection[str]) -> State:
     """Return the overall state of a resource. `failures` is `failed_resource_ids` of its working set."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        return _of_primitive(rsc, rsc.history_id in failures)
+        return _primitive_state(rsc, rsc.history_id in failures)
     if rsc.kind is ResourceVariant.GROUP:
-        return _of_group([state_of(part, failures) for part in wanted_parts(rsc)])
-    return _of_instances(rsc, {state_of(part, failures) for part in parts_of(rsc)})
+        return _group_state([state_of(part, failures) for part in enabled_members(rsc)])
+    return _clone_state(rsc, {state_of(part, failures) for part in parts_of(rsc)})
 
 
-def _of_primitive(rsc: Resource, has_failed: bool) -> State:
+def _primitive_state(rsc: Resource, has_failed: bool) -> State:
     if rsc.blocked:
         return "blocked"
     if rsc.running_on and all(node.unclean and not node.online for node in rsc.running_on):
         return "unknown"
-    if (under_way := _TASKS.get(rsc.pending_task or "")) is not None:
-        return under_way
+    if (transitional := _TASKS.get(rsc.pending_task or "")) is not None:
+        return transitional
     if rsc.running_on:
         return "failed" if rsc.failed and not rsc.failure_ignored else "running"
     if is_disabled(rsc):
@@ -86,46 +88,48 @@ def _of_primitive(rsc: Resource, has_failed: bool) -> State:
     return "starting" if rsc.is_looked_for else "stopped"
 
 
-def _of_group(states: list[State]) -> State:
-    for under_way in UNDER_WAY:
-        if under_way in states and {*states} <= {under_way, "running", "stopped"}:
-            return under_way
+def _group_state(states: list[State]) -> State:
+    for transitional in TRANSITIONAL_STATES:
+        if transitional in states and {*states} <= {transitional, "running", "stopped"}:
+            return transitional
     if not states:
         return "disabled"
     return next((state for state in _WORST if state in states), states[0])
 
 
-def _of_instances(rsc: Resource, states: set[State]) -> State:
-    runs = bool(states & {"running", "partly"})
-    if runs:
+def _clone_state(rsc: Resource, states: set[State]) -> State:
+    is_running = bool(states & {"running", "partly"})
+    if is_running:
         states = states - {"stopped", "disabled"}
     if len(states) == 1:
         return next(iter(states))
-    for under_way in UNDER_WAY:
-        if under_way in states and states <= {under_way, "running", "stopped", "disabled"}:
-            return under_way
-    if runs:
+    for transitional in TRANSITIONAL_STATES:
+        if transitional in states and states <= {transitional, "running", "stopped", "disabled"}:
+            return transitional
+    if is_running:
         return "partly"
     return next((state for state in _WORST if state in states), "disabled" if is_disabled(rsc) else "stopped")
 
 
-def serves(rsc: Resource) -> bool:
+def is_serving(rsc: Resource) -> bool:
     match rsc.kind:
         case ResourceVariant.PRIMITIVE:
-            is_there = any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
+            is_active = any(node.unclean or node.online or not rsc.managed for node in rsc.running_on)
             return (
-                is_there
+                is_active
                 and (rsc.failure_ignored or not rsc.failed)
                 and rsc.pending_task not in ("Starting", "Stopping")
             )
         case ResourceVariant.GROUP:
-            parts = wanted_parts(rsc)
-            return bool(parts) and all(map(serves, parts))
+            parts = enabled_members(rsc)
+            return bool(parts) and all(map(is_serving, parts))
         case ResourceVariant.BUNDLE:
             replicas = rsc.bundle.replicas if rsc.bundle is not None else ()
-            return any(all(map(serves, _parts_of_replica(replica))) for replica in replicas) and not lacks_promoted(rsc)
+            return any(all(map(is_serving, _parts_of_replica(replica))) for replica in replicas) and not lacks_promoted(
+                rsc
+            )
     return any(
-        serves(child) for child in rsc.children if current_role(child) is Role.PROMOTED or not _wants_promoted(rsc)
+        is_serving(child) for child in rsc.children if current_role(child) is Role.PROMOTED or not _wants_promoted(rsc)
     )
 
 
@@ -143,7 +147,7 @@ def lacks_promoted(rsc: Resource) -> bool:
 def culprit(rsc: Resource) -> Resource | None:
     """Return the first member that keeps a group from serving, or None if it is not a group or all members are serving."""
     return (
-        next((part for part in wanted_parts(rsc) if not serves(part)), None)
+        next((part for part in enabled_members(rsc) if not is_serving(part)), None)
         if rsc.kind is ResourceVariant.GROUP
         else None
     )

@@ -17,7 +17,7 @@ from lxml import etree
 
 from quorate.core.quorum import last_man
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import QuorumFacts, Standing, rights
+from quorate.core.quorum.rights import ArbiterAnswers, QuorumFacts, rights
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.facts.resource_options import target_role
 from quorate.core.scheduler.outcome import primitives, will_run
@@ -29,7 +29,7 @@ from quorate.model.messages import protocol
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 
 NAMED_MAX = 8  # services named in one message
 
@@ -50,28 +50,32 @@ class Cost(msgspec.Struct, frozen=True, kw_only=True):
         return not self.quorum and not self.services and not self.primaries
 
     @property
-    def said(self) -> Sentence:
+    def message(self) -> Sentence:
         """The impact as a localized message, such as "after this 2 of 4 nodes are left: no quorum; web and db stop"."""
-        left = (
+        remaining = (
             say("doctor.members-left", members=self.members, nodes=self.nodes)
             if self.members
             else say("doctor.nobody-left")
         )
         if self.arbiters:
-            left = say("effects.kept-by-arbiters", left=left, arbiters=self.arbiters)
-        return left if self.is_harmless else say("doctor.cost", left=left, losses=self.losses)
+            remaining = say("effects.kept-by-arbiters", left=remaining, arbiters=self.arbiters)
+        return remaining if self.is_harmless else say("doctor.cost", left=remaining, losses=self.losses)
 
     @property
     def losses(self) -> Said:
         """A localized message that lists what is lost; "" if nothing is."""
         quorum = say("doctor.quorum-lost") if self.quorum else ""
-        stopped = say("doctor.services-stop", services=_shown(self.services)) if self.services else ""
+        stopped = say("doctor.services-stop", services=_abbreviate_names(self.services)) if self.services else ""
         losses = [
-            each
-            for each in (quorum, stopped, *(say("store.primary-is-demoted", node=name) for name in self.primaries))
-            if each
+            loss
+            for loss in (quorum, stopped, *(say("store.primary-is-demoted", node=name) for name in self.primaries))
+            if loss
         ]
-        return reduce(lambda one, other: say("doctor.both-lost", quorum=one, services=other), losses) if losses else ""
+        return (
+            reduce(lambda first, second: say("doctor.both-lost", quorum=first, services=second), losses)
+            if losses
+            else ""
+        )
 
 
 def cost_of_leaving(
@@ -87,28 +91,28 @@ def cost_of_leaving(
     If `settings` is None, they could not be read and a simple majority is assumed. `silent` has the arbiters that the
     caller has found to be unavailable. In maintenance mode nothing depends on quorum.
     """
-    left = [node.name for node in status.nodes if node.manager and node.name not in leaving]
+    remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
     quorate, arbiters = quorum_without(cib, status, settings, leaving, now, silent)
     after = deepcopy(cib.root)
     after.set("have-quorum", "1" if quorate else "0")
     for name in leaving:
-        give(after, name, "shutdown", str(int(now)))
+        set_transient_attribute(after, name, "shutdown", str(int(now)))
     return Cost(
-        members=len(left),
+        members=len(remaining),
         nodes=len(status.nodes),
-        quorum=status.quorate and not quorate and bool(left) and not options_at(cib, now).maintenance_mode,
+        quorum=status.quorate and not quorate and bool(remaining) and not options_at(cib, now).maintenance_mode,
         arbiters=arbiters,
-        services=_lost(cib.root, after, now, everything=not left),
+        services=_lost_services(cib.root, after, now, everything=not remaining),
         primaries=tuple(name for name, won in status.won if name in leaving and won.keys),
     )
 
 
-def services_lost_by_rest(cib: Cib, resting: Collection[str], now: int) -> tuple[str, ...]:
+def services_lost_by_standby(cib: Cib, standby_nodes: Collection[str], now: int) -> tuple[str, ...]:
     """Return the services that would run nowhere if these nodes were in standby."""
     after = deepcopy(cib.root)
-    for name in resting:
-        give(after, name, "standby", "on")
-    return _lost(cib.root, after, now)
+    for name in standby_nodes:
+        set_transient_attribute(after, name, "standby", "on")
+    return _lost_services(cib.root, after, now)
 
 
 _REFUSES = (Verdict.SILENT.value, Verdict.STALE.value, Verdict.HELD.value)
@@ -123,82 +127,92 @@ def quorum_without(
     silent: Collection[str] = (),
 ) -> tuple[bool, tuple[str, ...]]:
     """Return whether the remaining nodes have quorum, and the arbiters whose votes they need for it."""
-    left = [node.name for node in status.nodes if node.manager and node.name not in leaving]
-    if not status.quorate or not left:
+    remaining = [node.name for node in status.nodes if node.manager and node.name not in leaving]
+    if not status.quorate or not remaining:
         return False, ()
-    if _keeps_quorum(cib, status, settings, left, now):
+    if _keeps_quorum(cib, status, settings, remaining, now):
         return True, ()
-    asked = _to_be_asked(status, settings, silent)
-    with_them = msgspec.structs.replace(status, votes=status.votes + sum(asked.values()))
-    return (True, tuple(asked)) if asked and _keeps_quorum(cib, with_them, settings, left, now) else (False, ())
+    arbiter_votes = _available_arbiter_votes(status, settings, silent)
+    with_arbiters = msgspec.structs.replace(status, votes=status.votes + sum(arbiter_votes.values()))
+    return (
+        (True, tuple(arbiter_votes))
+        if arbiter_votes and _keeps_quorum(cib, with_arbiters, settings, remaining, now)
+        else (False, ())
+    )
 
 
-def _to_be_asked(status: protocol.StatusReply, settings: Settings | None, silent: Collection[str]) -> dict[str, int]:
+def _available_arbiter_votes(
+    status: protocol.StatusReply, settings: Settings | None, silent: Collection[str]
+) -> dict[str, int]:
     """Return the votes, by name, of the voting arbiters that have granted nothing yet and did not refuse the last
     request.
     """
-    weights = {each.name: each.weight for each in settings.arbiters} if settings is not None else {}
+    weights = {arbiter.name: arbiter.weight for arbiter in settings.arbiters} if settings is not None else {}
     return {
-        each.name: weights.get(each.name, 1)
-        for each in status.arbiters
-        if NATURES.get(each.kind) is Nature.VOTE
-        and not each.granted
-        and each.last not in _REFUSES
-        and each.name not in silent
+        arbiter.name: weights.get(arbiter.name, 1)
+        for arbiter in status.arbiters
+        if NATURES.get(arbiter.kind) is Nature.VOTE
+        and not arbiter.granted
+        and arbiter.last not in _REFUSES
+        and arbiter.name not in silent
     }
 
 
 def _keeps_quorum(
-    cib: Cib, status: protocol.StatusReply, settings: Settings | None, left: Collection[str], now: int
+    cib: Cib, status: protocol.StatusReply, settings: Settings | None, remaining: Collection[str], now: int
 ) -> bool:
     """Return whether the `remaining` nodes have quorum after the others have left."""
     votes = {node.name: node.votes for node in status.nodes}
     granted = max(0, status.votes - sum(votes[node.name] for node in status.nodes if node.manager))
-    agreed = agreed_in(cib)
+    agreed = agreed_settings(cib)
     if settings is None:
         is_pair = agreed is not None and agreed.quorum.two_node
-        return is_pair or 2 * (sum(votes[name] for name in left) + granted) > status.expected_votes
+        return is_pair or 2 * (sum(votes[name] for name in remaining) + granted) > status.expected_votes
     # imports the whole manager, which is needed only here
     from quorate.core.manager.configuration import ManagerConfiguration
 
-    counted = settings if agreed is None else agreed.over(settings)
-    electorate = last_man.current(ManagerConfiguration.of(counted, "").electorate, cib)
-    presences = {name: Presence.ONLINE if name in left else Presence.LEFT for name in votes}
-    known = QuorumFacts(
+    counted = settings if agreed is None else agreed.apply_to(settings)
+    electorate = last_man.current(ManagerConfiguration.from_settings(counted, "").electorate, cib)
+    presences = {name: Presence.ONLINE if name in remaining else Presence.LEFT for name in votes}
+    quorum_facts = QuorumFacts(
         presences=presences,
         seen_all=True,
         synced=True,
         writable=True,
         policy=options_at(cib, now).policy,
-        standing=Standing(granted=granted),
+        standing=ArbiterAnswers(granted=granted),
     )
-    return rights(electorate, known).quorate
+    return rights(electorate, quorum_facts).quorate
 
 
-def _lost(before: etree._Element, after: etree._Element, now: int, everything: bool = False) -> tuple[str, ...]:
+def _lost_services(
+    before: etree._Element, after: etree._Element, now: int, everything: bool = False
+) -> tuple[str, ...]:
     """Return the services that stop between `before` and `after`, by their configured names. A group that stops
     entirely is named once.
     """
     present = unpack(before, now)
     running = {
-        plain_name(part) for part in _parts(present) if part.running_on and part.managed and not part.is_fencing_device
+        plain_name(part)
+        for part in _all_primitives(present)
+        if part.running_on and part.managed and not part.is_fencing_device
     }
     # Leave out the services that the operator has just stopped.
-    running -= {plain_name(part) for part in _parts(present) if target_role(part) is Role.STOPPED}
-    going_on: set[str] = set()
+    running -= {plain_name(part) for part in _all_primitives(present) if target_role(part) is Role.STOPPED}
+    continuing: set[str] = set()
     if not everything:
-        then = schedule(after, now).working_set
-        assert then is not None
-        going_on = {plain_name(part) for part in _parts(then) if will_run(part)}
-    stopped = running - going_on
-    found: list[str] = []
+        future = schedule(after, now).working_set
+        assert future is not None
+        continuing = {plain_name(part) for part in _all_primitives(future) if will_run(part)}
+    stopped = running - continuing
+    names: list[str] = []
     for top in present.resources:
         own = {plain_name(part) for part in primitives(top)} & running
-        found += [top.id] if own and own <= stopped else sorted(own & stopped)
-    return tuple(found)
+        names += [top.id] if own and own <= stopped else sorted(own & stopped)
+    return tuple(names)
 
 
-def _parts(ws: WorkingSet) -> Iterator[Resource]:
+def _all_primitives(ws: WorkingSet) -> Iterator[Resource]:
     for top in ws.resources:
         yield from primitives(top)
 
@@ -208,25 +222,25 @@ def plain_name(part: Resource) -> str:
     return part.id.partition(":")[0]
 
 
-def give(root: etree._Element, node: str, name: str, value: str) -> None:
+def set_transient_attribute(root: etree._Element, node: str, name: str, value: str) -> None:
     """Set a transient node attribute in a CIB tree, and remove all other attributes of that name from the node."""
     for path in ("configuration/nodes/node", "status/node_state"):
         for element in root.iterfind(path):
             if element.get("uname") != node:
                 continue
-            for pair in [each for each in element.iter("nvpair") if each.get("name") == name]:
+            for pair in [nvpair for nvpair in element.iter("nvpair") if nvpair.get("name") == name]:
                 holder = pair.getparent()
                 assert holder is not None
                 holder.remove(pair)
             if path.startswith("status"):
-                held = element.find("transient_attributes")
-                if held is None:
-                    held = etree.SubElement(element, "transient_attributes", {"id": element.get("id") or node})
-                block = etree.SubElement(held, "instance_attributes", {"id": f"departure-{node}"})
+                transient = element.find("transient_attributes")
+                if transient is None:
+                    transient = etree.SubElement(element, "transient_attributes", {"id": element.get("id") or node})
+                block = etree.SubElement(transient, "instance_attributes", {"id": f"departure-{node}"})
                 etree.SubElement(block, "nvpair", {"id": f"departure-{node}-{name}", "name": name, "value": value})
 
 
-def _shown(names: tuple[str, ...]) -> tuple[Said, ...]:
+def _abbreviate_names(names: tuple[str, ...]) -> tuple[Said, ...]:
     return names if len(names) <= NAMED_MAX else (*names[:NAMED_MAX], say("doctor.more", count=len(names) - NAMED_MAX))
 
 
@@ -237,21 +251,21 @@ def _shown(names: tuple[str, ...]) -> tuple[Said, ...]:
 
 def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settings | None, now: int) -> Said:
     """Return a localized message that says why this node may not be reloaded now, or "" if it may."""
-    shut_out = (
+    excluded = (
         {node.name for node in status.nodes if not node.knows_remotes and not node.synced} if remote_names(cib) else ()
     )
-    here = [node for node in status.nodes if node.name not in shut_out]
-    coming = [node.name for node in here if node.in_view and not (node.manager and node.synced)]
-    if coming:
-        return say("doctor.just-coming", nodes=tuple(coming))
+    nodes = [node for node in status.nodes if node.name not in excluded]
+    joining = [node.name for node in nodes if node.in_view and not (node.manager and node.synced)]
+    if joining:
+        return say("doctor.just-coming", nodes=tuple(joining))
     if status.waiting:
         return status.waiting[0].said or status.waiting[0].text
-    members = [node for node in here if node.manager]
-    left = [node.name for node in members if node.name != status.node]
+    members = [node for node in nodes if node.manager]
+    remaining = [node.name for node in members if node.name != status.node]
     arbiters = 0 if settings is None else sum(arbiter.weight for arbiter in settings.arbiters)
     # The remaining nodes request the arbiters' votes immediately.
-    hoped = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)
-    if status.quorate and left and not _keeps_quorum(cib, hoped, settings, left, now):
+    with_arbiters = msgspec.structs.replace(status, votes=sum(node.votes for node in members) + arbiters)
+    if status.quorate and remaining and not _keeps_quorum(cib, with_arbiters, settings, remaining, now):
         return say("doctor.reload-costs-quorum", node=status.node)
     return ""
 
@@ -259,7 +273,7 @@ def objection_to_reload(cib: Cib, status: protocol.StatusReply, settings: Settin
 # The following check runs the scheduler, so only commands may use it, never the manager.
 
 
-def against_leaving(
+def objection_to_leaving(
     cib: Cib,
     status: StatusReply,
     settings: Settings | None,
@@ -274,30 +288,35 @@ def against_leaving(
     """
     ws = unpack(cib.root, now)
     parts = {top.id: [part for part in primitives(top) if not part.is_fencing_device] for top in ws.resources}
-    here = [part for each in parts.values() for part in each if any(place.name == node for place in part.running_on)]
-    if fixed := tuple(dict.fromkeys(part.history_id for part in here if not part.managed)):
-        return say("update.unmanaged", services=fixed, node=node)
+    local_primitives = [
+        part for members in parts.values() for part in members if any(host.name == node for host in part.running_on)
+    ]
+    if unmanaged := tuple(dict.fromkeys(part.history_id for part in local_primitives if not part.managed)):
+        return say("update.unmanaged", services=unmanaged, node=node)
     has_quorum = True
-    if any(each.name == node for each in status.nodes):
+    if any(member.name == node for member in status.nodes):
         cost = cost_of_leaving(cib, status, settings, (node,), now, silent)
         lost, has_quorum = cost.services, not cost.quorum
     else:
-        lost = services_lost_by_rest(cib, (node,), now)
-    spared = {*may_stop, *(top for top, each in parts.items() if all(part.history_id in may_stop for part in each))}
-    if lost := tuple(name for name in lost if name not in spared):
+        lost = services_lost_by_standby(cib, (node,), now)
+    exempt = {
+        *may_stop,
+        *(top for top, members in parts.items() if all(part.history_id in may_stop for part in members)),
+    }
+    if lost := tuple(name for name in lost if name not in exempt):
         return say("update.only-place" if has_quorum else "update.no-quorum", services=lost, node=node, first=lost[0])
-    promoted = {part.top_with_bundle.id for part in here if part.role is Role.PROMOTED} - spared
-    if unpromoted := _unpromoted(cib, node, now, promoted):
+    promoted = {part.top_with_bundle.id for part in local_primitives if part.role is Role.PROMOTED} - exempt
+    if unpromoted := _unpromotable_clones(cib, node, now, promoted):
         return say("update.no-successor", services=unpromoted, node=node, first=unpromoted[0])
     return ""
 
 
-def _unpromoted(cib: Cib, node: str, now: int, clones: Collection[str]) -> tuple[str, ...]:
+def _unpromotable_clones(cib: Cib, node: str, now: int, clones: Collection[str]) -> tuple[str, ...]:
     """Return those of `clones` that no other node could promote, for example while a replica is catching up."""
     if not clones:
         return ()
     after = deepcopy(cib.root)
-    give(after, node, "standby", "on")
+    set_transient_attribute(after, node, "standby", "on")
     ws = schedule(after, now).working_set
     tops = [top for top in ws.resources if top.id in clones] if ws is not None else []
     return tuple(top.id for top in tops if not any(part.next_role is Role.PROMOTED for part in primitives(top)))

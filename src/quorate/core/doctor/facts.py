@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 import msgspec
 
-from quorate.core.promises.choice import Timing, assumed_promise, desired_promise, reason_for_nothing
+from quorate.core.promises.choice import Timing, assumed_promise, desired_promise, no_promise_reason
 from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import Device, read_devices
@@ -22,10 +22,10 @@ from quorate.model.promises import COMPATIBLE, failover_ms, has_feeder
 from quorate.model.settings import Settings
 from quorate.model.state.drills import DrillRecord
 from quorate.model.state.durations import Durations
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 
 
-class Card(msgspec.Struct, frozen=True, kw_only=True):
+class NetworkInterface(msgspec.Struct, frozen=True, kw_only=True):
     """The network interface that has an address."""
 
     interface: str
@@ -38,7 +38,7 @@ class MachineFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     problems: tuple[MachineProblem, ...] = ()
     # network interfaces, by the node's own addresses
-    cards: Mapping[str, Card] = msgspec.field(default_factory=dict)
+    cards: Mapping[str, NetworkInterface] = msgspec.field(default_factory=dict)
     zone: str = ""
     offsets: tuple[int, ...] = ()  # the time zone's offsets from UTC over the coming year
     is_virtual: bool = False
@@ -79,7 +79,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
     machine: MachineFacts = msgspec.field(default_factory=MachineFacts)
     running: Running | None = None  # None if no manager answers on this node
     is_planned: bool = False  # the configuration is a proposed one, not the running one
-    tried: Mapping[str, Tried] | None = None  # the last fencing attempts, by node; None if unknown
+    tried: Mapping[str, FencingAttempts] | None = None  # the last fencing attempts, by node; None if unknown
     # results of failover checks and drills (trial failovers); None if unknown
     drills: DrillRecord | None = None
     took: Durations = {}  # how long agent operations have taken
@@ -145,14 +145,14 @@ def stance_of(facts: Facts) -> Stance:
     settings, cib, options = facts.settings, facts.cib, facts.options
     timing = timing_of(settings)
     votes = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
-    both = timing.shares_quorum or (options.policy == "ignore" and not votes)
-    obstacle = reason_for_nothing(cib if cib is not None else Cib.empty(), options, timing, settings.node)
+    both_may_continue = timing.shares_quorum or (options.policy == "ignore" and not votes)
+    obstacle = no_promise_reason(cib if cib is not None else Cib.empty(), options, timing, settings.node)
     return Stance(
         fencing=options.stonith_enabled,
         devices=read_devices(cib) if cib is not None else (),
-        watchdog_wait_ms=0 if both or not timing.watchdog_ms else options.watchdog_wait_ms,
+        watchdog_wait_ms=0 if both_may_continue or not timing.watchdog_ms else options.watchdog_wait_ms,
         policy=options.policy,
         votes=votes,
         lapses=obstacle in ("", "maintenance"),  # maintenance is temporary
-        both_may_go_on=both,
+        both_may_go_on=both_may_continue,
     )

@@ -8,36 +8,36 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import combinations
 
 from quorate.core.fencing.last_owners import resource_priority
-from quorate.core.fencing.race import head_start_ms
+from quorate.core.fencing.race import fencing_delay_ms
 from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler.constraints.defence import ACCEPTED, OPTION, REFUSED
 from quorate.model.cib import Cib, option_name
 from quorate.model.fencing.advice import Unfenceable, option_findings, unfenceable_nodes, ways_to_fence
-from quorate.model.fencing.agents import may_end
+from quorate.model.fencing.agents import can_stop_node
 from quorate.model.fencing.devices import DELAYS, Device, is_starting, node_attributes, read_devices, running_on
 from quorate.model.sentences import Said, say
 from quorate.model.settings import Settings
-from quorate.model.state.fencings import MANUAL, Tried, merged
+from quorate.model.state.fencings import MANUAL, FencingAttempts, merge_attempts
 from quorate.model.values import is_true
 
 from .facts import Facts, Stance
-from .findings import CONFIGURATION, Finding, Severity, as_told, in_configuration
+from .findings import CONFIGURATION, Finding, Severity, as_sentence, in_configuration
 from .quorum import LOCK_SERVICE_LINES, POLICY_STOP
 
 TEST_DAYS_MAX = 180
 _NO_DEVICES = (MANUAL, WATCHDOG, LAPSE)
 # tolerance between the times in the file and in the cluster's history, which come from different clocks
-_SAME_S = 60
+_SAME_EVENT_S = 60
 WATCHDOG_LINES = ("[watchdog]", 'device = "/dev/watchdog"')
 UNTRIED_S = 5  # the time that a BMC is assumed to need to power off, if it was never measured
 _DAY = 86_400
-_FAILURES = "crm_mon -1"
+_SHOW_FAILURES = "crm_mon -1"
 _SHOWN_MAX = 4  # commands are shown for this many nodes; those for the others are similar
 
 # Agents for BMCs. Each BMC belongs to one machine and depends on that machine's power supply.
-CONTROLLERS = frozenset(
+SINGLE_HOST_BMC_AGENTS = frozenset(
     f"fence_{name}"
     for name in (
         "amt",
@@ -60,7 +60,7 @@ CONTROLLERS = frozenset(
         "rsb",
     )
 )
-_BMCS = CONTROLLERS | {
+_BMCS = SINGLE_HOST_BMC_AGENTS | {
     "fence_alom",
     "fence_drac",
     "fence_drac5",
@@ -74,30 +74,32 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2 or not facts.is_cib_seen:
         return
     if not stance.fencing:
-        yield from _disabled(facts, stance)
+        yield from _check_disabled(facts, stance)
         return
     if not stance.devices:
-        yield from _no_device(facts, stance)
+        yield from _check_no_device(facts, stance)
         return
     assert facts.cib is not None
     unfenceable = unfenceable_nodes(facts.cib, facts.now, has_watchdogs=stance.watchdog_wait_ms > 0)
     yield from _nodes_without_device(unfenceable, stance)
-    yield from _controllers(facts, stance)
+    yield from _check_bmcs(facts, stance)
     for text in option_findings(facts.cib, facts.now):
         yield Finding(
             code="fencing-options",
             severity=Severity.WARNING,
-            what=as_told(text),
+            what=as_sentence(text),
             where=CONFIGURATION,
             remedy=say("doctor.correct"),
             lines=("crm configure edit",),
         )
     yield from _stopped_devices(facts, stance)
-    yield from _tried(facts, {each.node for each in unfenceable}, both=stance.both_may_go_on)
-    yield from _head_start(facts, stance)
+    yield from _check_fence_history(
+        facts, {unfenceable_node.node for unfenceable_node in unfenceable}, both_may_continue=stance.both_may_go_on
+    )
+    yield from _check_fencing_delay(facts, stance)
 
 
-def _no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if facts.options.watchdog_wait_ms and not stance.both_may_go_on:
         return  # the watchdogs are the fence device; `promises` reports nodes that have none
     instead: Said = say("doctor.or-without-device") if stance.lapses else ""
@@ -121,7 +123,7 @@ def _no_device(facts: Facts, stance: Stance) -> Iterator[Finding]:
     )
 
 
-def _disabled(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_disabled(facts: Facts, stance: Stance) -> Iterator[Finding]:
     watchdog = facts.settings.watchdog.device
     if stance.lapses and watchdog:
         return
@@ -137,20 +139,25 @@ def _disabled(facts: Facts, stance: Stance) -> Iterator[Finding]:
         return
     enable = f"crm configure property {option_name(facts.cib, 'stonith-enabled')}=true"
     lines: tuple[str, ...]
-    what = say("doctor.fencing-disabled")
+    description = say("doctor.fencing-disabled")
     accept: Said = ""
     if facts.options.two_nodes_without_defence == REFUSED:
-        what = say("doctor.fencing-disabled-refused")
+        description = say("doctor.fencing-disabled-refused")
         accept = say("doctor.or-accept", option=OPTION, value=ACCEPTED)
     cib = facts.cib
-    if cib is not None and any(may_end(stance.devices, cib, node.name) for node in facts.settings.nodes):
+    if cib is not None and any(can_stop_node(stance.devices, cib, node.name) for node in facts.settings.nodes):
         remedy, lines = say("doctor.switch-on", accept=accept), (enable,)
         if _has_failed_stop(cib):
-            remedy, lines = say("doctor.switch-on-later", command=_FAILURES), (_FAILURES, enable)
+            remedy, lines = say("doctor.switch-on-later", command=_SHOW_FAILURES), (_SHOW_FAILURES, enable)
     else:
         remedy, lines = say("doctor.configure-and-switch-on", accept=accept), (*device_commands(facts.settings), enable)
     yield Finding(
-        code="fencing-disabled", severity=Severity.UNSAFE, what=what, where=CONFIGURATION, remedy=remedy, lines=lines
+        code="fencing-disabled",
+        severity=Severity.UNSAFE,
+        what=description,
+        where=CONFIGURATION,
+        remedy=remedy,
+        lines=lines,
     )
 
 
@@ -187,33 +194,33 @@ def device_commands(settings: Settings) -> tuple[str, ...]:
 
 
 def _nodes_without_device(unfenceable: Sequence[Unfenceable], stance: Stance) -> Iterator[Finding]:
-    for each in unfenceable:
+    for unfenceable_node in unfenceable:
         yield Finding(
             code="node-without-device",
             severity=Severity.WARNING if stance.lapses else Severity.UNSAFE,
             what=say(
                 "doctor.node-only-self-fences" if stance.lapses else "doctor.node-without-device",
-                node=each.node,
-                why=each.why,
+                node=unfenceable_node.node,
+                why=unfenceable_node.why,
             ),
             where=CONFIGURATION,
-            remedy=as_told(each.remedy),
-            lines=each.lines,
+            remedy=as_sentence(unfenceable_node.remedy),
+            lines=unfenceable_node.lines,
         )
 
 
-def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_bmcs(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """Yield the findings about devices that control only one machine, and about nodes that have only such devices.
 
     Such a device would be used for every node that it is configured for, and that node would then wrongly count as off.
     """
     names = [node.name for node in facts.settings.nodes]
     for device in stance.devices:
-        given = [name for name in names if name in device.hosts]
-        if len(given) > 1 and switches_one(device):
-            what, remedy = "doctor.device-for-several", "doctor.name-its-node-and-others"
-        elif device.agent in CONTROLLERS and not device.hosts and "pcmk_host_check" not in device.options:
-            what, remedy = "doctor.device-for-anybody", "doctor.name-its-node"
+        targets = [name for name in names if name in device.hosts]
+        if len(targets) > 1 and is_single_target(device):
+            description, remedy = "doctor.device-for-several", "doctor.name-its-node-and-others"
+        elif device.agent in SINGLE_HOST_BMC_AGENTS and not device.hosts and "pcmk_host_check" not in device.options:
+            description, remedy = "doctor.device-for-anybody", "doctor.name-its-node"
         else:
             continue
         name = f"crm_resource --resource {device.id}"
@@ -221,17 +228,17 @@ def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
         yield Finding(
             code="device-for-anybody",
             severity=Severity.UNSAFE,
-            what=say(what, device=device.id, agent=device.agent, nodes=tuple(given)),
+            what=say(description, device=device.id, agent=device.agent, nodes=tuple(targets)),
             where=in_configuration(device.id),
             remedy=say(remedy),
             lines=(*mapped, f"{name} --set-parameter pcmk_host_list --parameter-value NODE"),
         )
-    if (alone := nodes_with_only_bmcs(facts, stance)) and not stance.lapses:
+    if (bmc_only_nodes := nodes_with_only_bmcs(facts, stance)) and not stance.lapses:
         needs_arbiter = len(names) == 2 and not stance.votes
         yield Finding(
             code="shared-power",
             severity=Severity.ADVICE,
-            what=say("doctor.shared-power", nodes=alone),
+            what=say("doctor.shared-power", nodes=bmc_only_nodes),
             where=CONFIGURATION,
             remedy=say(
                 "doctor.add-watchdog-and-arbiter" if needs_arbiter else "doctor.add-watchdog",
@@ -247,24 +254,24 @@ def _controllers(facts: Facts, stance: Stance) -> Iterator[Finding]:
 
 def nodes_with_only_bmcs(facts: Facts, stance: Stance) -> tuple[str, ...]:
     """Return the nodes that cannot be fenced once they have lost their power."""
-    return tuple(node.name for node in facts.settings.nodes if _only_controllers(facts, node.name, stance.devices))
+    return tuple(node.name for node in facts.settings.nodes if _has_only_bmcs(facts, node.name, stance.devices))
 
 
-def switches_one(device: Device) -> bool:
+def is_single_target(device: Device) -> bool:
     """Return whether a device controls the same machine whatever the target is, because its agent knows only one or the
     outlet is fixed.
     """
     if device.options.get("pcmk_host_argument", "none") != "none":
         return False
-    if device.agent in CONTROLLERS and not is_true(device.parameters.get("port_as_ip")):
+    if device.agent in SINGLE_HOST_BMC_AGENTS and not is_true(device.parameters.get("port_as_ip")):
         return True
     return device.agent.startswith("fence_") and not {"port", "plug"}.isdisjoint(device.parameters)
 
 
-def _only_controllers(facts: Facts, node: str, devices: Sequence[Device]) -> bool:
+def _has_only_bmcs(facts: Facts, node: str, devices: Sequence[Device]) -> bool:
     assert facts.cib is not None
-    ways = ways_to_fence(facts.cib, node, devices)
-    return bool(ways) and all(any(device.agent in _BMCS for device in way) for way in ways)
+    levels = ways_to_fence(facts.cib, node, devices)
+    return bool(levels) and all(any(device.agent in _BMCS for device in level) for level in levels)
 
 
 def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
@@ -273,25 +280,27 @@ def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """
     if facts.running is None or not facts.running.status.quorate or facts.cib is None or facts.is_planned:
         return
-    cib, devices, waits = facts.cib, stance.devices, stance.watchdog_wait_ms > 0
+    cib, devices, has_watchdogs = facts.cib, stance.devices, stance.watchdog_wait_ms > 0
     if all(
         is_true(node_attributes(cib, node.name).get("standby")) for node in facts.running.status.nodes if node.in_view
     ):
         return  # all nodes are in standby, so nothing is started; that is reported separately
     stopped = {device.id for device in devices if not running_on(cib, device.id) and not is_starting(cib, device.id)}
-    ways = [ways_to_fence(cib, node.name, devices, has_watchdogs=waits) for node in facts.settings.nodes]
-    last = {
+    levels_by_node = [
+        ways_to_fence(cib, node.name, devices, has_watchdogs=has_watchdogs) for node in facts.settings.nodes
+    ]
+    critical = {
         device.id
-        for each in ways
-        if not any(stopped.isdisjoint(d.id for d in way) for way in each)
-        for way in each
-        for device in way
+        for levels in levels_by_node
+        if not any(stopped.isdisjoint(d.id for d in level) for level in levels)
+        for level in levels
+        for device in level
     }
     for device in devices:
         if device.id in stopped:
             yield Finding(
                 code="device-stopped",
-                severity=Severity.UNSAFE if device.id in last and not stance.lapses else Severity.WARNING,
+                severity=Severity.UNSAFE if device.id in critical and not stance.lapses else Severity.WARNING,
                 what=say("doctor.device-stopped", device=device.id),
                 where=in_configuration(device.id),
                 remedy=say("doctor.see-why-stopped"),
@@ -299,19 +308,19 @@ def _stopped_devices(facts: Facts, stance: Stance) -> Iterator[Finding]:
             )
 
 
-def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterator[Finding]:
+def _check_fence_history(facts: Facts, unfenceable: Collection[str], *, both_may_continue: bool) -> Iterator[Finding]:
     """Yield the findings for nodes whose fencing failed, last worked long ago, or was never tested although a device
     could fence them.
     """
     if facts.tried is None:
         return
     never, old, broken = [], [], []
-    known = _with_memory(facts, facts.tried)
-    here = facts.running.status.nodes if facts.running is not None else ()
+    history = _merge_cluster_history(facts, facts.tried)
+    nodes = facts.running.status.nodes if facts.running is not None else ()
     # then no test is suggested, because too few nodes are left to take over
-    is_short = not all(node.in_view for node in here)
+    is_degraded = not all(node.in_view for node in nodes)
     for node in (node.name for node in facts.settings.nodes):
-        tried = known.get(node, Tried())
+        tried = history.get(node, FencingAttempts())
         if tried.failed_at > tried.worked_at:
             broken.append((node, tried.reason))
         elif not tried.worked_at:
@@ -324,17 +333,19 @@ def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterato
             severity=Severity.WARNING if _has_booted_since(facts, node) else Severity.UNSAFE,
             what=say("doctor.fencing-failed-why" if reason else "doctor.fencing-failed", node=node, why=reason),
             where=node,
-            remedy=say("doctor.mend-device-later" if is_short else "doctor.mend-device", node=node),
-            lines=_questions(facts, node),
+            remedy=say("doctor.mend-device-later" if is_degraded else "doctor.mend-device", node=node),
+            lines=_query_commands(facts, node),
         )
     if never:
         yield Finding(
             code="fencing-untested",
             severity=Severity.WARNING,
-            what=say("doctor.fencing-untested-race" if both else "doctor.fencing-untested", nodes=tuple(never)),
+            what=say(
+                "doctor.fencing-untested-race" if both_may_continue else "doctor.fencing-untested", nodes=tuple(never)
+            ),
             where=say("doctor.nodes", nodes=tuple(never)),
-            remedy=say("doctor.try-fencing-later" if is_short else "doctor.try-fencing"),
-            lines=() if is_short else _test(never),
+            remedy=say("doctor.try-fencing-later" if is_degraded else "doctor.try-fencing"),
+            lines=() if is_degraded else _test_commands(never),
         )
     if old:
         days = max(days for _, days in old)
@@ -344,23 +355,27 @@ def _tried(facts: Facts, unfenceable: Collection[str], *, both: bool) -> Iterato
             severity=Severity.ADVICE,
             what=say("doctor.fencing-test-old", nodes=tuple(names), days=days),
             where=say("doctor.nodes", nodes=tuple(names)),
-            remedy=say("doctor.try-fencing-later" if is_short else "doctor.try-fencing-again"),
-            lines=() if is_short else _test(names),
+            remedy=say("doctor.try-fencing-later" if is_degraded else "doctor.try-fencing-again"),
+            lines=() if is_degraded else _test_commands(names),
         )
 
 
-def _with_memory(facts: Facts, record: Mapping[str, Tried]) -> Mapping[str, Tried]:
+def _merge_cluster_history(facts: Facts, record: Mapping[str, FencingAttempts]) -> Mapping[str, FencingAttempts]:
     """Add the cluster's fencing history to `record`. The node that fenced another may be offline, and with it the file
     that recorded this.
     """
     for fence in facts.running.status.fences if facts.running is not None else ():
-        before = record.get(fence.target, Tried())
+        before = record.get(fence.target, FencingAttempts())
         if not fence.device or fence.device in _NO_DEVICES or fence.action not in ("off", "reboot"):
             continue
-        if fence.state == "success" and fence.ended_at > before.worked_at + _SAME_S:
-            record = merged(record, fence.target, Tried(worked_at=fence.ended_at, device=fence.device))
-        elif fence.state == "failed" and fence.ended_at > before.failed_at + _SAME_S:
-            record = merged(record, fence.target, Tried(failed_at=fence.ended_at, reason=fence.reason))
+        if fence.state == "success" and fence.ended_at > before.worked_at + _SAME_EVENT_S:
+            record = merge_attempts(
+                record, fence.target, FencingAttempts(worked_at=fence.ended_at, device=fence.device)
+            )
+        elif fence.state == "failed" and fence.ended_at > before.failed_at + _SAME_EVENT_S:
+            record = merge_attempts(
+                record, fence.target, FencingAttempts(failed_at=fence.ended_at, reason=fence.reason)
+            )
     return record
 
 
@@ -374,21 +389,21 @@ def _has_booted_since(facts: Facts, node: str) -> bool:
         if reply is not None
         else []
     )
-    boots = {each.name: each.boot_id for each in reply.nodes} if reply is not None else {}
+    boots = {member.name: member.boot_id for member in reply.nodes} if reply is not None else {}
     return bool(failed) and failed[-1].boot_id != boots.get(node)
 
 
-def _questions(facts: Facts, node: str) -> tuple[str, ...]:
+def _query_commands(facts: Facts, node: str) -> tuple[str, ...]:
     """Return commands that check whether the node's fence devices answer, without fencing anything."""
-    ways = ways_to_fence(facts.cib, node, read_devices(facts.cib)) if facts.cib is not None else ()
-    return tuple(dict.fromkeys(f"stonith_admin --query {device.id}" for way in ways for device in way))
+    levels = ways_to_fence(facts.cib, node, read_devices(facts.cib)) if facts.cib is not None else ()
+    return tuple(dict.fromkeys(f"stonith_admin --query {device.id}" for level in levels for device in level))
 
 
-def _test(nodes: Sequence[str]) -> tuple[str, ...]:
+def _test_commands(nodes: Sequence[str]) -> tuple[str, ...]:
     return tuple(f"stonith_admin --reboot {node}" for node in nodes)
 
 
-def _head_start(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_fencing_delay(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """Yield a finding if the fencing delay is too short to decide a fence race.
 
     If both nodes may fence each other, the one that should survive needs a lead that is longer than the device takes to
@@ -401,7 +416,9 @@ def _head_start(facts: Facts, stance: Stance) -> Iterator[Finding]:
         return
     lead_ms = _lead_ms(facts, stance.devices, names)
     tried = [facts.tried[name] for name in names if name in facts.tried] if facts.tried else []
-    needed_s = max((each.took_s + 1 for each in tried if each.worked_at), default=0)  # measured in whole seconds
+    needed_s = max(
+        (attempt.took_s + 1 for attempt in tried if attempt.worked_at), default=0
+    )  # measured in whole seconds
     if lead_ms > needed_s * 1000:
         return
     delays = [(device.id, name) for device in stance.devices for name in DELAYS if name in device.options]
@@ -443,15 +460,15 @@ def _lead_ms(facts: Facts, devices: Sequence[Device], names: Sequence[str]) -> i
     cib, options = facts.cib, facts.options
     assert cib is not None
     if not any(device.has_delay for device in devices):
-        return head_start_ms(ReplicatedState(cib=cib), options, devices, facts.settings.token_ms)
+        return fencing_delay_ms(ReplicatedState(cib=cib), options, devices, facts.settings.token_ms)
     bounds = []
     for name in names:
-        each = [device.delay_bounds_ms(name) for device in next(iter(ways_to_fence(cib, name, devices)), ())]
-        bounds.append((sum(least for least, _ in each), sum(most for _, most in each)))
-    apart = min(max(one[0] - other[1], other[0] - one[1]) for one, other in combinations(bounds, 2))
+        device_bounds = [device.delay_bounds_ms(name) for device in next(iter(ways_to_fence(cib, name, devices)), ())]
+        bounds.append((sum(least for least, _ in device_bounds), sum(most for _, most in device_bounds)))
+    gap_ms = min(max(first[0] - second[1], second[0] - first[1]) for first, second in combinations(bounds, 2))
     resources = cib.section("resources")
     services = resources.iterfind(".//primitive") if resources is not None else ()
-    if any(each.get("class") != "stonith" and resource_priority(cib, each.get("id", "")) for each in services):
+    if any(service.get("class") != "stonith" and resource_priority(cib, service.get("id", "")) for service in services):
         spread = max(most for _, most in bounds) - min(least for least, _ in bounds)
-        apart = max(apart, (options.priority_fencing_delay_ms or 0) - spread)
-    return max(0, apart)
+        gap_ms = max(gap_ms, (options.priority_fencing_delay_ms or 0) - spread)
+    return max(0, gap_ms)

@@ -47,23 +47,27 @@ def in_configuration(id: str) -> Sentence:
     return say("flaws.at", place=CONFIGURATION, problem=id)
 
 
-def as_told(said: Said) -> Sentence:
+def as_sentence(message: Said) -> Sentence:
     """Wrap a message from another part of the program so that it is shown as a sentence of its own."""
-    return say("doctor.as-told", text=said)
+    return say("doctor.as-told", text=message)
 
 
-def begun(text: str, names: Collection[str] = ()) -> str:
+def capitalize_sentence(text: str, names: Collection[str] = ()) -> str:
     """Capitalize the first letter, unless the text begins with a name, such as a key, a device or one of `names`."""
     word = text.split(" ", 1)[0]
     return text[:1].upper() + text[1:] if word.isalpha() and word not in names else text
 
 
-def parted(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[str, str]:
+def split_remedy(text: str, names: Collection[str] = (), marks: str = ";:") -> tuple[str, str]:
     """Split a text into the problem and the remedy, which follows the last of the `marks`. The remedy is "" if there is
     none.
     """
     at = max(text.rfind(f"{mark} ") for mark in marks)
-    return (begun(text[:at], names), begun(text[at + 2 :], names)) if at > 0 else (begun(text, names), "")
+    return (
+        (capitalize_sentence(text[:at], names), capitalize_sentence(text[at + 2 :], names))
+        if at > 0
+        else (capitalize_sentence(text, names), "")
+    )
 
 
 _CONDITIONS = ("cluster.if-over", "cluster.if-unwanted", "cluster.on-other-site")
@@ -106,31 +110,31 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
         return self.said.code.partition(".")[2]
 
 
-def remark(level: Level, name: str, /, **fields: Field) -> Point:
+def make_point(level: Level, name: str, /, **fields: Field) -> Point:
     """Return a point with the message `name` of `quorate.model.words.english.cluster`."""
     return Point(level=level, said=say(f"cluster.{name}", **fields))
 
 
-def in_full(point: Point, now: int) -> Sentence:
+def format_point(point: Point, now: int) -> Sentence:
     """Return a point as a message with its reason, its age and the step to take."""
-    found = _since_when(
+    message = _with_age(
         say("cluster.because", problem=point.said, why=point.why) if point.why else point.said, point, now
     )
-    return say("cluster.because", problem=found, why=point.step) if point.step else found
+    return say("cluster.because", problem=message, why=point.step) if point.step else message
 
 
-def _since_when(found: Sentence, point: Point, now: int) -> Sentence:
+def _with_age(message: Sentence, point: Point, now: int) -> Sentence:
     minutes = (now - point.since) // 60 if point.since else 0
     if minutes >= 2 * 24 * 60:
-        return say("cluster.since-days", problem=found, days=minutes // (24 * 60))
+        return say("cluster.since-days", problem=message, days=minutes // (24 * 60))
     if minutes >= 2 * 60:
-        return say("cluster.since-hours", problem=found, hours=minutes // 60)
-    return say("cluster.since-minutes", problem=found, minutes=minutes) if minutes > 0 else found
+        return say("cluster.since-hours", problem=message, hours=minutes // 60)
+    return say("cluster.since-minutes", problem=message, minutes=minutes) if minutes > 0 else message
 
 
-def as_line(point: Point, now: int) -> Sentence:
+def format_point_with_command(point: Point, now: int) -> Sentence:
     """Return the message of `format_point`, followed by the point's command."""
-    said = in_full(point, now)
+    message = format_point(point, now)
     if not point.commands:
-        return said
-    return say("cluster.then-do" if point.has_condition else "cluster.see", said=said, command=point.line)
+        return message
+    return say("cluster.then-do" if point.has_condition else "cluster.see", said=message, command=point.line)

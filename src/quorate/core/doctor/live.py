@@ -16,14 +16,14 @@ from quorate.model.cib.bundles import nodes_in
 from quorate.model.cib.remotes import remote_names
 from quorate.model.cib.status import get_attribute
 from quorate.model.messages import protocol
-from quorate.model.sentences import Said, halves, say, with_remedy
+from quorate.model.sentences import Said, say, unpack_remedy, with_remedy
 from quorate.model.state import left_running
 from quorate.model.state.history import LOST
 from quorate.model.state.run_directory import is_nearly_full
-from quorate.model.words import LANGUAGES, has_words, in_words, problem_and_remedy
+from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy
 
 from .facts import Facts, MachineProblem, Running
-from .findings import Finding, Point, Severity, as_told, parted
+from .findings import Finding, Point, Severity, as_sentence, split_remedy
 from .seen import being_fenced
 
 CLOCK_MS_MAX = 2_000  # in addition to the error of the measurement
@@ -38,8 +38,8 @@ _REMEDIES = {  # by finding code, or by the problem's reason
     "machine.state-open": "doctor.leave-to-root",
 }
 # as the operating system words them
-_OF_FILES = ("No such file or directory", "Permission denied", "Is a directory")
-_SENDING = "wire-send-error"
+_FILE_ERRORS = ("No such file or directory", "Permission denied", "Is a directory")
+_SEND_ERROR = "wire-send-error"
 _ONE_WAY = "wire-one-way"  # reported repeatedly while it lasts; the link is up on this node
 _ONE_WAY_CAUSES = ("cause-one-way-blocked", "cause-one-way-loss")
 _NOT_OPEN = "wire-not-open"
@@ -49,12 +49,12 @@ _LINK_BANNERS = {
     "manager.large-lost": _LARGE_LOST,
     "manager.link-not-open": _NOT_OPEN,
 }  # message code -> finding code
-_FOR_PEOPLE = ("fencing", "takeover")  # these waits last until an operator steps in
+_NEEDS_OPERATOR = ("fencing", "takeover")  # these waits last until an operator steps in
 _LEFT = ("left", "holding")  # `Presence` values of a node whose machine is presumably still on
 _SILENT = ("cause-peer-missing", "cause-no-answer")  # no answer, which is expected from a node that is off
 
 
-def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
+def machine_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
     """Yield the problems that `quorate check` finds on this node and on the others. `points` supplies the risk of a
     silent arbiter (tie-breaker).
     """
@@ -65,25 +65,25 @@ def machine(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
         for name in point.said.fields["names"]  # type: ignore[union-attr]
     }
     for problem in facts.machine.problems:
-        found = _of_problem(problem, "")
-        risk = next((risk for place, risk in risks.items() if in_words(problem.place).endswith(place)), "")
-        yield replace(found, what=say("doctor.with-risk", what=found.what, risk=risk)) if risk else found
+        finding = _problem_finding(problem, "")
+        risk = next((risk for location, risk in risks.items() if in_words(problem.place).endswith(location)), "")
+        yield replace(finding, what=say("doctor.with-risk", what=finding.what, risk=risk)) if risk else finding
     for name, peer in sorted(facts.running.peers.items()) if facts.running is not None else ():
         for problem in peer.problems:
-            yield _of_problem(problem, name)
+            yield _problem_finding(problem, name)
 
 
-def _of_problem(problem: MachineProblem, node: str) -> Finding:
-    what: Said
+def _problem_finding(problem: MachineProblem, node: str) -> Finding:
+    description: Said
     remedy: Said
     if isinstance(problem.said, str) and problem.said:  # a driver's own message ends with the remedy
-        what, remedy = parted(problem.said, marks=";")
+        description, remedy = split_remedy(problem.said, marks=";")
     elif problem.said:
-        what, remedy = halves(problem.said)
-        what, remedy = as_told(what), as_told(remedy) if remedy else ""
+        description, remedy = unpack_remedy(problem.said)
+        description, remedy = as_sentence(description), as_sentence(remedy) if remedy else ""
     else:  # from a node with an earlier release
-        what, remedy = parted(problem.text, marks=";")
-    if problem.code == "arbiter-faulty" and any(error in in_words(what) for error in _OF_FILES):
+        description, remedy = split_remedy(problem.text, marks=";")
+    if problem.code == "arbiter-faulty" and any(error in in_words(description) for error in _FILE_ERRORS):
         remedy = remedy or say("doctor.see-arbiter-file")
     severity = (
         Severity.ADVICE if problem.code in _ADVICE else Severity.UNSAFE if problem.code in _UNSAFE else Severity.WARNING
@@ -92,30 +92,30 @@ def _of_problem(problem: MachineProblem, node: str) -> Finding:
     return Finding(
         code=FATAL if problem.fatal else problem.code,
         severity=min(severity, Severity.UNSAFE) if node else severity,
-        what=what,
+        what=description,
         where=say("doctor.place-on-node", node=node, place=problem.place) if node else problem.place,
         remedy=remedy or say(_REMEDIES.get(problem.reason) or _REMEDIES.get(problem.code) or "doctor.correct"),
         lines=problem.lines,
     )
 
 
-def nodes(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
+def node_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
     """Yield the findings about absent nodes in a running cluster."""
     if facts.running is not None:
-        yield from _nodes(facts.running.status, points, is_cut=bool(_cut_links(facts.running)))
+        yield from _absent_nodes(facts.running.status, points, is_cut=bool(_cut_links(facts.running)))
 
 
 def findings(facts: Facts) -> Iterator[Finding]:
     if facts.running is None:
         return
-    yield from _losses(facts)
+    yield from _lost_changes(facts)
     yield from _left_running(facts.running.status)
     yield from _link_faults(facts.running.status)
-    yield from _troubles(facts.running, [node.name for node in facts.settings.nodes])
-    yield from _differences(facts, facts.running)
+    yield from _network_problems(facts.running, [node.name for node in facts.settings.nodes])
+    yield from _node_differences(facts, facts.running)
 
 
-def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
+def waiting_findings(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
     """Yield a finding for each wait that keeps services from starting or failing over. These explain the current
     outages.
     """
@@ -124,7 +124,7 @@ def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
     status, cut = facts.running.status, _cut_links(facts.running)
     if cut:
         yield Finding(
-            code=_SENDING,
+            code=_SEND_ERROR,
             severity=Severity.UNSAFE,
             is_down=True,
             what=say("doctor.own-cables", node=status.node, links=cut),
@@ -132,24 +132,24 @@ def waiting(facts: Facts, points: Sequence[Point] = ()) -> Iterator[Finding]:
             remedy=say("doctor.mend-own-cables"),
             lines=("quorate links",),
         )
-    for each in status.waiting:
-        what, remedy = _halves(each)
+    for wait in status.waiting:
+        description, remedy = _split_message(wait)
         # While the scheduler fails, everything keeps running.
-        is_down = (each.stops_all and each.code != "scheduler") or _holds_services(each, points)
+        is_down = (wait.stops_all and wait.code != "scheduler") or _blocks_services(wait, points)
         yield Finding(
             code="waiting",
-            severity=Severity.UNSAFE if is_down or each.stops_all or each.code in _FOR_PEOPLE else Severity.WARNING,
+            severity=Severity.UNSAFE if is_down or wait.stops_all or wait.code in _NEEDS_OPERATOR else Severity.WARNING,
             is_down=is_down,
-            what=what,
-            where=status.node if each.stops_all else _about(each) or status.node,
+            what=description,
+            where=status.node if wait.stops_all else _awaited_node(wait) or status.node,
             remedy=say("doctor.cables-first")
             if cut
-            else remedy or say("doctor.decide" if each.command else "doctor.wait"),
-            lines=(each.command,) if each.command and not cut else (),
+            else remedy or say("doctor.decide" if wait.command else "doctor.wait"),
+            lines=(wait.command,) if wait.command and not cut else (),
         )
 
 
-def _about(waiting: protocol.Waiting) -> str:
+def _awaited_node(waiting: protocol.Waiting) -> str:
     """Return the lost node that a wait concerns, which is where the operator has to look, or ""."""
     node = waiting.said.fields.get("node") if waiting.said is not None else ""
     return node if isinstance(node, str) else ""
@@ -162,13 +162,15 @@ def _cut_links(running: Running) -> tuple[str, ...]:
     """
     if any(link.up for link in running.status.links):
         return ()
-    return tuple(dict.fromkeys(each.link for each in running.troubles if each.code == _SENDING and each.link))
+    return tuple(
+        dict.fromkeys(problem.link for problem in running.troubles if problem.code == _SEND_ERROR and problem.link)
+    )
 
 
-def _holds_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
+def _blocks_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
     """Return whether a service stays down until this wait is over."""
     if waiting.said is None:  # from a manager that sends no message codes
-        return waiting.code in _FOR_PEOPLE
+        return waiting.code in _NEEDS_OPERATOR
     node = waiting.said.fields.get("node")
     lost = [
         point.said.fields["nodes"]
@@ -178,23 +180,23 @@ def _holds_services(waiting: protocol.Waiting, points: Sequence[Point]) -> bool:
     return waiting.said.code == "manager.unfenced-member" or any(node in nodes for nodes in lost)  # type: ignore[operator]  # names
 
 
-def _halves(waiting: protocol.Waiting) -> tuple[Said, Said]:
+def _split_message(waiting: protocol.Waiting) -> tuple[Said, Said]:
     """Split the message of a wait into problem and remedy. A manager of another release may send no code, or one that
     has no text here.
     """
-    if waiting.said is not None and has_words(waiting.said, LANGUAGES[0]):
+    if waiting.said is not None and can_localize(waiting.said, LANGUAGES[0]):
         return problem_and_remedy(waiting.said)
-    what, _, remedy = waiting.text.partition(". ")
-    return what, remedy
+    description, _, remedy = waiting.text.partition(". ")
+    return description, remedy
 
 
-def _losses(facts: Facts) -> Iterator[Finding]:
-    told = (
+def _lost_changes(facts: Facts) -> Iterator[Finding]:
+    forks_by_node = (
         {}
         if facts.cib is None
         else {node.name: get_attribute(facts.cib, node.name, LOST) for node in facts.settings.nodes}
     )
-    for node, forks in told.items():
+    for node, forks in forks_by_node.items():
         for fork in (forks or "").split():
             yield Finding(
                 code="changes-lost",
@@ -207,41 +209,41 @@ def _losses(facts: Facts) -> Iterator[Finding]:
 
 
 def _left_running(status: protocol.StatusReply) -> Iterator[Finding]:
-    for sentence in left_running.among(status.sentences):
+    for sentence in left_running.select_messages(status.sentences):
         node = str(sentence.fields["node"])
         remedy = say("services.check-left-running", node=node)
         yield Finding(code="left-running", severity=Severity.WARNING, what=sentence, where=node, remedy=remedy)
 
 
-def _nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: bool) -> Iterator[Finding]:
+def _absent_nodes(status: protocol.StatusReply, points: Sequence[Point], *, is_cut: bool) -> Iterator[Finding]:
     """Yield the finding about absent nodes. A node without quorum may itself be the one that is cut off, while the
     others run the services.
     """
-    away = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
-    if not away:
+    absent = tuple(node.name for node in status.nodes if not (node.in_view and node.manager))
+    if not absent:
         return
     is_outvoted = any(point.code == "no-quorum" for point in points) and any(
         node.presence == "lost" for node in status.nodes
     )
-    what, remedy = say("doctor.node-absent", nodes=away), say("doctor.power-node", nodes=away)
+    description, remedy = say("doctor.node-absent", nodes=absent), say("doctor.power-node", nodes=absent)
     if is_outvoted:
         names = tuple(str(name) for point in points if point.code == "down-unseen" for name in point.services)
         held: Said = say("doctor.perhaps-held", names=names) if names else ""
-        what, remedy = (
-            say("doctor.nodes-unseen", node=status.node, nodes=away, held=held),
+        description, remedy = (
+            say("doctor.nodes-unseen", node=status.node, nodes=absent, held=held),
             say("doctor.look-there", node=status.node),
         )
     elif any(point.code == "quorum-ignored" for point in points):
-        remedy = say("doctor.network-first", node=status.node, nodes=away)
-    elif all(node.presence in _LEFT for node in status.nodes if node.name in away):
-        remedy = say("doctor.start-node", nodes=away)
-    elif {*away} <= being_fenced(status).keys():
+        remedy = say("doctor.network-first", node=status.node, nodes=absent)
+    elif all(node.presence in _LEFT for node in status.nodes if node.name in absent):
+        remedy = say("doctor.start-node", nodes=absent)
+    elif {*absent} <= being_fenced(status).keys():
         remedy = say("doctor.after-fencing")
     yield Finding(
         code="node-absent",
         severity=Severity.WARNING,
-        what=what,
-        where=say("doctor.nodes", nodes=away),
+        what=description,
+        where=say("doctor.nodes", nodes=absent),
         remedy=say("doctor.cables-first") if is_cut else remedy,
         lines=() if is_cut else ("quorate links",) if is_outvoted else ("systemctl enable --now quorate",),
     )
@@ -251,64 +253,70 @@ def _link_faults(status: protocol.StatusReply) -> Iterator[Finding]:
     """Return the faults of links that any node has published."""
     for banner in status.sentences:
         if banner.code in _LINK_BANNERS:
-            what, remedy = problem_and_remedy(banner)
-            where = say("doctor.link", link=banner.fields["link"])
+            description, remedy = problem_and_remedy(banner)
+            location = say("doctor.link", link=banner.fields["link"])
             yield Finding(
-                code=_LINK_BANNERS[banner.code], severity=Severity.WARNING, what=what, where=where, remedy=remedy
+                code=_LINK_BANNERS[banner.code],
+                severity=Severity.WARNING,
+                what=description,
+                where=location,
+                remedy=remedy,
             )
 
 
-def _is_published(trouble: protocol.Trouble, status: protocol.StatusReply) -> bool:
+def _is_published(problem: protocol.Trouble, status: protocol.StatusReply) -> bool:
     """Return whether `_link_faults` reports this problem of the local node, or its cause."""
     for banner in status.sentences:
-        if banner.code not in _LINK_BANNERS or banner.fields["link"] != trouble.link:
+        if banner.code not in _LINK_BANNERS or banner.fields["link"] != problem.link:
             continue
-        if _LINK_BANNERS[banner.code] == _LARGE_LOST and trouble.code in (_LARGE_LOST, "wire-small-mtu"):
+        if _LINK_BANNERS[banner.code] == _LARGE_LOST and problem.code in (_LARGE_LOST, "wire-small-mtu"):
             return True
-        if _LINK_BANNERS[banner.code] == _NOT_OPEN and banner.fields["node"] in (status.node, trouble.peer):
+        if _LINK_BANNERS[banner.code] == _NOT_OPEN and banner.fields["node"] in (status.node, problem.peer):
             return True
     return False
 
 
-def _troubles(running: Running, names: list[str]) -> Iterator[Finding]:
+def _network_problems(running: Running, names: list[str]) -> Iterator[Finding]:
     """Yield the known causes of silent network paths, and a plain finding for each path that is down without a known
     cause.
     """
     status = running.status
     up = {(link.peer, link.link) for link in status.links if link.up}
-    here = {node.name for node in status.nodes if node.in_view}
+    members = {node.name for node in status.nodes if node.in_view}
     explained: set[tuple[str, str]] = set()
-    told: set[tuple[str, str]] = set()
+    reported: set[tuple[str, str]] = set()
     down = {link.link for link in status.links if not link.up}
-    one_way = {(trouble.peer, trouble.link) for trouble in running.troubles if trouble.code == _ONE_WAY}
-    why = {(trouble.peer, trouble.link) for trouble in running.troubles if trouble.code in _ONE_WAY_CAUSES}
-    for trouble in running.troubles:
-        path = (trouble.peer, trouble.link)
-        has_ended = path in up and not (trouble.code in _ONE_WAY_CAUSES and path in one_way)
-        if trouble.code.startswith("cause-") and trouble.code not in _ADDRESSES and has_ended:
+    one_way = {(problem.peer, problem.link) for problem in running.troubles if problem.code == _ONE_WAY}
+    one_way_with_cause = {
+        (problem.peer, problem.link) for problem in running.troubles if problem.code in _ONE_WAY_CAUSES
+    }
+    for problem in running.troubles:
+        path = (problem.peer, problem.link)
+        has_ended = path in up and not (problem.code in _ONE_WAY_CAUSES and path in one_way)
+        if problem.code.startswith("cause-") and problem.code not in _ADDRESSES and has_ended:
             continue
-        if trouble.code == _SENDING and trouble.link not in down and any(link == trouble.link for _, link in up):
+        if problem.code == _SEND_ERROR and problem.link not in down and any(link == problem.link for _, link in up):
             continue  # an unplugged cable is back in
-        if trouble.code == _ONE_WAY and path in why:
+        if problem.code == _ONE_WAY and path in one_way_with_cause:
             continue  # the finding for its cause says more
-        if trouble.code in _SILENT and trouble.peer not in here:
+        if problem.code in _SILENT and problem.peer not in members:
             continue
         explained.add(path)
-        if _is_published(trouble, status):
+        if _is_published(problem, status):
             continue
-        if (trouble.code, trouble.text) in told:
+        if (problem.code, problem.text) in reported:
             continue  # the same problem with another peer
-        told.add((trouble.code, trouble.text))
-        what, remedy = parted(trouble.text, names, ";")
+        reported.add((problem.code, problem.text))
+        description, remedy = split_remedy(problem.text, names, ";")
         yield Finding(
-            code=trouble.code,
+            code=problem.code,
             severity=Severity.WARNING,
-            what=what,
-            where=say("doctor.link", link=trouble.link) if trouble.link else say("doctor.network"),
+            what=description,
+            where=say("doctor.link", link=problem.link) if problem.link else say("doctor.network"),
             remedy=remedy or say("doctor.look-at-path"),
         )
     for link in status.links:
-        if not link.up and (link.peer, link.link) not in explained and link.peer in here:
+        if not link.up and (link.peer, link.link) not in explained and link.peer in members:
             yield Finding(
                 code="path-down",
                 severity=Severity.WARNING,
@@ -319,7 +327,7 @@ def _troubles(running: Running, names: list[str]) -> Iterator[Finding]:
             )
 
 
-def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
+def _node_differences(facts: Facts, running: Running) -> Iterator[Finding]:
     remotes = remote_names(facts.cib) if facts.cib is not None else ()
     for node in running.status.nodes if remotes else ():
         if node.knows_remotes or facts.cib is None:
@@ -335,11 +343,11 @@ def _differences(facts: Facts, running: Running) -> Iterator[Finding]:
     versions = {running.status.node: running.status.version}
     versions |= {name: peer.version for name, peer in running.peers.items() if peer.version}
     if len(set(versions.values())) > 1:
-        told = ", ".join(f"{name} {version}" for name, version in sorted(versions.items()))
+        version_list = ", ".join(f"{name} {version}" for name, version in sorted(versions.items()))
         yield Finding(
             code="versions-differ",
             severity=Severity.ADVICE,
-            what=say("doctor.versions-differ", versions=told),
+            what=say("doctor.versions-differ", versions=version_list),
             where=say("doctor.all-nodes"),
             remedy=say("doctor.finish-upgrade"),
         )
@@ -381,7 +389,7 @@ def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
         return
     strategy = facts.options.node_health_strategy
     for node in facts.running.status.nodes:
-        if (names := red(facts.cib, node.name)) and node.in_view:
+        if (names := red_health_attributes(facts.cib, node.name)) and node.in_view:
             yield Finding(
                 code=UNHEALTHY,
                 severity=Severity.WARNING,
@@ -396,12 +404,12 @@ def unhealthy_nodes(facts: Facts) -> Iterator[Finding]:
             )
 
 
-def red(cib: Cib, node: str) -> tuple[str, ...]:
+def red_health_attributes(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the names of the node's health attributes that are red."""
     holders = (*cib.root.iterfind("configuration/nodes/node"), *cib.status.iterchildren("node_state"))
     pairs = (pair for holder in holders if holder.get("uname") == node for pair in holder.iter("nvpair"))
-    found = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")
-    return tuple(dict.fromkeys(name for name in found if name.startswith(HEALTH)))
+    names = (pair.get("name", "") for pair in pairs if (pair.get("value") or "").lower() == "red")
+    return tuple(dict.fromkeys(name for name in names if name.startswith(HEALTH)))
 
 
 # Time zones matter because date rules use the local time of the node that runs the scheduler.
@@ -411,16 +419,16 @@ def time_zones(facts: Facts) -> Iterator[Finding]:
     running = facts.running
     if running is None:
         return
-    told = {running.status.node: (facts.machine.zone, facts.machine.offsets)}
-    told |= {name: (peer.zone, peer.offsets) for name, peer in running.peers.items()}
-    known = {name: each for name, each in told.items() if each[1]}
+    zone_by_node = {running.status.node: (facts.machine.zone, facts.machine.offsets)}
+    zone_by_node |= {name: (peer.zone, peer.offsets) for name, peer in running.peers.items()}
+    known = {name: zone_info for name, zone_info in zone_by_node.items() if zone_info[1]}
     if len({offsets for _, offsets in known.values()}) < 2:
         return
     zones = ", ".join(f"{name} {zone}" for name, (zone, _) in sorted(known.items()))
-    dated = facts.cib is not None and next(facts.cib.root.iter("date_expression"), None) is not None
+    has_date_rules = facts.cib is not None and next(facts.cib.root.iter("date_expression"), None) is not None
     yield Finding(
         code="zones-differ",
-        severity=Severity.WARNING if dated else Severity.ADVICE,
+        severity=Severity.WARNING if has_date_rules else Severity.ADVICE,
         what=say("doctor.zones-differ", zones=zones),
         where=say("doctor.all-nodes"),
         remedy=say("doctor.one-zone"),
@@ -435,22 +443,26 @@ FULL_PERCENT = 95
 DISK_FULL = "disk-full"
 
 
-def problem_of_run_directory(
+def run_directory_problem(
     directory: str, free: int, total: int, free_inodes: int, total_inodes: int
 ) -> MachineProblem | None:
     """Return the problem that the run directory is nearly out of bytes or inodes, or None if it has enough of both."""
     if not is_nearly_full(free, total, free_inodes, total_inodes):
         return None
-    what = say("doctor.run-directory-full", directory=directory, kilobytes=free // 1024, inodes=free_inodes)
-    return MachineProblem(fatal=False, place=directory, said=with_remedy(what, say("doctor.free-room")), code=DISK_FULL)
+    description = say("doctor.run-directory-full", directory=directory, kilobytes=free // 1024, inodes=free_inodes)
+    return MachineProblem(
+        fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL
+    )
 
 
-def problem_of_room(directory: str, free: int, total: int) -> MachineProblem | None:
+def disk_space_problem(directory: str, free: int, total: int) -> MachineProblem | None:
     """Return the problem that a disk is nearly full, or None if it has enough space. `free` is the number of bytes
     available to root.
     """
     percent = 100 - 100 * free // total if total else 0
     if free >= LOW_BYTES and percent < FULL_PERCENT:
         return None
-    what = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free // 1_000_000)
-    return MachineProblem(fatal=False, place=directory, said=with_remedy(what, say("doctor.free-room")), code=DISK_FULL)
+    description = say("doctor.disk-full", directory=directory, percent=percent, megabytes=free // 1_000_000)
+    return MachineProblem(
+        fatal=False, place=directory, said=with_remedy(description, say("doctor.free-room")), code=DISK_FULL
+    )

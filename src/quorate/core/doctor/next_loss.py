@@ -18,7 +18,7 @@ import msgspec
 from quorate.core.scheduler import WorkingSet, schedule, unpack
 from quorate.core.scheduler.outcome import primitives, will_run
 from quorate.core.scheduler.placement.colocations import node_available
-from quorate.core.scheduler.placement.promotable import agents_score
+from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Role
 from quorate.core.scheduler.working_set.parts import current_role, is_colocated
 from quorate.core.scheduler.working_set.reasons import Cause
@@ -30,16 +30,16 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage
 from quorate.model.values import INFINITY
 
-from .condition import parts_of, wanted_parts
-from .departure import give, plain_name
+from .condition import enabled_members, parts_of
+from .departure import plain_name, set_transient_attribute
 
-Why = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
+PinReason = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
 _FAILURES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)
-_BY_HAND = "cli-"  # id prefix of the constraints that `crm resource move` and `ban` create
+_CLI_PREFIX = "cli-"  # id prefix of the constraints that `crm resource move` and `ban` create
 _STARTED = (Role.UNKNOWN, Role.STARTED)
 
 
-class Bound(msgspec.Struct, frozen=True, kw_only=True):
+class PinnedService(msgspec.Struct, frozen=True, kw_only=True):
     """A service that runs on `node` and can run nowhere else.
 
     `why` is one of:
@@ -54,7 +54,7 @@ class Bound(msgspec.Struct, frozen=True, kw_only=True):
 
     service: str
     node: str
-    why: Why
+    why: PinReason
     others: tuple[str, ...] = ()
     needed_by: tuple[str, ...] = ()  # services that must run with it
 
@@ -68,7 +68,7 @@ class Unfenceable(msgspec.Struct, frozen=True, kw_only=True):
     has_booted: bool = False  # whether it has booted since that failure
 
 
-def constrained(cib: Cib, now: int) -> WorkingSet:
+def constrained_working_set(cib: Cib, now: int) -> WorkingSet:
     """Return the working set with all constraints and node scores applied, before any resource is placed."""
     from quorate.core.scheduler.constraints.locations import apply_health
     from quorate.core.scheduler.pipeline import apply_node_criteria, unpack_constraints
@@ -81,55 +81,67 @@ def constrained(cib: Cib, now: int) -> WorkingSet:
     return ws
 
 
-def bound(ws: WorkingSet, rsc: Resource) -> Bound | None:
+def find_pinned(ws: WorkingSet, rsc: Resource) -> PinnedService | None:
     """Return why a serving resource can run on no other node, or None if it can. `ws` comes from
     `constrained_working_set`.
     """
-    here = _serving(rsc)
-    if len(here) != 1:
+    serving_nodes = _serving_nodes(rsc)
+    if len(serving_nodes) != 1:
         return None
-    (node,) = here
-    if _places(ws, rsc, {rsc.index: _everywhere(ws)}) - {node.index}:
-        return _unready(ws, rsc, node)
-    if _places(ws, rsc, None) - {node.index}:
+    (node,) = serving_nodes
+    if _allowed_nodes(ws, rsc, {rsc.index: _all_node_indexes(ws)}) - {node.index}:
+        return _pinned_by_promotion(ws, rsc, node)
+    if _allowed_nodes(ws, rsc, None) - {node.index}:
         return None  # this is reported for the resource that it must run with
     others = [
-        each for each in ws.ordered_nodes if each is not node and node_available(each) and not each.is_remote_or_guest
+        other
+        for other in ws.ordered_nodes
+        if other is not node and node_available(other) and not other.is_remote_or_guest
     ]
     if not others:
-        return Bound(service=rsc.id, node=node.name, why="alone")
-    reasons = [reason for each in _all_about(rsc) for reason in each.reasons if reason.score <= -INFINITY]
+        return PinnedService(service=rsc.id, node=node.name, why="alone")
+    reasons = [reason for part in _with_descendants(rsc) for reason in part.reasons if reason.score <= -INFINITY]
     failed = {ws.node_by_name[name].index for name in barred_by_failures(ws, rsc)}
     banned = {
-        reason.node for reason in reasons if reason.cause is Cause.LOCATION and str(reason.subject).startswith(_BY_HAND)
+        reason.node
+        for reason in reasons
+        if reason.cause is Cause.LOCATION and str(reason.subject).startswith(_CLI_PREFIX)
     }
-    unhealthy = {each.index for each in others if each.health <= -INFINITY}
+    unhealthy = {other.index for other in others if other.health <= -INFINITY}
     for why, nodes in (("failed", failed), ("banned", banned), ("unhealthy", unhealthy)):
-        if found := tuple(each.name for each in others if each.index in nodes):
-            needed_by = _needing(rsc)
-            return Bound(service=rsc.id, node=node.name, why=why, others=found, needed_by=needed_by)  # type: ignore[arg-type]  # its words
-    rivals = [each.primary for each in rsc.this_with if each.score <= -INFINITY and _nodes(each.primary) & {*others}]
+        if names := tuple(other.name for other in others if other.index in nodes):
+            needed_by = _running_dependents(rsc)
+            return PinnedService(service=rsc.id, node=node.name, why=why, others=names, needed_by=needed_by)  # type: ignore[arg-type]  # its words
+    rivals = [
+        colocation.primary
+        for colocation in rsc.this_with
+        if colocation.score <= -INFINITY and _nodes(colocation.primary) & {*others}
+    ]
     if rivals and {*others} <= {at for rival in rivals for at in _nodes(rival)}:
-        return Bound(
+        return PinnedService(
             service=rsc.id, node=node.name, why="apart", others=tuple(dict.fromkeys(rival.id for rival in rivals))
         )
-    return Bound(service=rsc.id, node=node.name, why="configured", others=tuple(each.name for each in others))
+    return PinnedService(service=rsc.id, node=node.name, why="configured", others=tuple(other.name for other in others))
 
 
 def barred_by_failures(ws: WorkingSet, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource may not run until its failures are cleaned up."""
-    reasons = (reason for each in _all_about(rsc) for reason in each.reasons)
+    reasons = (reason for part in _with_descendants(rsc) for reason in part.reasons)
     barred = {reason.node for reason in reasons if reason.score <= -INFINITY and reason.cause in _FAILURES}
     return tuple(node.name for node in ws.ordered_nodes if node.index in barred)
 
 
-def _needing(rsc: Resource) -> tuple[str, ...]:
+def _running_dependents(rsc: Resource) -> tuple[str, ...]:
     """Return the running services that must run on the same node as this resource."""
-    found = (each.dependent for each in rsc.with_this if each.score >= INFINITY and each.node_attribute == "#uname")
-    return tuple(dict.fromkeys(other.top.id for other in found if other.top is not rsc.top and _nodes(other)))
+    dependents = (
+        colocation.dependent
+        for colocation in rsc.with_this
+        if colocation.score >= INFINITY and colocation.node_attribute == "#uname"
+    )
+    return tuple(dict.fromkeys(other.top.id for other in dependents if other.top is not rsc.top and _nodes(other)))
 
 
-def _serving(rsc: Resource) -> set[Node]:
+def _serving_nodes(rsc: Resource) -> set[Node]:
     """Return the nodes on which the resource runs or, for a promotable clone, is promoted."""
     if rsc.kind is ResourceVariant.CLONE and rsc.promotable:
         return {node for child in rsc.children if current_role(child) is Role.PROMOTED for node in _nodes(child)}
@@ -142,57 +154,57 @@ def _nodes(rsc: Resource) -> set[Node]:
     return {node for part in parts_of(rsc) for node in _nodes(part)}
 
 
-def _everywhere(ws: WorkingSet) -> set[int]:
+def _all_node_indexes(ws: WorkingSet) -> set[int]:
     return {node.index for node in ws.nodes}
 
 
-def _places(ws: WorkingSet, rsc: Resource, known: dict[int, set[int]] | None) -> set[int]:
+def _allowed_nodes(ws: WorkingSet, rsc: Resource, cache: dict[int, set[int]] | None) -> set[int]:
     """Return the indexes of the nodes that may run the resource now.
 
     `cache` holds the results so far for the resources that it must run with; one that is still being computed forbids
     nothing. If `cache` is None, those resources are assumed to move with it.
     """
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        found = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}
+        allowed = {index for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)}
     else:
         parts = [
-            _places(ws, part, known)
-            for part in (wanted_parts(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))
+            _allowed_nodes(ws, part, cache)
+            for part in (enabled_members(rsc) if rsc.kind is ResourceVariant.GROUP else parts_of(rsc))
         ]
         together = rsc.kind is ResourceVariant.GROUP and is_colocated(rsc)
-        found = (set.intersection(*parts) if together else set.union(*parts)) if parts else set()
+        allowed = (set.intersection(*parts) if together else set.union(*parts)) if parts else set()
     for other in rsc.this_with:
         if other.node_attribute != "#uname" or other.dependent_role not in _STARTED:
             continue
         if other.score <= -INFINITY:
-            found -= {node.index for node in _nodes(other.primary)}
-        elif other.score >= INFINITY and known is not None:
+            allowed -= {node.index for node in _nodes(other.primary)}
+        elif other.score >= INFINITY and cache is not None:
             primary = other.primary
-            if primary.index not in known:
-                known[primary.index] = _everywhere(ws)
-                known[primary.index] = _places(ws, primary, known)
-            found &= known[primary.index]
-    return found
+            if primary.index not in cache:
+                cache[primary.index] = _all_node_indexes(ws)
+                cache[primary.index] = _allowed_nodes(ws, primary, cache)
+            allowed &= cache[primary.index]
+    return allowed
 
 
-def _unready(ws: WorkingSet, rsc: Resource, node: Node) -> Bound | None:
+def _pinned_by_promotion(ws: WorkingSet, rsc: Resource, node: Node) -> PinnedService | None:
     """Return a `PinnedService` if the agents' promotion scores allow only the currently promoted instance, or else
     None.
     """
     if rsc.kind is not ResourceVariant.CLONE or not rsc.promotable:
         return None
-    scores = {at.name: agents_score(ws, child, at) for child in rsc.children for at in _nodes(child)}
+    scores = {at.name: promotion_score_on(ws, child, at) for child in rsc.children for at in _nodes(child)}
     others = tuple(name for name in scores if name != node.name)
     ready = [name for name, score in scores.items() if score is not None and score >= 0]
     if ready != [node.name] or not others:
         return None
-    return Bound(service=rsc.id, node=node.name, why="unready", others=others)
+    return PinnedService(service=rsc.id, node=node.name, why="unready", others=others)
 
 
-def _all_about(rsc: Resource) -> Iterator[Resource]:
+def _with_descendants(rsc: Resource) -> Iterator[Resource]:
     yield rsc
     for part in parts_of(rsc):
-        yield from _all_about(part)
+        yield from _with_descendants(part)
 
 
 def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenceable]:
@@ -204,7 +216,7 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
     devices = read_devices(cib)
     if not options.stonith_enabled or not devices:
         return
-    works = {device.id for device in devices if running_on(cib, device.id) or is_starting(cib, device.id)}
+    working_devices = {device.id for device in devices if running_on(cib, device.id) or is_starting(cib, device.id)}
     self_fencing = {entry.node for entry in reply.promises if entry.promise.off_ms and entry.promise.has_watchdog}
     boots = {facts.name: facts.boot_id for facts in reply.nodes}
     last = {fence.target: fence for fence in reply.fences if fence.action != "on"}  # in the order of the log
@@ -213,9 +225,11 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
             continue
         if node.name in self_fencing:
             continue  # its services fail over once its self-fencing time has passed
-        ways = ways_to_fence(cib, node.name, devices)
-        if ways and not any(works.issuperset(device.id for device in way) for way in ways):
-            stopped = dict.fromkeys(device.id for way in ways for device in way if device.id not in works)
+        levels = ways_to_fence(cib, node.name, devices)
+        if levels and not any(working_devices.issuperset(device.id for device in level) for level in levels):
+            stopped = dict.fromkeys(
+                device.id for level in levels for device in level if device.id not in working_devices
+            )
             yield Unfenceable(node=node.name, devices=tuple(stopped))
         elif (fence := last.get(node.name)) is not None and fence.state == "failed":
             yield Unfenceable(
@@ -230,11 +244,11 @@ def unfenceable(cib: Cib, ws: WorkingSet, reply: StatusReply) -> Iterator[Unfenc
 LOSSES_MAX = 8  # node failures that are simulated, starting with those that move the most memory
 SMALL_GIB = 10  # smaller sizes are shown with one decimal
 
-Places = Mapping[str, frozenset[str]]
+Placement = Mapping[str, frozenset[str]]
 """node -> services that run there."""
 
 
-class Crowded(msgspec.Struct, frozen=True, kw_only=True):
+class MemoryShortage(msgspec.Struct, frozen=True, kw_only=True):
     """A node that would run out of memory after the loss of another. If `lost` fails, `node` gets these `services`, and needs more memory
     than it has."""
 
@@ -247,20 +261,20 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def needs(self) -> str:
         """The memory that the node needs, in GiB, rounded up."""
-        return _gib(self.needs_mib, math.ceil)
+        return _format_gib(self.needs_mib, math.ceil)
 
     @property
     def has(self) -> str:
         """The memory that the node has, in GiB, rounded down."""
-        return _gib(self.has_mib, math.floor)
+        return _format_gib(self.has_mib, math.floor)
 
     @property
-    def said(self) -> Sentence:
+    def message(self) -> Sentence:
         return say(
             "cluster.next-crowded", lost=self.lost, node=self.node, needs=self.needs, has=self.has, names=self.services
         )
 
-    def plain(self) -> dict[str, Any]:
+    def to_dict(self) -> dict[str, Any]:
         """Return the fields as plain values, for JSON."""
         return {
             "lost": self.lost,
@@ -271,29 +285,31 @@ class Crowded(msgspec.Struct, frozen=True, kw_only=True):
         }
 
 
-def crowded(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator[Crowded]:
+def memory_shortages(cib: Cib, now: int, usage: Sequence[NodeUsage]) -> Iterator[MemoryShortage]:
     """Yield, for each node that could fail, the fullest remaining node if it would be short of memory."""
-    sizes = sizes_of(usage)
+    sizes = peak_memory_by_service(usage)
     if not sizes:
         return
-    present = _running(unpack(cib.root, now))
-    weights = {name: sum(sizes.get(each, 0) for each in services) for name, services in present.items()}
+    present = _current_placement(unpack(cib.root, now))
+    weights = {name: sum(sizes.get(service, 0) for service in services) for name, services in present.items()}
     for lost in sorted(present, key=lambda name: (-weights[name], name))[:LOSSES_MAX]:
         others = [node for node in usage if node.node != lost and node.node in present]
-        if not any(_needs(node, present[node.node] | present[lost], sizes) > node.total_mib for node in others):
+        if not any(_needed_mib(node, present[node.node] | present[lost], sizes) > node.total_mib for node in others):
             continue  # there is enough memory wherever they go
-        then = _places_without(cib, lost, now)
-        found = [each for node in others if (each := _judged(node, lost, present, then, sizes)) is not None]
-        if found:
-            yield max(found, key=lambda each: each.needs_mib / each.has_mib)
+        future = _placement_without(cib, lost, now)
+        shortages = [
+            shortage for node in others if (shortage := _shortage_on(node, lost, present, future, sizes)) is not None
+        ]
+        if shortages:
+            yield max(shortages, key=lambda shortage: shortage.needs_mib / shortage.has_mib)
 
 
-def _gib(mib: int, rounded: Callable[[float], int]) -> str:
+def _format_gib(mib: int, rounding: Callable[[float], int]) -> str:
     gib = mib / 1024
-    return str(rounded(gib)) if gib >= SMALL_GIB else f"{rounded(gib * 10) / 10:g}"
+    return str(rounding(gib)) if gib >= SMALL_GIB else f"{rounding(gib * 10) / 10:g}"
 
 
-def sizes_of(usage: Sequence[NodeUsage]) -> dict[str, int]:
+def peak_memory_by_service(usage: Sequence[NodeUsage]) -> dict[str, int]:
     """Return the peak memory usage of each service, in MiB."""
     sizes: dict[str, int] = {}
     for node in usage:
@@ -302,24 +318,26 @@ def sizes_of(usage: Sequence[NodeUsage]) -> dict[str, int]:
     return {name: size for name, size in sizes.items() if size}
 
 
-def _judged(node: NodeUsage, lost: str, present: Places, then: Places, sizes: Mapping[str, int]) -> Crowded | None:
-    services = then.get(node.node, frozenset())
+def _shortage_on(
+    node: NodeUsage, lost: str, present: Placement, future: Placement, sizes: Mapping[str, int]
+) -> MemoryShortage | None:
+    services = future.get(node.node, frozenset())
     moved = tuple(
         sorted(
             (name for name in services - present[node.node] if sizes.get(name)), key=lambda name: (-sizes[name], name)
         )
     )
-    needs = _needs(node, services, sizes)
+    needs = _needed_mib(node, services, sizes)
     if not moved or needs <= node.total_mib:
         return None
-    return Crowded(lost=lost, node=node.node, needs_mib=needs, has_mib=node.total_mib, services=moved)
+    return MemoryShortage(lost=lost, node=node.node, needs_mib=needs, has_mib=node.total_mib, services=moved)
 
 
-def _needs(node: NodeUsage, services: frozenset[str], sizes: Mapping[str, int]) -> int:
+def _needed_mib(node: NodeUsage, services: frozenset[str], sizes: Mapping[str, int]) -> int:
     return node.others_mib + sum(sizes.get(name, 0) for name in services)
 
 
-def _running(ws: WorkingSet) -> dict[str, frozenset[str]]:
+def _current_placement(ws: WorkingSet) -> dict[str, frozenset[str]]:
     return {
         node.name: frozenset(plain_name(part) for part in node.running if not part.is_fencing_device)
         for node in ws.ordered_nodes
@@ -327,15 +345,15 @@ def _running(ws: WorkingSet) -> dict[str, frozenset[str]]:
     }
 
 
-def _places_without(cib: Cib, lost: str, now: int) -> dict[str, frozenset[str]]:
+def _placement_without(cib: Cib, lost: str, now: int) -> dict[str, frozenset[str]]:
     """Return where all services would run without the node `lost`."""
     after = deepcopy(cib.root)
-    give(after, lost, "standby", "on")
+    set_transient_attribute(after, lost, "standby", "on")
     ws = schedule(after, now).working_set
     assert ws is not None
-    found: dict[str, set[str]] = {}
+    placement: dict[str, set[str]] = {}
     for top in ws.resources:
         for part in primitives(top):
             if part.assigned is not None and will_run(part):
-                found.setdefault(part.assigned.name, set()).add(plain_name(part))
-    return {name: frozenset(services) for name, services in found.items()}
+                placement.setdefault(part.assigned.name, set()).add(plain_name(part))
+    return {name: frozenset(services) for name, services in placement.items()}

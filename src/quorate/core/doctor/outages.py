@@ -16,13 +16,13 @@ from quorate.model.cib.copies import copies as copies_of
 from quorate.model.sentences import Said, Sentence, say
 
 from .facts import Facts
-from .findings import Finding, Point, Rank, Severity, in_full
-from .seen import AT_REST, being_fenced
+from .findings import Finding, Point, Rank, Severity, format_point
+from .seen import NO_NODE_REASONS, being_fenced
 from .standing import verdict
 
 # Finding codes, by the code of the verdict's point. The other points have their own findings: nodes, links, arbiters,
 # fencing, moves, and the manager's waits.
-_FOUND: Mapping[str, str] = {
+_FINDING_CODES: Mapping[str, str] = {
     "down": "service-down",
     "down-part": "service-down",
     "down-lost": "service-down",
@@ -63,7 +63,7 @@ _REMEDIES: Mapping[str, str] = {
     "failure-left": "doctor.clean-up-later",
     "not-settled": "doctor.look-again",
 }
-_OF_A_CAUSE: Mapping[str, str] = {
+_REMEDIES_BY_POINT: Mapping[str, str] = {
     "next-banned": "doctor.take-out",
     "next-unready": "doctor.see-replicas",
     "next-unhealthy": "doctor.see-health",
@@ -72,7 +72,7 @@ _OF_A_CAUSE: Mapping[str, str] = {
     "next-resting": "doctor.bring-nodes-back",
 }
 _INCIDENT = "quorate explain --incident"
-CODES = tuple(dict.fromkeys(_FOUND.values()))
+CODES = tuple(dict.fromkeys(_FINDING_CODES.values()))
 _SEVERITIES: Mapping[str, Severity] = {"notice": Severity.ADVICE, "warning": Severity.WARNING, "error": Severity.UNSAFE}
 
 
@@ -86,48 +86,48 @@ def points(facts: Facts) -> tuple[Point, ...]:
 def findings(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
     fenced = being_fenced(facts.running.status) if facts.running is not None else {}
     for point in points:
-        if (code := _FOUND.get(point.code)) is not None:
+        if (code := _FINDING_CODES.get(point.code)) is not None:
             yield Finding(
                 code=code,
                 severity=_SEVERITIES[point.level],
                 is_down=point.rank is Rank.DOWN and point.level != "notice" and code != "not-joined",
                 passes=code == "not-settled",
                 is_meant=code == "ticket-elsewhere",
-                what=in_full(point if _is_told(point) else replace(point, step=""), facts.now),
+                what=format_point(point if _is_step_informational(point) else replace(point, step=""), facts.now),
                 where=say("doctor.services", names=point.services) if point.services else say("doctor.all-nodes"),
-                remedy=say("doctor.after-fencing") if _waits(point, fenced) else _remedy(code, point),
-                lines=_lines(code, point),
+                remedy=say("doctor.after-fencing") if _awaits_fencing(point, fenced) else _remedy(code, point),
+                lines=_commands(code, point),
             )
 
 
-def copies(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
+def multiple_active_findings(facts: Facts, points: Sequence[Point]) -> Iterator[Finding]:
     """Yield a finding for each resource that was active on several nodes and no longer is.
 
     The cluster has resolved that, but no operator has checked the data yet.
     """
-    still = {point.said.fields["name"] for point in points if point.code == "found-twice"}
+    still_duplicated = {point.said.fields["name"] for point in points if point.code == "found-twice"}
     if facts.running is None or facts.cib is None:
         return
-    for found in copies_of(facts.cib.root):
+    for duplicate in copies_of(facts.cib.root):
         if (
-            found.resource not in still and facts.cib.find_id(found.resource) is not None
+            duplicate.resource not in still_duplicated and facts.cib.find_id(duplicate.resource) is not None
         ):  # it may have been deleted since
             yield Finding(
                 code="service-twice",
                 severity=Severity.WARNING,
-                what=say("cluster.was-twice", name=found.resource, nodes=found.nodes),
-                where=say("doctor.services", names=(found.resource,)),
+                what=say("cluster.was-twice", name=duplicate.resource, nodes=duplicate.nodes),
+                where=say("doctor.services", names=(duplicate.resource,)),
                 remedy=say("doctor.look-at-data", command=_INCIDENT),
-                lines=(_INCIDENT, f"crm resource cleanup {found.resource}"),
+                lines=(_INCIDENT, f"crm resource cleanup {duplicate.resource}"),
             )
 
 
-def _is_told(point: Point) -> bool:
+def _is_step_informational(point: Point) -> bool:
     """Return whether a point's step only states a fact. The remedy then says what to do."""
     return isinstance(point.step, Sentence) and point.step.code == "cluster.not-tried"
 
 
-def _waits(point: Point, fenced: Collection[str]) -> bool:
+def _awaits_fencing(point: Point, fenced: Collection[str]) -> bool:
     """Return whether the point is about a quorum risk from a node that is being fenced right now."""
     return point.code == "next-quorum" and any(name in fenced for name in point.said.fields["nodes"])  # type: ignore[union-attr]  # names
 
@@ -146,12 +146,12 @@ def _remedy(code: str, point: Point) -> Said:
 
 def _remedy_code(code: str, point: Point) -> str:
     if code != "service-down" or _has_failed(point):
-        return _OF_A_CAUSE.get(point.code) or _REMEDIES[code]
+        return _REMEDIES_BY_POINT.get(point.code) or _REMEDIES[code]
     if point.code == "down-here":
         return "doctor.starts-with-quorum"
     if _reason(point) == "cluster.starts-soon":
         return "doctor.wait-for-start"
-    return "doctor.bring-nodes-back" if _reason(point) in AT_REST else "doctor.see-reasons"
+    return "doctor.bring-nodes-back" if _reason(point) in NO_NODE_REASONS else "doctor.see-reasons"
 
 
 def _has_failed(point: Point) -> bool:
@@ -166,7 +166,7 @@ def _reason(point: Point) -> str:
     return why.code if isinstance(why, Sentence) else ""
 
 
-def _lines(code: str, point: Point) -> tuple[str, ...]:
+def _commands(code: str, point: Point) -> tuple[str, ...]:
     """Return the commands to show with a finding.
 
     The explain command comes first, and a cleanup is offered only after a failure. A command that the remedy names is
@@ -209,7 +209,11 @@ def drill_findings(facts: Facts) -> Iterator[Finding]:
                 code="cannot-take-over",
                 severity=Severity.WARNING,
                 what=say(
-                    "doctor.cannot-take-over", service=check.service, node=node, lack=lacks[0], day=_day(check.at)
+                    "doctor.cannot-take-over",
+                    service=check.service,
+                    node=node,
+                    lack=lacks[0],
+                    day=_format_day(check.at),
                 ),
                 where=say("doctor.services", names=(check.service,)),
                 remedy=say("doctor.check-again"),
@@ -224,12 +228,12 @@ def drill_findings(facts: Facts) -> Iterator[Finding]:
             yield Finding(
                 code="drill-old",
                 severity=Severity.ADVICE,
-                what=say("doctor.drill-old", service=service, day=_day(at)),
+                what=say("doctor.drill-old", service=service, day=_format_day(at)),
                 where=say("doctor.services", names=(service,)),
                 remedy=say("doctor.drill-again"),
                 lines=(f"quorate drill {service}",),
             )
 
 
-def _day(at: int) -> str:
+def _format_day(at: int) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%F}"

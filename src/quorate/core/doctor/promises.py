@@ -56,15 +56,15 @@ def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     promises = stated or planned_promises(facts.settings, facts.cib, facts.options)
     if stance.fencing:
         yield from _unused_watchdog_wait(facts, stance)
-    yield from _too_short(facts, facts.cib, promises)
-    yield from _watchdogs(facts, promises)
+    yield from _check_too_short(facts, facts.cib, promises)
+    yield from _check_watchdogs(facts, promises)
     if not any(entry.promise.off_ms for entry in promises):
         return
     yield from _earlier_releases(facts)
     yield from _late_renewals(facts, promises)
     yield from _databases(facts.cib, promises)
     yield from _slow_failover(facts, facts.cib, stance, promises)
-    yield from _pauses(facts, stance)
+    yield from _check_vm_pauses(facts, stance)
     yield Finding(
         code="self-fencing",
         severity=Severity.ADVICE,
@@ -89,19 +89,21 @@ def _failover_s(facts: Facts, off_ms: int) -> int:
     """
     settings, timing = facts.settings, timing_of(facts.settings)
     leases = [
-        arbiter.lease_among(len(settings.nodes), settings.token_ms) for arbiter in settings.arbiters if arbiter.hold
+        arbiter.lease_for_cluster(len(settings.nodes), settings.token_ms)
+        for arbiter in settings.arbiters
+        if arbiter.hold
     ]
     return seconds(failover_ms(off_ms, timing.token_ms, timing.drift_ppm) + max(leases, default=0))
 
 
 def _unused_watchdog_wait(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    options, where = facts.options, "configuration (CIB): stonith-watchdog-timeout"
+    options, location = facts.options, "configuration (CIB): stonith-watchdog-timeout"
     if options.watchdog_wait_ms and stance.both_may_go_on:
         yield Finding(
             code="watchdog-wait-unused",
             severity=Severity.WARNING,
             what=say("doctor.watchdog-wait-unused"),
-            where=where,
+            where=location,
             remedy=say("doctor.add-device-or-arbiter"),
         )
     elif options.have_watchdog and not facts.settings.watchdog.device:
@@ -109,38 +111,38 @@ def _unused_watchdog_wait(facts: Facts, stance: Stance) -> Iterator[Finding]:
             code="watchdog-wait-unused",
             severity=Severity.WARNING if stance.devices else Severity.UNSAFE,
             what=say("doctor.watchdog-wait-unnamed"),
-            where=where,
+            where=location,
             remedy=say("doctor.write-watchdog"),
             lines=WATCHDOG_LINES,
         )
 
 
-def _too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _check_too_short(facts: Facts, cib: Cib, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     if all(entry.promise.reason != "too-short" for entry in promises):
         return
     timing = timing_of(facts.settings)
-    if isinstance(given_ms := facts.options.failover_time_ms, int):
-        code, name, least_ms = "failover-time-short", FAILOVER_TIME, timing.shortest_failover_ms
+    if isinstance(configured_ms := facts.options.failover_time_ms, int):
+        code, name, minimum_ms = "failover-time-short", FAILOVER_TIME, timing.shortest_failover_ms
     else:
         code, name = "watchdog-wait-short", option_name(cib, "stonith-watchdog-timeout")
-        given_ms, least_ms = facts.options.watchdog_wait_ms, wait_ms(timing.shortest_off_ms, timing.drift_ppm)
+        configured_ms, minimum_ms = facts.options.watchdog_wait_ms, wait_ms(timing.shortest_off_ms, timing.drift_ppm)
     yield Finding(
         code=code,
         severity=Severity.WARNING,
         what=say(
             "doctor.time-too-short",
             name=name,
-            given_ms=given_ms,
+            given_ms=configured_ms,
             token_ms=timing.token_ms,
             off_ms=timing.shortest_off_ms,
         ),
         where=CONFIGURATION,
         remedy=say("doctor.lengthen-wait"),
-        lines=(f"crm configure property {name}={seconds(least_ms)}s",),
+        lines=(f"crm configure property {name}={seconds(minimum_ms)}s",),
     )
 
 
-def _watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
+def _check_watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Finding]:
     for entry in promises if facts.settings.watchdog.device else ():
         promise = entry.promise
         if promise.reason == "unarmed" or (promise.off_ms and not promise.has_watchdog):
@@ -163,9 +165,9 @@ def _watchdogs(facts: Facts, promises: Sequence[NodePromise]) -> Iterator[Findin
 
 
 def _earlier_releases(facts: Facts) -> Iterator[Finding]:
-    for said in facts.running.status.sentences if facts.running is not None else ():
-        if said.code in ("promise.older-release", "promise.not-met"):
-            nodes = said.fields["nodes"]
+    for message in facts.running.status.sentences if facts.running is not None else ():
+        if message.code in ("promise.older-release", "promise.not-met"):
+            nodes = message.fields["nodes"]
             yield Finding(
                 code="failover-time-unused",
                 severity=Severity.ADVICE,
@@ -221,8 +223,8 @@ def _slow_failover(facts: Facts, cib: Cib, stance: Stance, promises: Sequence[No
     """
     slow = [entry for entry in promises if entry.promise.reason == CLEAN_STOP]
     has_device = stance.fencing and any(device.agent != WATCHDOG_AGENT for device in stance.devices)
-    is_chosen = any(text.lower() == CLEAN_STOP for text in option_texts(cib, FAILOVER_TIME))
-    if not slow or is_chosen or (has_device and not nodes_with_only_bmcs(facts, stance)):
+    is_explicit = any(text.lower() == CLEAN_STOP for text in option_texts(cib, FAILOVER_TIME))
+    if not slow or is_explicit or (has_device and not nodes_with_only_bmcs(facts, stance)):
         return
     timing = timing_of(facts.settings)
     quick_s = seconds(failover_ms(timing.fresh_ms + WATCHDOG_MS, timing.token_ms, timing.drift_ppm))
@@ -239,7 +241,7 @@ def _slow_failover(facts: Facts, cib: Cib, stance: Stance, promises: Sequence[No
         )
 
 
-def _pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_vm_pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """Yield advice for nodes whose watchdog pauses together with the node: virtual machines, and nodes with softdog."""
     if stance.fencing and any(device.agent.startswith(_HYPERVISOR_AGENTS) for device in stance.devices):
         return
@@ -254,7 +256,7 @@ def _pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
     with_softdog = tuple(
         name for name, (_, identity) in sorted(machines.items()) if identity == SOFTDOG and name not in virtual
     )
-    for nodes, what in (
+    for nodes, description in (
         (virtual, say("doctor.is-virtual", nodes=virtual)),
         (with_softdog, say("doctor.has-softdog", nodes=with_softdog)),
     ):
@@ -263,7 +265,7 @@ def _pauses(facts: Facts, stance: Stance) -> Iterator[Finding]:
                 code="pause-not-covered",
                 severity=Severity.ADVICE,
                 is_meant=True,
-                what=what,
+                what=description,
                 where=say("doctor.nodes", nodes=nodes),
                 remedy=say("doctor.add-hypervisor-device"),
             )

@@ -15,8 +15,8 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.sentences import say
 from quorate.model.settings import Advice, NetworkLink, SerialLink, Settings
 
-from .facts import Card, Facts, Stance
-from .findings import Finding, Severity, as_told
+from .facts import Facts, NetworkInterface, Stance
+from .findings import Finding, Severity, as_sentence
 
 _SEVERITIES = {"even-votes": Severity.ADVICE, "one-node": Severity.ADVICE}
 POLICY_STOP = "crm configure property no-quorum-policy=stop"
@@ -32,70 +32,70 @@ LOCK_SERVICE_LINES = (
 
 
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    for each in facts.settings.advice():
-        if not (each.code == "no-majority-of-two" and stance.policy in ("ignore", "freeze")):
-            yield _of_settings(each, facts.settings.source)
+    for advice in facts.settings.advice():
+        if not (advice.code == "no-majority-of-two" and stance.policy in ("ignore", "freeze")):
+            yield _settings_finding(advice, facts.settings.source)
     if len(facts.settings.nodes) < 2 or not facts.is_cib_seen:
         return
-    yield from _policy(facts, stance)
-    yield from _arbiters(facts, stance)
+    yield from _check_policy(facts, stance)
+    yield from _check_arbiters(facts, stance)
 
 
-def _of_settings(each: Advice, source: str) -> Finding:
+def _settings_finding(advice: Advice, source: str) -> Finding:
     """Return the finding for a setting that quorate.toml allows but that is unwise."""
     return Finding(
-        code=each.code,
-        severity=_SEVERITIES.get(each.code, Severity.WARNING),
-        what=as_told(each.what),
+        code=advice.code,
+        severity=_SEVERITIES.get(advice.code, Severity.WARNING),
+        what=as_sentence(advice.what),
         where=source,
-        remedy=as_told(each.remedy),
-        lines=each.lines,
+        remedy=as_sentence(advice.remedy),
+        lines=advice.lines,
     )
 
 
-def _policy(facts: Facts, stance: Stance) -> Iterator[Finding]:
-    two, where = len(facts.settings.nodes) == 2, "configuration (CIB)"
-    is_whole = facts.running is None or facts.running.status.quorate
+def _check_policy(facts: Facts, stance: Stance) -> Iterator[Finding]:
+    is_two_node, location = len(facts.settings.nodes) == 2, "configuration (CIB)"
+    is_quorate = facts.running is None or facts.running.status.quorate
     if stance.votes and stance.policy in ("ignore", "freeze") and not stance.can_fence:
         yield Finding(
             code="policy-overrides-arbiter",
             severity=Severity.UNSAFE,
             what=say("doctor.policy-overrides-arbiter", policy=stance.policy),
-            where=where,
-            remedy=say("doctor.stop-side" if is_whole else "doctor.stop-part-later"),
-            lines=(POLICY_STOP,) if is_whole else (),
+            where=location,
+            remedy=say("doctor.stop-side" if is_quorate else "doctor.stop-part-later"),
+            lines=(POLICY_STOP,) if is_quorate else (),
         )
     if stance.policy != "ignore" or stance.votes:
         return
-    if two and facts.settings.quorum.two_node:
+    if is_two_node and facts.settings.quorum.two_node:
         return  # either node may continue alone anyway, so fencing decides and not the policy
     if not stance.can_fence:
-        severity, what = Severity.UNSAFE, say("doctor.policy-ignore-unfenced")
-    elif two:
-        severity, what = Severity.ADVICE, say("doctor.policy-ignore-two")
+        severity, description = Severity.UNSAFE, say("doctor.policy-ignore-unfenced")
+    elif is_two_node:
+        severity, description = Severity.ADVICE, say("doctor.policy-ignore-two")
     else:
-        severity, what = Severity.WARNING, say("doctor.policy-ignore-many")
+        severity, description = Severity.WARNING, say("doctor.policy-ignore-many")
     lines: tuple[str, ...] = (POLICY_STOP,)
     remedy = say("doctor.stop-part")
-    if two:
+    if is_two_node:
         remedy = say("doctor.write-two-node")
         lines = ("[quorum]", "two_node = true", POLICY_STOP)
-    if not is_whole:
+    if not is_quorate:
         remedy, lines = say("doctor.stop-part-later"), ()
-    yield Finding(code="policy-ignore", severity=severity, what=what, where=where, remedy=remedy, lines=lines)
+    yield Finding(code="policy-ignore", severity=severity, what=description, where=location, remedy=remedy, lines=lines)
 
 
-def _arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_arbiters(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """Yield a finding if the only arbiters can veto or postpone. Such arbiters cannot decide between two partitions."""
     others = [arbiter for arbiter in facts.settings.arbiters if arbiter.nature is not Nature.VOTE]
     if stance.votes or not others or not stance.both_may_go_on or stance.can_fence:
         return
-    objects = [arbiter.name for arbiter in others if arbiter.nature is Nature.VETO]
-    names = tuple(objects or [arbiter.name for arbiter in others])
+    veto_names = [arbiter.name for arbiter in others if arbiter.nature is Nature.VETO]
+    names = tuple(veto_names or [arbiter.name for arbiter in others])
     yield Finding(
         code="no-deciding-arbiter",
         severity=Severity.UNSAFE,
-        what=say("doctor.arbiter-objects-only" if objects else "doctor.arbiter-delays-only", names=names),
+        what=say("doctor.arbiter-objects-only" if veto_names else "doctor.arbiter-delays-only", names=names),
         where="quorate.toml",
         remedy=say("doctor.add-defence"),
         lines=LOCK_SERVICE_LINES,
@@ -122,8 +122,8 @@ def store_findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if not facts.settings.store.nodes or facts.cib is None:
         return
     if facts.settings.quorum.two_node and not facts.settings.quorum.wait_for_all:
-        what, remedy = say("store.closed-by-a-cut"), say("store.set-wait-for-all")
-        yield Finding(code=NO_WAIT, severity=Severity.WARNING, what=what, where="[store]", remedy=remedy)
+        description, remedy = say("store.closed-by-a-cut"), say("store.set-wait-for-all")
+        yield Finding(code=NO_WAIT, severity=Severity.WARNING, what=description, where="[store]", remedy=remedy)
     if stance.fencing and any(device.agent not in DISK_AGENTS for device in stance.devices):
         return
     yield Finding(
@@ -146,48 +146,50 @@ def shared_paths(facts: Facts) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
     links = [link for link in facts.settings.my_links if not isinstance(link, SerialLink)]
-    yield from _shared(facts, links)
+    yield from _check_link_pairs(facts, links)
     yield from _paths_to_arbiters(facts, links)
 
 
-def _card(facts: Facts, link: NetworkLink) -> Card:
+def _interface_on(facts: Facts, link: NetworkLink) -> NetworkInterface:
     """Return the network interface of this node's address on a link."""
     address = link.addresses[facts.settings.node]
-    return facts.machine.cards.get(address) or Card(interface="", network=_guessed(address), carrier="")
+    return facts.machine.cards.get(address) or NetworkInterface(
+        interface="", network=_guess_network(address), carrier=""
+    )
 
 
-def _guessed(address: str) -> str:
+def _guess_network(address: str) -> str:
     prefix = _PREFIX[ipaddress.ip_address(address).version]
     return str(ipaddress.ip_network(f"{address}/{prefix}", strict=False))
 
 
-def _shared(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
+def _check_link_pairs(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
     """Yield a finding for each pair of links that a single fault would take down. A serial line is an independent path."""
-    for one, other in itertools.combinations(links, 2):
-        a, b = _card(facts, one), _card(facts, other)
+    for first, second in itertools.combinations(links, 2):
+        a, b = _interface_on(facts, first), _interface_on(facts, second)
         if a.network == b.network:
-            why = say("doctor.same-network", network=a.network)
+            reason = say("doctor.same-network", network=a.network)
         elif a.carrier and a.carrier == b.carrier:
-            why = say("doctor.same-card", card=a.carrier)
+            reason = say("doctor.same-card", card=a.carrier)
         else:
             continue
         yield Finding(
             code="shared-path",
             severity=Severity.WARNING,
-            what=say("doctor.shared-path", one=one.name, other=other.name, why=why),
+            what=say("doctor.shared-path", one=first.name, other=second.name, why=reason),
             where=facts.settings.source,
-            remedy=say("doctor.part-links", other=other.name),
+            remedy=say("doctor.part-links", other=second.name),
         )
 
 
 def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Finding]:
     for arbiter in facts.settings.arbiters:
         hosts = addresses_of(arbiter)
-        yield from _on_a_node(facts.settings, arbiter, hosts)
+        yield from _check_arbiter_on_node(facts.settings, arbiter, hosts)
         if len(links) != len(facts.settings.my_links) or not links or arbiter.nature is Nature.POSTPONE:
             continue  # a serial line survives any switch failure
-        networks = {_card(facts, link).network for link in links}
-        if hosts and len(networks) == 1 and all(_is_in(host, next(iter(networks))) for host in hosts):
+        networks = {_interface_on(facts, link).network for link in links}
+        if hosts and len(networks) == 1 and all(_is_in_network(host, next(iter(networks))) for host in hosts):
             yield Finding(
                 code="arbiter-shares-path",
                 severity=Severity.WARNING,
@@ -200,28 +202,28 @@ def _paths_to_arbiters(facts: Facts, links: list[NetworkLink]) -> Iterator[Findi
 def addresses_of(arbiter: Arbiter) -> tuple[str, ...]:
     """Return the IP addresses, and `localhost`, at which the arbiter is contacted. Host names are not resolved."""
     if arbiter.kind == "reference":
-        found = arbiter.option("addresses").split()
+        hosts = arbiter.option("addresses").split()
     else:
         try:
-            found = [urlsplit(arbiter.option("url")).hostname or ""]
+            hosts = [urlsplit(arbiter.option("url")).hostname or ""]
         except ValueError:
-            found = []
-    return tuple(host for host in found if host == "localhost" or _parsed(host) is not None)
+            hosts = []
+    return tuple(host for host in hosts if host == "localhost" or _parse_ip(host) is not None)
 
 
-def _parsed(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _parse_ip(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     try:
         return ipaddress.ip_address(host)
     except ValueError:
         return None
 
 
-def _is_in(host: str, network: str) -> bool:
-    address = _parsed(host)
+def _is_in_network(host: str, network: str) -> bool:
+    address = _parse_ip(host)
     return address is not None and address in ipaddress.ip_network(network)
 
 
-def _on_a_node(settings: Settings, arbiter: Arbiter, hosts: tuple[str, ...]) -> Iterator[Finding]:
+def _check_arbiter_on_node(settings: Settings, arbiter: Arbiter, hosts: tuple[str, ...]) -> Iterator[Finding]:
     """Yield a finding for each address of the arbiter that belongs to a cluster node."""
     owners: dict[str, str] = {
         address: node
@@ -230,23 +232,23 @@ def _on_a_node(settings: Settings, arbiter: Arbiter, hosts: tuple[str, ...]) -> 
         for node, address in link.addresses.items()
     }
     # In a trial cluster on one machine, a local arbiter is expected.
-    on_one_machine = any(ipaddress.ip_address(each).is_loopback for each in owners)
+    on_one_machine = any(ipaddress.ip_address(owned_address).is_loopback for owned_address in owners)
     for host in hosts:
-        address = _parsed(host)
+        address = _parse_ip(host)
         if host == "localhost" or (address is not None and address.is_loopback):
             if on_one_machine:
                 continue
-            what = say("doctor.arbiter-on-each-node", host=host, arbiter=arbiter.name)
+            description = say("doctor.arbiter-on-each-node", host=host, arbiter=arbiter.name)
             severity = Severity.UNSAFE if arbiter.nature is Nature.VOTE else Severity.WARNING
         elif str(address) in owners:
-            what = say("doctor.arbiter-is-node", arbiter=arbiter.name, host=host, node=owners[str(address)])
+            description = say("doctor.arbiter-is-node", arbiter=arbiter.name, host=host, node=owners[str(address)])
             severity = Severity.WARNING
         else:
             continue
         yield Finding(
             code="arbiter-is-node",
             severity=severity,
-            what=what,
+            what=description,
             where=settings.source,
             remedy=say("doctor.use-gateway" if arbiter.kind == "reference" else "doctor.use-third-machine"),
         )

@@ -16,7 +16,7 @@ from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.facts.unseen import Unseen, all_unseen
 from quorate.core.scheduler.outcome import will_run
 from quorate.core.scheduler.placement.colocations import node_available
-from quorate.core.scheduler.placement.promotable import agents_score
+from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.working_set import Node, Operation, Resource, Role
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.core.scheduler.working_set.terms import MultipleActive
@@ -26,9 +26,9 @@ from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.values import INFINITY
 
-from .condition import State, is_disabled, lacks_promoted, parts_of, state_of, with_failures
-from .findings import Point, remark
-from .next_loss import Unfenceable, constrained, unfenceable
+from .condition import State, failed_resource_ids, is_disabled, lacks_promoted, parts_of, state_of
+from .findings import Point, make_point
+from .next_loss import Unfenceable, constrained_working_set, unfenceable
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
 _STATES: dict[str, NodeState] = {
@@ -54,7 +54,7 @@ def state_of_node(node: NodeFacts, fenced: dict[str, FenceRecord]) -> NodeState:
     return _STATES.get(node.presence, "absent")
 
 
-def state_beside(node: Node, fenced: Collection[str]) -> NodeState:
+def state_of_remote_node(node: Node, fenced: Collection[str]) -> NodeState:
     """Return the state of a remote or guest node, which is not a cluster member."""
     return "fencing" if node.name in fenced else "online" if node.online else "absent" if node.unclean else "off"
 
@@ -68,30 +68,30 @@ class ClusterStates:
 
     def __init__(self, cib: Cib, now: int, reply: StatusReply) -> None:
         self.cib, self.reply = cib, reply
-        self.ws: WorkingSet = constrained(cib, now)
+        self.ws: WorkingSet = constrained_working_set(cib, now)
         fenced = being_fenced(reply)
         self.nodes = {node.name: state_of_node(node, fenced) for node in reply.nodes}
-        beside = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
-        self.nodes |= {node.name: state_beside(node, fenced) for node in beside}
-        failures = with_failures(self.ws)
-        known = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
-        self.without_ticket = tuple(rsc for rsc in known if not is_disabled(rsc) and not _has_ticket(rsc))
-        self.disabled = tuple(rsc.id for rsc in known if is_disabled(rsc))
-        states = {rsc.id: state_of(rsc, failures) for rsc in known}
+        remote_nodes = [node for node in self.ws.ordered_nodes if node.is_remote_or_guest and not node.is_bundle_node]
+        self.nodes |= {node.name: state_of_remote_node(node, fenced) for node in remote_nodes}
+        failures = failed_resource_ids(self.ws)
+        configured = [rsc for rsc in self.ws.resources if _is_service(rsc) and not rsc.removed]
+        self.without_ticket = tuple(rsc for rsc in configured if not is_disabled(rsc) and not _has_ticket(rsc))
+        self.disabled = tuple(rsc.id for rsc in configured if is_disabled(rsc))
+        states = {rsc.id: state_of(rsc, failures) for rsc in configured}
         self.services: list[tuple[Resource, State]] = [
             (rsc, states[rsc.id])
-            for rsc in known
+            for rsc in configured
             if states[rsc.id] != "disabled" and not is_disabled(rsc) and _has_ticket(rsc)
         ]
 
     @cached_property
-    def planned(self) -> WorkingSet:
+    def planned_working_set(self) -> WorkingSet:
         """The scheduler's plan for the next transition. It is computed only if nothing else explains why a service is
         not running.
         """
-        found = schedule(self.cib.root, self.ws.now).working_set
-        assert found is not None
-        return found
+        working_set = schedule(self.cib.root, self.ws.now).working_set
+        assert working_set is not None
+        return working_set
 
     @cached_property
     def unfenceable(self) -> tuple[Unfenceable, ...]:
@@ -99,23 +99,23 @@ class ClusterStates:
 
     @property
     def lost_since(self) -> int | None:
-        away = self.those("absent", "fencing")
-        return min((node.lost_at for node in self.reply.nodes if node.lost_at and node.name in away), default=None)
+        lost = self.nodes_in("absent", "fencing")
+        return min((node.lost_at for node in self.reply.nodes if node.lost_at and node.name in lost), default=None)
 
     @property
-    def resting(self) -> tuple[str, ...]:
+    def standby_or_maintenance(self) -> tuple[str, ...]:
         """The online nodes that accept no services, because they are in standby or maintenance."""
         return tuple(node.name for node in self.ws.ordered_nodes if node.online and (node.standby or node.maintenance))
 
-    def waking(self) -> tuple[str, ...]:
+    def resume_commands(self) -> tuple[str, ...]:
         """Return the commands that let the nodes in standby or maintenance accept services again."""
-        nodes = [self.ws.node_by_name[name] for name in self.resting]
+        nodes = [self.ws.node_by_name[name] for name in self.standby_or_maintenance]
         standby = " ".join(node.name for node in nodes if node.standby and not node.is_updated)
         online = [f"crm node online {standby}"] if standby else []
         online += ["quorate update abandon"] if any(node.is_updated for node in nodes) else []
         return (*online, *(f"crm node ready {node.name}" for node in nodes if node.maintenance))
 
-    def those(self, *states: NodeState) -> tuple[str, ...]:
+    def nodes_in(self, *states: NodeState) -> tuple[str, ...]:
         return tuple(name for name, state in self.nodes.items() if state in states)
 
 
@@ -128,7 +128,9 @@ def _is_service(rsc: Resource) -> bool:
 
 def _has_ticket(rsc: Resource) -> bool:
     return all(
-        each.ticket.granted and not each.ticket.standby for each in rsc.tickets if each.role is not Role.PROMOTED
+        dependency.ticket.granted and not dependency.ticket.standby
+        for dependency in rsc.tickets
+        if dependency.role is not Role.PROMOTED
     )
 
 
@@ -143,9 +145,9 @@ def primitives_of(rsc: Resource) -> Iterator[Resource]:
 # The following functions find out from the status why a service is down, and since when.
 
 EPISODE_S = 120  # failures and stops this close together count as one incident
-AT_REST = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
+NO_NODE_REASONS = ("cluster.no-node", "cluster.all-standby")  # a service is down because no node accepts services
 _TIMED_OUT = "2"  # op-status
-_ANSWERS = {
+_EXIT_CODE_MESSAGES = {
     "2": say("cluster.bad-parameter"),
     "4": say("cluster.no-privileges"),
     "5": say("cluster.not-installed"),
@@ -154,38 +156,40 @@ _ANSWERS = {
 }
 
 
-def why_down(seen: ClusterStates, rsc: Resource) -> Said:
+def why_down(cluster: ClusterStates, rsc: Resource) -> Said:
     """Return why a service is down, or "" if only the scheduler's reasons can explain it."""
-    failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
+    failed = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
     if failed:
-        return _failure(failed)
-    if not any(node_available(node) for node in seen.ws.nodes):
-        rest = all(node.online and node.standby for node in seen.ws.nodes)
-        return say("cluster.all-standby") if rest else say("cluster.no-node")
+        return _failure_message(failed)
+    if not any(node_available(node) for node in cluster.ws.nodes):
+        all_standby = all(node.online and node.standby for node in cluster.ws.nodes)
+        return say("cluster.all-standby") if all_standby else say("cluster.no-node")
     if lacks_promoted(rsc) and any(part.running_on for part in primitives_of(rsc)):
-        return _unpromoted(seen, rsc)
-    places = [
-        any(node_available(node, part.allowed.get(node.index, -1)) for node in seen.ws.nodes)
+        return _why_unpromoted(cluster, rsc)
+    can_run = [
+        any(node_available(node, part.allowed.get(node.index, -1)) for node in cluster.ws.nodes)
         for part in primitives_of(rsc)
     ]
-    if any(places):
-        return _soon(seen, rsc)
+    if any(can_run):
+        return _pending_start_message(cluster, rsc)
     reasons = [reason for part in primitives_of(rsc) for reason in part.reasons]
     banned = [reason for reason in reasons if reason.cause is Cause.LOCATION and reason.score <= -INFINITY]
-    if {node.index for node in seen.ws.nodes if node_available(node)} <= {reason.node for reason in banned}:
+    if {node.index for node in cluster.ws.nodes if node_available(node)} <= {reason.node for reason in banned}:
         return say("cluster.kept-away", constraints=tuple(dict.fromkeys(str(reason.subject) for reason in banned)))
     return say("cluster.forbidden")
 
 
-def _failure(found: Collection[Operation]) -> Sentence:
+def _failure_message(failures: Collection[Operation]) -> Sentence:
     """Describe the last failure, with all nodes on which the same operation failed. Naming only one would suggest that
     another node can run it.
     """
-    last = max(found, key=lambda each: (each.task == "stop", each.last_change or 0))
-    alike = sorted((each for each in found if each.task == last.task), key=lambda each: each.node.index)
-    nodes = tuple(dict.fromkeys(each.node.name for each in alike))
+    last = max(failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0))
+    alike = sorted(
+        (operation for operation in failures if operation.task == last.task), key=lambda operation: operation.node.index
+    )
+    nodes = tuple(dict.fromkeys(operation.node.name for operation in alike))
     reason = reason_of(last)
-    is_everywhere = all(reason_of(each) == reason for each in alike)
+    is_everywhere = all(reason_of(operation) == reason for operation in alike)
     return say(
         "cluster.failed-there",
         operation=last.task,
@@ -204,13 +208,13 @@ def reason_of(failed: Operation) -> Said:
         return reason
     rc = failed.xml.get("rc-code") or "?"
     timed_out = failed.xml.get("op-status") == _TIMED_OUT
-    return say("cluster.timed-out") if timed_out else _ANSWERS.get(rc) or say("cluster.exit-code", rc=rc)
+    return say("cluster.timed-out") if timed_out else _EXIT_CODE_MESSAGES.get(rc) or say("cluster.exit-code", rc=rc)
 
 
-def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
+def _why_unpromoted(cluster: ClusterStates, rsc: Resource) -> Said:
     """Return why no instance is promoted, according to the agent's promotion scores, or "" if they allow a promotion."""
     scores = [
-        agents_score(seen.ws, child, node)
+        promotion_score_on(cluster.ws, child, node)
         for child in rsc.children
         for part in primitives_of(child)
         for node in part.running_on
@@ -224,35 +228,43 @@ def _unpromoted(seen: ClusterStates, rsc: Resource) -> Said:
     )
 
 
-def _soon(seen: ClusterStates, rsc: Resource) -> Said:
+def _pending_start_message(cluster: ClusterStates, rsc: Resource) -> Said:
     """Return a message if the cluster is about to start this service, which nothing bans, or else ""."""
-    parts = [seen.planned.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on]
+    parts = [
+        cluster.planned_working_set.resource_by_id.get(part.id) for part in primitives_of(rsc) if not part.running_on
+    ]
     node = next(
         (part.assigned.name for part in parts if part is not None and part.assigned is not None and will_run(part)), ""
     )
-    return say("cluster.starts-soon", node=node, dc=seen.reply.dc or seen.reply.node) if node else ""
+    return say("cluster.starts-soon", node=node, dc=cluster.reply.dc or cluster.reply.node) if node else ""
 
 
-def more_time(rsc: Resource) -> Said:
+def timeout_advice(rsc: Resource) -> Said:
     """Return the advice for a service whose starts have all timed out, or else ""."""
-    failed = [each for part in primitives_of(rsc) for each in part.failures if each.node.online]
-    is_slow = bool(failed) and all(each.task == "start" and each.xml.get("op-status") == _TIMED_OUT for each in failed)
+    failed = [operation for part in primitives_of(rsc) for operation in part.failures if operation.node.online]
+    is_slow = bool(failed) and all(
+        operation.task == "start" and operation.xml.get("op-status") == _TIMED_OUT for operation in failed
+    )
     return say("cluster.more-time") if is_slow else ""
 
 
-def not_tried(seen: ClusterStates, rsc: Resource) -> tuple[str, ...]:
+def untried_nodes(cluster: ClusterStates, rsc: Resource) -> tuple[str, ...]:
     """Return the nodes that are off, could run the service, and have no recorded failure of it. The result is empty if
     it has not failed at all.
     """
-    failed = {each.node.name for part in primitives_of(rsc) for each in part.failures}
-    away = [
-        seen.ws.node_by_name[name] for name in seen.those("off") if name in seen.ws.node_by_name and name not in failed
+    failed = {operation.node.name for part in primitives_of(rsc) for operation in part.failures}
+    off_nodes = [
+        cluster.ws.node_by_name[name]
+        for name in cluster.nodes_in("off")
+        if name in cluster.ws.node_by_name and name not in failed
     ]
-    allowed = [node.name for node in away if all(part.allowed.get(node.index, -1) >= 0 for part in primitives_of(rsc))]
+    allowed = [
+        node.name for node in off_nodes if all(part.allowed.get(node.index, -1) >= 0 for part in primitives_of(rsc))
+    ]
     return tuple(allowed) if failed else ()
 
 
-def since(rsc: Resource) -> int | None:
+def incident_start(rsc: Resource) -> int | None:
     """Return when the service's last incident began, or None if that is unknown.
 
     The history keeps only the last stop and the last failure on each node, so the beginning is lost when a start is
@@ -261,37 +273,49 @@ def since(rsc: Resource) -> int | None:
     parts = list(primitives_of(rsc))
     if any(_is_retried(part) for part in parts):
         return None
-    ends = [each for part in parts for each in part.operations if each.failed or (each.task == "stop" and each.rc == 0)]
-    times = sorted((each.last_change for each in ends if each.last_change), reverse=True)
-    since = times[0] if times else None
+    ends = [
+        operation
+        for part in parts
+        for operation in part.operations
+        if operation.failed or (operation.task == "stop" and operation.rc == 0)
+    ]
+    times = sorted((operation.last_change for operation in ends if operation.last_change), reverse=True)
+    start = times[0] if times else None
     for earlier in times[1:]:
-        if since is None or since - earlier > EPISODE_S:
+        if start is None or start - earlier > EPISODE_S:
             break
-        since = earlier
-    return since
+        start = earlier
+    return start
 
 
 def _is_retried(rsc: Resource) -> bool:
-    counts = {each.node.fail_counts.get(f"fail-count-{each.history_id}#start_0", 0) for each in rsc.failures}
+    counts = {
+        operation.node.fail_counts.get(f"fail-count-{operation.history_id}#start_0", 0) for operation in rsc.failures
+    }
     return any(1 < count < INFINITY for count in counts)
 
 
 # Services that run, or may be running, on two nodes at once. A service that must run only once then damages its data.
 
 
-def found_twice(seen: ClusterStates) -> Iterator[Point]:
+def multiple_active_points(cluster: ClusterStates) -> Iterator[Point]:
     """Yield a point for each primitive or clone instance that runs on more than one node, except during a live
     migration.
     """
-    for rsc, _ in seen.services:
+    for rsc, _ in cluster.services:
         for part in primitives_of(rsc):
             nodes = tuple(node.name for node in part.running_on if node.online)
             if len(nodes) > 1 and part.partial_source is None and part.pending_task != "Migrating":
-                found = remark("error", "found-twice", name=part.id, nodes=nodes)
-                yield replace(found, services=(rsc.id,), step=_end(rsc, part), commands=(f"quorate explain {part.id}",))
+                point = make_point("error", "found-twice", name=part.id, nodes=nodes)
+                yield replace(
+                    point,
+                    services=(rsc.id,),
+                    step=_multiple_active_step(rsc, part),
+                    commands=(f"quorate explain {part.id}",),
+                )
 
 
-def _end(rsc: Resource, part: Resource) -> Sentence:
+def _multiple_active_step(rsc: Resource, part: Resource) -> Sentence:
     """Return the message that says whether the cluster or the operator ends the duplicate.
 
     A service that the cluster restarts may continue with damaged data, so the advice is to stop it until the data has
@@ -305,25 +329,31 @@ def _end(rsc: Resource, part: Resource) -> Sentence:
     return say("cluster.ended-twice", name=rsc.id, ends=say("cluster.ends-others" if is_spared else "cluster.ends-all"))
 
 
-def perhaps_twice(seen: ClusterStates) -> Iterator[Point]:
+def possibly_active_points(cluster: ClusterStates) -> Iterator[Point]:
     """Yield a point for services that may also be running on a node where their agent has only failed since the boot.
 
     The cluster has started nothing there, but the machine itself may have.
     """
-    found = [each for each in all_unseen(seen.ws) if each.is_served and each.is_lasting and each.node.online]
-    if not found:
+    suspects = [
+        suspect
+        for suspect in all_unseen(cluster.ws)
+        if suspect.is_served and suspect.has_failed_reprobe and suspect.node.online
+    ]
+    if not suspects:
         return
     names, nodes = (
-        tuple(dict.fromkeys(each.rsc.id for each in found)),
-        tuple(dict.fromkeys(each.node.name for each in found)),
+        tuple(dict.fromkeys(suspect.rsc.id for suspect in suspects)),
+        tuple(dict.fromkeys(suspect.node.name for suspect in suspects)),
     )
-    here = tuple(dict.fromkeys(node.name for each in found for node in each.rsc.running_on if node.name not in nodes))
-    aside: Said = say("cluster.but-not-on", nodes=here) if here else ""
+    active_nodes = tuple(
+        dict.fromkeys(node.name for suspect in suspects for node in suspect.rsc.running_on if node.name not in nodes)
+    )
+    aside: Said = say("cluster.but-not-on", nodes=active_nodes) if active_nodes else ""
     step = say("cluster.look-for-second", names=names, nodes=nodes, here=aside, name=names[0])
-    told = remark("warning", "perhaps-twice", names=names, nodes=nodes, why=_answer(found[0]))
-    yield replace(told, services=names, step=step, commands=(f"quorate explain {names[0]}",))
+    point = make_point("warning", "perhaps-twice", names=names, nodes=nodes, why=_last_agent_reason(suspects[0]))
+    yield replace(point, services=names, step=step, commands=(f"quorate explain {names[0]}",))
 
 
-def _answer(unseen: Unseen) -> Said:
+def _last_agent_reason(unseen: Unseen) -> Said:
     """Return the agent's last exit reason, or "" while an operation is in flight."""
-    return "" if unseen.is_under_way else say("cluster.as-answered", reason=reason_of(unseen.operations[-1]))
+    return "" if unseen.has_pending_operation else say("cluster.as-answered", reason=reason_of(unseen.operations[-1]))

@@ -17,24 +17,24 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value, written_parameters
 from quorate.model.sentences import say
-from quorate.model.storage_looks import worry_of
+from quorate.model.storage_looks import degraded_reason
 from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER, Port, Storage, Volume, storage_of
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true, score, whole
+from quorate.model.values import is_true, parse_digits, score
 
 from .facts import Facts, MachineProblem
 from .findings import CONFIGURATION, Finding, Severity, in_configuration
 
 CLIENT_MS = 30_000  # a client's SCSI layer gives up on a request after this time, unless configured otherwise
 PORT_MS_MAX = 5_000
-FILES = (
+FILE_CODES = (
     "storage-lvm-filter",
     "storage-lvm-owner",
     "storage-udev-rules",
     "storage-assembled-at-boot",
     "storage-reservations",
 )
-_OF_FRONTS = {"storage-udev-rules", "storage-reservations"}  # these matter only if volumes are exported
+_EXPORT_CODES = {"storage-udev-rules", "storage-reservations"}  # these matter only if volumes are exported
 CODES = (
     "storage-not-whole",
     "storage-no-home",
@@ -44,25 +44,28 @@ CODES = (
     "storage-no-notify",
     "storage-port-slow",
     "storage-hold-long",
-    *FILES,
+    *FILE_CODES,
 )
 
 
 def relevant(facts: Facts) -> Facts:
     """Return the facts without the file problems that do not matter in this cluster."""
     sets = storage_of(facts.cib.root).sets if facts.cib is not None else ()
-    idle = set(FILES) if not sets else set() if any(each.volumes for each in sets) else _OF_FRONTS
+    irrelevant = (
+        set(FILE_CODES) if not sets else set() if any(storage_set.volumes for storage_set in sets) else _EXPORT_CODES
+    )
 
-    def left(problems: tuple[MachineProblem, ...]) -> tuple[MachineProblem, ...]:
-        return tuple(problem for problem in problems if problem.code not in idle)
+    def filter_problems(problems: tuple[MachineProblem, ...]) -> tuple[MachineProblem, ...]:
+        return tuple(problem for problem in problems if problem.code not in irrelevant)
 
     running = facts.running
     if running is not None:
         peers = {
-            name: msgspec.structs.replace(peer, problems=left(peer.problems)) for name, peer in running.peers.items()
+            name: msgspec.structs.replace(peer, problems=filter_problems(peer.problems))
+            for name, peer in running.peers.items()
         }
         running = msgspec.structs.replace(running, peers=peers)
-    machine = msgspec.structs.replace(facts.machine, problems=left(facts.machine.problems))
+    machine = msgspec.structs.replace(facts.machine, problems=filter_problems(facts.machine.problems))
     return msgspec.structs.replace(facts, machine=machine, running=running)
 
 
@@ -70,43 +73,43 @@ def findings(facts: Facts) -> Iterator[Finding]:
     storage = storage_of(facts.cib.root) if facts.cib is not None else Storage()
     if facts.cib is None or not storage.sets:
         return
-    yield from _not_whole(facts.cib, storage)
-    yield from _homes(storage)
-    yield from _claims(facts, facts.cib, storage)
-    yield from _orders(facts.cib, storage)
-    for volume in (volume for each in storage.sets for volume in each.volumes):
-        yield from _front(facts.cib, volume)
-    for port in {port.attribute: port for each in storage.sets for port in each.ports}.values():
-        yield from _port(facts.cib, port)
+    yield from _check_degraded(facts.cib, storage)
+    yield from _check_homes(storage)
+    yield from _check_claims(facts, facts.cib, storage)
+    yield from _check_orders(facts.cib, storage)
+    for volume in (volume for storage_set in storage.sets for volume in storage_set.volumes):
+        yield from _check_export(facts.cib, volume)
+    for port in {port.attribute: port for storage_set in storage.sets for port in storage_set.ports}.values():
+        yield from _check_port(facts.cib, port)
 
 
-def _not_whole(cib: Cib, storage: Storage) -> Iterator[Finding]:
-    for each in storage.sets:
-        if why := worry_of(cib.root, each.resource):
+def _check_degraded(cib: Cib, storage: Storage) -> Iterator[Finding]:
+    for storage_set in storage.sets:
+        if why := degraded_reason(cib.root, storage_set.resource):
             yield Finding(
                 code="storage-not-whole",
                 severity=Severity.WARNING,
                 what=say("storage.not-whole", why=why),
-                where=each.resource,
+                where=storage_set.resource,
                 remedy=say("storage.mend"),
                 lines=("quorate storage status",),
             )
 
 
-def _homes(storage: Storage) -> Iterator[Finding]:
-    for each in storage.sets:
-        if not each.home:
+def _check_homes(storage: Storage) -> Iterator[Finding]:
+    for storage_set in storage.sets:
+        if not storage_set.home:
             yield Finding(
                 code="storage-no-home",
                 severity=Severity.WARNING,
-                what=say("doctor.set-without-home", name=each.name),
-                where=in_configuration(each.resource),
+                what=say("doctor.set-without-home", name=storage_set.name),
+                where=in_configuration(storage_set.resource),
                 remedy=say("doctor.give-home"),
-                lines=(f"crm configure location {each.resource}-home {each.resource} 100: CONTROLLER",),
+                lines=(f"crm configure location {storage_set.resource}-home {storage_set.resource} 100: CONTROLLER",),
             )
 
 
-def _claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
+def _check_claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
     for node in (node.name for node in facts.settings.nodes):
         claim = storage.controllers.get(node)
         if claim is None:
@@ -122,11 +125,11 @@ def _claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
                     f"crm configure location claim-{node}-home claim-{node} 100: {node}",
                 ),
             )
-        elif (stays := _stickiness(cib, claim)) >= (home := _home_score(cib, claim, node)):
+        elif (stickiness := _stickiness(cib, claim)) >= (home_score := _home_score(cib, claim, node)):
             yield Finding(
                 code="storage-claim-stays",
                 severity=Severity.WARNING,
-                what=say("doctor.claim-stays", claim=claim, node=node, stays=stays, home=home),
+                what=say("doctor.claim-stays", claim=claim, node=node, stays=stickiness, home=home_score),
                 where=in_configuration(claim),
                 remedy=say("doctor.let-claim-go-home"),
                 lines=(
@@ -136,31 +139,31 @@ def _claims(facts: Facts, cib: Cib, storage: Storage) -> Iterator[Finding]:
 
 
 def _stickiness(cib: Cib, resource: str) -> int:
-    given = [_meta(holder, "resource-stickiness") for holder in (cib.find_id(resource), cib.section("rsc_defaults"))]
-    return score(next((value for value in given if value is not None), "0"))
+    values = [_meta(holder, "resource-stickiness") for holder in (cib.find_id(resource), cib.section("rsc_defaults"))]
+    return score(next((value for value in values if value is not None), "0"))
 
 
 def _meta(holder: Element | None, name: str) -> str | None:
     return pair_value(ordered_sets(holder, "meta_attributes"), name) if holder is not None else None
 
 
-def _given(cib: Cib, resource: str) -> dict[str, str]:
+def _parameters(cib: Cib, resource: str) -> dict[str, str]:
     element = cib.find_id(resource)
     return written_parameters(element, cib.find_id(element.get("template") or "")) if element is not None else {}
 
 
 def _home_score(cib: Cib, resource: str, node: str) -> int:
     constraints = cib.section("constraints")
-    found = [
-        each
-        for each in (constraints if constraints is not None else ())
-        if (each.get("rsc"), each.get("node")) == (resource, node)
+    locations = [
+        location
+        for location in (constraints if constraints is not None else ())
+        if (location.get("rsc"), location.get("node")) == (resource, node)
     ]
-    return max((score(each.get("score") or "0") for each in found), default=0)
+    return max((score(location.get("score") or "0") for location in locations), default=0)
 
 
-def _orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
-    claims, sets = set(storage.controllers.values()), {each.resource for each in storage.sets}
+def _check_orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
+    claims, sets = set(storage.controllers.values()), {storage_set.resource for storage_set in storage.sets}
     constraints = cib.section("constraints")
     for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
         first, then = order.get("first") or "", order.get("then") or ""
@@ -181,7 +184,7 @@ def _orders(cib: Cib, storage: Storage) -> Iterator[Finding]:
             )
 
 
-def _front(cib: Cib, volume: Volume) -> Iterator[Finding]:
+def _check_export(cib: Cib, volume: Volume) -> Iterator[Finding]:
     if not any(is_true(_meta(cib.find_id(name), "notify"), False) for name in (volume.front, volume.clone)):
         yield Finding(
             code="storage-no-notify",
@@ -193,7 +196,7 @@ def _front(cib: Cib, volume: Volume) -> Iterator[Finding]:
                 f"crm_resource --resource {volume.clone or volume.front} --meta --set-parameter notify --parameter-value true",
             ),
         )
-    limit_ms = parse_interval_ms(_given(cib, volume.front).get("hold_limit"), 0) or 0
+    limit_ms = parse_interval_ms(_parameters(cib, volume.front).get("hold_limit"), 0) or 0
     if limit_ms >= CLIENT_MS:
         yield Finding(
             code="storage-hold-long",
@@ -205,23 +208,25 @@ def _front(cib: Cib, volume: Volume) -> Iterator[Finding]:
         )
 
 
-def _port(cib: Cib, port: Port) -> Iterator[Finding]:
+def _check_port(cib: Cib, port: Port) -> Iterator[Finding]:
     """Yield a finding if the stock agent retries too long before it reports a port as down. `NetworkPort` waits
     deliberately and is not checked.
     """
     element = cib.find_id(port.monitor)
     if element is None or element.get("type") != ETHMONITOR:
         return
-    given = _given(cib, port.monitor)
-    times, pause = given.get("repeat_count", ""), given.get("repeat_interval", "")
-    patience_ms = (
-        ((whole(times) if times.isdecimal() else 5) - 1) * (whole(pause) if pause.isdecimal() else 10) * 1000
+    parameters = _parameters(cib, port.monitor)
+    times, pause = parameters.get("repeat_count", ""), parameters.get("repeat_interval", "")
+    detection_ms = (
+        ((parse_digits(times) if times.isdecimal() else 5) - 1)
+        * (parse_digits(pause) if pause.isdecimal() else 10)
+        * 1000
     )  # 5 and 10 are the agent's defaults
-    if patience_ms > PORT_MS_MAX:
+    if detection_ms > PORT_MS_MAX:
         yield Finding(
             code="storage-port-slow",
             severity=Severity.WARNING,
-            what=say("doctor.port-slow", monitor=port.monitor, port=port.interface, patience_ms=patience_ms),
+            what=say("doctor.port-slow", monitor=port.monitor, port=port.interface, patience_ms=detection_ms),
             where=in_configuration(port.monitor),
             remedy=say("doctor.look-twice"),
             lines=tuple(
@@ -241,13 +246,15 @@ _EXPORT, _MOUNT, _CLIENTS = NFS_EXPORT, MOUNT, NFS_KEEPER
 def nfs_exports(facts: Facts) -> Iterator[Finding]:
     if facts.cib is None or not storage_of(facts.cib.root).sets:
         return
-    nodes = "-".join(sorted(each.name for each in facts.settings.nodes))
+    nodes = "-".join(sorted(node.name for node in facts.settings.nodes))
     for group in facts.cib.root.iterfind("configuration/resources//group"):
         exports, mounts = _of_type(group, _EXPORT), _of_type(group, _MOUNT)
         if not exports or not mounts or _of_type(group, _CLIENTS):
             continue
         id, name = group.get("id", ""), f"clients-{group.get('id', '')}"
-        places = " ".join(place for each in mounts if (place := written_parameters(each).get("directory", "")))
+        directories = " ".join(
+            directory for mount in mounts if (directory := written_parameters(mount).get("directory", ""))
+        )
         yield Finding(
             code=NFS_CLIENTS,
             severity=Severity.WARNING,
@@ -255,7 +262,7 @@ def nfs_exports(facts: Facts) -> Iterator[Finding]:
             where=in_configuration(id),
             remedy=say("storage.add-clients"),
             lines=(
-                f'crm configure primitive {name} ocf:quorate:NfsClients params directories="{places}" server={nodes[:64]} '
+                f'crm configure primitive {name} ocf:quorate:NfsClients params directories="{directories}" server={nodes[:64]} '
                 "op monitor interval=5s timeout=60s op start timeout=120s op stop timeout=120s",
                 f"crm configure modgroup {id} add {name} before {exports[0].get('id', '')}",
             ),
@@ -263,4 +270,4 @@ def nfs_exports(facts: Facts) -> Iterator[Finding]:
 
 
 def _of_type(group: Element, kind: str) -> list[Element]:
-    return [each for each in group.iterchildren("primitive") if each.get("type") == kind]
+    return [primitive for primitive in group.iterchildren("primitive") if primitive.get("type") == kind]

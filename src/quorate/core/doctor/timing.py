@@ -21,12 +21,12 @@ from quorate.model.fencing.devices import Device
 from quorate.model.options import ClusterOptions
 from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings
-from quorate.model.state.durations import Durations, Took, key
+from quorate.model.state.durations import ActionStats, Durations, key
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 from .facts import Facts, Stance
-from .findings import CONFIGURATION, Finding, Severity, as_told
+from .findings import CONFIGURATION, Finding, Severity, as_sentence
 from .services import all_primitives, kind_of
 
 LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causing a finding
@@ -35,44 +35,44 @@ LEASE_MS_MAX = 30_000  # a failover may wait this long for a lease without causi
 def findings(facts: Facts, stance: Stance) -> Iterator[Finding]:
     if len(facts.settings.nodes) < 2:
         return
-    yield from _leases(facts.settings)
-    yield from _disks(facts, stance)
+    yield from _check_leases(facts.settings)
+    yield from _check_disk_times(facts, stance)
 
 
-def _leases(settings: Settings) -> Iterator[Finding]:
+def _check_leases(settings: Settings) -> Iterator[Finding]:
     delay = next((arbiter for arbiter in settings.arbiters if arbiter.kind == "delay"), None)
     for arbiter in settings.arbiters:
         if arbiter.nature is not Nature.VOTE:
             continue
         takeover_ms = delay.number("takeover_ms") if delay is not None else 0
-        lease_ms = arbiter.lease_among(len(settings.nodes), settings.token_ms)
+        lease_ms = arbiter.lease_for_cluster(len(settings.nodes), settings.token_ms)
         if takeover_ms and lease_ms > takeover_ms:
             severity = Severity.WARNING
-            what = say(
+            description = say(
                 "doctor.lease-over-takeover",
                 arbiter=arbiter.name,
                 lease_ms=lease_ms,
                 takeover_ms=takeover_ms,
                 delay=delay.name if delay else "",
             )
-            wanted = takeover_ms
+            advised_ms = takeover_ms
         elif not takeover_ms and lease_ms > LEASE_MS_MAX:
-            severity, wanted = Severity.ADVICE, 8_000
-            what = say("doctor.lease-long", arbiter=arbiter.name, lease_ms=lease_ms)
+            severity, advised_ms = Severity.ADVICE, 8_000
+            description = say("doctor.lease-long", arbiter=arbiter.name, lease_ms=lease_ms)
         else:
             continue
-        is_for_token = arbiter.lease_ms <= wanted  # a shorter lease in the file would change nothing
+        is_for_token = arbiter.lease_ms <= advised_ms  # a shorter lease in the file would change nothing
         yield Finding(
             code="lease-long",
             severity=severity,
-            what=what,
+            what=description,
             where=settings.source,
             remedy=say("doctor.shorten-token" if is_for_token else "doctor.shorten-lease", arbiter=arbiter.name),
-            lines=() if is_for_token else (f"lease_ms = {wanted}",),
+            lines=() if is_for_token else (f"lease_ms = {advised_ms}",),
         )
 
 
-def _disks(facts: Facts, stance: Stance) -> Iterator[Finding]:
+def _check_disk_times(facts: Facts, stance: Stance) -> Iterator[Finding]:
     """Yield the timing problems of a quorum disk, its watchdog, and fencing through it (`letter_ms` is the wait for the
     poison pill).
     """
@@ -84,13 +84,13 @@ def _disks(facts: Facts, stance: Stance) -> Iterator[Finding]:
             times = msgspec.structs.replace(
                 times, fence_ms=_fencing_ms(facts.options, device), letter_ms=_number(device, "letter_wait")
             )
-        for each in disk_timing.problems(times):
+        for problem in disk_timing.problems(times):
             yield Finding(
                 code="disk-times",
                 severity=Severity.WARNING,
-                what=as_told(each.what),
+                what=as_sentence(problem.what),
                 where=say("doctor.arbiter", file=facts.settings.source, arbiter=arbiter.name),
-                remedy=as_told(each.remedy),
+                remedy=as_sentence(problem.remedy),
             )
 
 
@@ -100,7 +100,7 @@ def _fencing_ms(options: ClusterOptions, device: Device) -> int:
 
 def _number(device: Device, name: str) -> int:
     text = device.parameters.get(name, "")
-    return whole(text) if text.isdecimal() else 0
+    return parse_digits(text) if text.isdecimal() else 0
 
 
 # Findings about timeouts that do not fit what the agents of this cluster really need. A timeout is too short if the
@@ -112,7 +112,7 @@ def _number(device: Device, name: str) -> int:
 
 SHORT, LONG = "timeout-short", "timeout-long"
 CODES = (SHORT, LONG)
-ONCE = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
+NON_RECURRING = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 MARGIN = 2  # a timeout must be at least this multiple of the longest run
 ADVISED = 3  # the advised timeout, as a multiple of the longest run
 ABSURD = 100
@@ -120,11 +120,11 @@ RUNS_MIN = 5  # runs needed before a timeout is called too long; one run shows l
 _LONG_MS = {"monitor": 10 * 60_000, "stop": 30 * 60_000, "demote": 30 * 60_000}
 _LONG_MS_OTHERS = 2 * 3600_000
 _STEPS_S = (10, 20, 30, 40, 60, 90, 120, 180, 240, 300, 450, 600, 900, 1200, 1800, 2700, 3600)
-ROOM_S = 60  # the lowest value to which a timeout is advised to be shortened
+SHORTENED_S_MIN = 60  # the lowest value to which a timeout is advised to be shortened
 NAMED_MAX = 6
 
 
-class Misfit(msgspec.Struct, frozen=True, kw_only=True):
+class TimeoutMismatch(msgspec.Struct, frozen=True, kw_only=True):
     """A timeout that does not fit what its operation really needs."""
 
     resource: str
@@ -132,55 +132,58 @@ class Misfit(msgspec.Struct, frozen=True, kw_only=True):
     operation: str
     interval: str  # as written; "" for a non-recurring action
     may_ms: int  # the configured timeout
-    took: Took  # the measured durations
+    took: ActionStats  # the measured durations
     is_short: bool
     advised_s: int  # a timeout that would fit
 
     @property
-    def place(self) -> str:
+    def operation_path(self) -> str:
         """The operation's name in the form that the shell's `set` command takes."""
         return ".".join(filter(None, (self.holder, self.operation, self.interval)))
 
     @property
     def line(self) -> str:
-        return f"crm configure set {self.place}.timeout {self.advised_s}s"
+        return f"crm configure set {self.operation_path}.timeout {self.advised_s}s"
 
 
-def misfits(cib: Cib, found: Durations) -> list[Misfit]:
+def timeout_mismatches(cib: Cib, durations: Durations) -> list[TimeoutMismatch]:
     """Return the timeouts that do not fit, in the order of the configuration.
 
     Resources of one template share its timeouts, and the one that needs the longest decides.
     """
-    measured = list(_measured(cib, found))
-    sharing: dict[str, list[Misfit]] = {}
-    for each in measured:
-        sharing.setdefault(each.place, []).append(each)
+    measured = list(_measured_actions(cib, durations))
+    sharing: dict[str, list[TimeoutMismatch]] = {}
+    for mismatch in measured:
+        sharing.setdefault(mismatch.operation_path, []).append(mismatch)
     return [
-        msgspec.structs.replace(each, advised_s=max(other.advised_s for other in sharing[each.place]))
-        for each in measured
-        if each.is_short
-        or (each.advised_s and not any(other.is_short or not other.advised_s for other in sharing[each.place]))
+        msgspec.structs.replace(mismatch, advised_s=max(other.advised_s for other in sharing[mismatch.operation_path]))
+        for mismatch in measured
+        if mismatch.is_short
+        or (
+            mismatch.advised_s
+            and not any(other.is_short or not other.advised_s for other in sharing[mismatch.operation_path])
+        )
     ]
 
 
-def _measured(cib: Cib, found: Durations) -> Iterator[Misfit]:
+def _measured_actions(cib: Cib, durations: Durations) -> Iterator[TimeoutMismatch]:
     """Yield an entry for every action that was measured. `advised_s` is 0 if the timeout fits."""
-    for primitive in all_primitives(cib) if found else ():
+    for primitive in all_primitives(cib) if durations else ():
         if kind_of(cib, primitive)[0] == "stonith":
             continue  # fence devices have their own options
-        for holder, operation, interval, may_ms in _actions(cib, primitive):
+        for holder, operation, interval, timeout_ms in _actions(cib, primitive):
             resource = primitive.get("id", "")
-            took = found.get(key(resource, operation, (parse_interval_ms(interval, 0) or 0) if interval else 0))
+            took = durations.get(key(resource, operation, (parse_interval_ms(interval, 0) or 0) if interval else 0))
             if took is not None:
-                advised_s = _advised(operation, may_ms, took)
-                yield Misfit(
+                advised_s = _advised_timeout_s(operation, timeout_ms, took)
+                yield TimeoutMismatch(
                     resource=resource,
                     holder=holder,
                     operation=operation,
                     interval=interval,
-                    may_ms=may_ms,
+                    may_ms=timeout_ms,
                     took=took,
-                    is_short=advised_s * 1000 > may_ms,
+                    is_short=advised_s * 1000 > timeout_ms,
                     advised_s=advised_s,
                 )
 
@@ -188,53 +191,61 @@ def _measured(cib: Cib, found: Durations) -> Iterator[Misfit]:
 def timeouts(facts: Facts) -> Iterator[Finding]:
     if facts.cib is None:
         return
-    found = list(misfits(facts.cib, facts.took))
-    if short := [each for each in found if each.is_short]:
+    mismatches = list(timeout_mismatches(facts.cib, facts.took))
+    if short := [mismatch for mismatch in mismatches if mismatch.is_short]:
         yield _finding(short, SHORT, Severity.WARNING)
-    if long := [each for each in found if not each.is_short]:
+    if long := [mismatch for mismatch in mismatches if not mismatch.is_short]:
         yield _finding(long, LONG, Severity.ADVICE)
 
 
-def _finding(found: list[Misfit], code: str, severity: Severity) -> Finding:
+def _finding(mismatches: list[TimeoutMismatch], code: str, severity: Severity) -> Finding:
     return Finding(
         code=code,
         severity=severity,
-        what=_said(found),
+        what=_mismatch_message(mismatches),
         where=CONFIGURATION,
         remedy=say("doctor.fit-timeout"),
-        lines=tuple(dict.fromkeys(each.line for each in found))[:NAMED_MAX],
+        lines=tuple(dict.fromkeys(mismatch.line for mismatch in mismatches))[:NAMED_MAX],
     )
 
 
-def _said(found: list[Misfit]) -> Sentence:
+def _mismatch_message(mismatches: list[TimeoutMismatch]) -> Sentence:
     """Return a message that names all the mismatches and gives the times of the worst."""
-    names = tuple(f"{each.operation} of {each.resource}" for each in found)
-    worst = max(found, key=lambda each: each.took.longest_ms / each.may_ms if each.is_short else each.may_ms)
-    operation, resource, may_ms, took_ms = worst.operation, worst.resource, worst.may_ms, worst.took.longest_ms
+    names = tuple(f"{mismatch.operation} of {mismatch.resource}" for mismatch in mismatches)
+    worst = max(
+        mismatches,
+        key=lambda mismatch: mismatch.took.longest_ms / mismatch.may_ms if mismatch.is_short else mismatch.may_ms,
+    )
+    operation, resource, timeout_ms, took_ms = worst.operation, worst.resource, worst.may_ms, worst.took.longest_ms
     if not worst.is_short:
         return say(
-            "doctor.timeout-long", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms
+            "doctor.timeout-long",
+            names=names,
+            operation=operation,
+            resource=resource,
+            may_ms=timeout_ms,
+            took_ms=took_ms,
         )
     if not took_ms:
-        return say("doctor.timeout-never", names=names, operation=operation, resource=resource, may_ms=may_ms)
+        return say("doctor.timeout-never", names=names, operation=operation, resource=resource, may_ms=timeout_ms)
     return say(
-        "doctor.timeout-short", names=names, operation=operation, resource=resource, may_ms=may_ms, took_ms=took_ms
+        "doctor.timeout-short", names=names, operation=operation, resource=resource, may_ms=timeout_ms, took_ms=took_ms
     )
 
 
-def _advised(operation: str, may_ms: int, took: Took) -> int:
+def _advised_timeout_s(operation: str, timeout_ms: int, took: ActionStats) -> int:
     """Return the advised timeout in seconds, or 0 if the configured one fits."""
-    if took.longest_ms * MARGIN > may_ms:
-        return _step(took.longest_ms * ADVISED)
-    if not took.runs and took.cut_off and took.cut_off_ms >= may_ms:
-        return _step(may_ms * ADVISED)
+    if took.longest_ms * MARGIN > timeout_ms:
+        return _round_up_s(took.longest_ms * ADVISED)
+    if not took.runs and took.cut_off and took.cut_off_ms >= timeout_ms:
+        return _round_up_s(timeout_ms * ADVISED)
     floor = _LONG_MS.get(operation, _LONG_MS_OTHERS)
-    if took.runs >= RUNS_MIN and not took.cut_off and may_ms > floor and may_ms > took.longest_ms * ABSURD:
-        return max(ROOM_S, _step(min(floor, took.longest_ms * ABSURD)))
+    if took.runs >= RUNS_MIN and not took.cut_off and timeout_ms > floor and timeout_ms > took.longest_ms * ABSURD:
+        return max(SHORTENED_S_MIN, _round_up_s(min(floor, took.longest_ms * ABSURD)))
     return 0
 
 
-def _step(ms: int) -> int:
+def _round_up_s(ms: int) -> int:
     """Return the time in seconds, rounded up to a customary timeout value."""
     return next((seconds for seconds in _STEPS_S if seconds * 1000 >= ms), -(-ms // 3600_000) * 3600)
 
@@ -243,26 +254,26 @@ def _actions(cib: Cib, primitive: Element) -> Iterator[tuple[str, str, str, int]
     """Yield (id of the defining element, operation, interval as written, timeout in ms) for each action of the
     primitive.
     """
-    usual = default_timeout_ms(cib)
-    given = [each for each in operations_of(cib, primitive) if each.get("name")]
-    for name in ONCE:
-        own = next((each for each in given if each.get("name") == name), None)
-        yield _holder(own, primitive), name, "", timeout_of(own, usual)
+    default_ms = default_timeout_ms(cib)
+    operations = [operation for operation in operations_of(cib, primitive) if operation.get("name")]
+    for name in NON_RECURRING:
+        own = next((operation for operation in operations if operation.get("name") == name), None)
+        yield _holder(own, primitive), name, "", timeout_of(own, default_ms)
     seen: set[int] = set()  # the primitive's own operation comes first and overrides its template's
-    for each in given:
-        interval = each.get("interval") or ""
-        every_ms = (parse_interval_ms(interval, 0) or 0) if each.get("name") == "monitor" else 0
+    for operation in operations:
+        interval = operation.get("interval") or ""
+        every_ms = (parse_interval_ms(interval, 0) or 0) if operation.get("name") == "monitor" else 0
         if every_ms > 0 and every_ms not in seen:
             seen.add(every_ms)
-            yield _holder(each, primitive), "monitor", interval, timeout_of(each, usual)
+            yield _holder(operation, primitive), "monitor", interval, timeout_of(operation, default_ms)
 
 
 def _holder(operation: Element | None, primitive: Element) -> str:
     """Return the id of the primitive or template that defines the operation. An undefined operation would be added to
     the primitive.
     """
-    place = primitive if operation is None else next(operation.iterancestors("primitive", "template"), primitive)
-    return place.get("id", "")
+    element = primitive if operation is None else next(operation.iterancestors("primitive", "template"), primitive)
+    return element.get("id", "")
 
 
 def default_timeout_ms(cib: Cib) -> int:
@@ -272,8 +283,8 @@ def default_timeout_ms(cib: Cib) -> int:
     return parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
 
 
-def timeout_of(operation: Element | None, usual: int) -> int:
+def timeout_of(operation: Element | None, default_ms: int) -> int:
     if operation is None:
-        return usual
+        return default_ms
     own = operation.get("timeout") or pair_value(ordered_sets(operation, "meta_attributes"), "timeout")
-    return parse_interval_ms(own, usual) or usual
+    return parse_interval_ms(own, default_ms) or default_ms

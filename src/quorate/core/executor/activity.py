@@ -32,10 +32,10 @@ from .queue import Name
 # (`model/cib/start_rights`).
 
 STARTING = frozenset({"start", "migrate_from"})
-GRANTING = STARTING | {"promote"}
+ACTIVATING = STARTING | {"promote"}
 
 
-class Holdings:
+class HeldResources:
     """The resources that this node has held without interruption since it last had the `take_over` permission."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class Holdings:
         self._held: dict[tuple[str, str], None] = {}
         self._promoted: dict[tuple[str, str], None] = {}
 
-    def situation_changed(self, situation: Situation, active: dict[tuple[str, str], bool]) -> None:
+    def on_situation_changed(self, situation: Situation, active: dict[tuple[str, str], bool]) -> None:
         """Store the new situation and, while this node has `take_over`, record which resources it holds.
 
         `active` maps each resource that is active here to whether it is promoted.
@@ -53,12 +53,12 @@ class Holdings:
             self._held = dict.fromkeys(active)
             self._promoted = {name: None for name, promoted in active.items() if promoted}
 
-    def became_active(self, name: tuple[str, str], promoted: bool) -> None:
+    def record_active(self, name: tuple[str, str], promoted: bool) -> None:
         self._held[name] = None
         if promoted:
             self._promoted[name] = None
 
-    def ended(self, name: tuple[str, str], *, demoted_only: bool = False, moved: bool = False) -> None:
+    def release(self, name: tuple[str, str], *, demoted_only: bool = False, moved: bool = False) -> None:
         """Record that a resource was stopped, demoted (`demoted_only`) or migrated away (`moved`).
 
         Without `take_over`, a stopped or demoted resource still counts as held, so that it can be restarted in place.
@@ -68,10 +68,10 @@ class Holdings:
             if not demoted_only:
                 self._held.pop(name, None)
 
-    def refusal(self, request: ActionRequest, name: tuple[str, str]) -> str:
+    def refusal_reason(self, request: ActionRequest, name: tuple[str, str]) -> str:
         """Return the reason why the action may not begin now, or "" if it may."""
         operation, requires = request.operation, request.meta.get(start_rights.START_REQUIRES)
-        if operation not in GRANTING or self._may_take_over():
+        if operation not in ACTIVATING or self._may_take_over():
             return ""
         if self.situation is None:
             return "this node is in no cluster yet"
@@ -86,8 +86,8 @@ class Holdings:
             return ""
         if rights.keep and name in (self._promoted if operation == "promote" else self._held):
             return ""
-        why = dict(rights.why)
-        return "no right to take over: " + (why.get("take-over") or why.get("all") or "unknown")
+        reasons = dict(rights.why)
+        return "no right to take over: " + (reasons.get("take-over") or reasons.get("all") or "unknown")
 
     def _may_take_over(self) -> bool:
         return self.situation is not None and self.situation.rights.take_over
@@ -97,13 +97,16 @@ class Holdings:
 # the configuration, or removed from it, since then.
 
 
-ENDING = frozenset({"stop", "demote", "migrate_to"})
-MAKING = GRANTING | {"reload", "reload-agent"}  # after these, the resource runs with the request's parameters
-TELLING = MAKING | {"monitor"}  # requested with the configured parameters
-_ALWAYS_THERE = frozenset({"crm_feature_set"})
+DEACTIVATING = frozenset({"stop", "demote", "migrate_to"})
+APPLYING_PARAMETERS = ACTIVATING | {
+    "reload",
+    "reload-agent",
+}  # after these, the resource runs with the request's parameters
+CARRYING_PARAMETERS = APPLYING_PARAMETERS | {"monitor"}  # requested with the configured parameters
+_IMPLICIT_PARAMETERS = frozenset({"crm_feature_set"})
 # Meta attributes that describe the resource and are passed for every operation. Without them, some agents do nothing
 # and still return 0.
-_OF_RESOURCE = frozenset(
+_RESOURCE_META_NAMES = frozenset(
     {
         "on_node",
         "on_node_uuid",
@@ -123,7 +126,9 @@ _OF_RESOURCE = frozenset(
 )
 
 
-def as_it_runs(request: ActionRequest, began: ActionRequest | None, seen: ActionRequest | None) -> ActionRequest:
+def with_running_parameters(
+    request: ActionRequest, active_request: ActionRequest | None, last_request: ActionRequest | None
+) -> ActionRequest:
     """Return `request`, changed to use the agent and the parameters that the resource is actually running with.
 
     `active_request` is the request by which the resource is known to be active here. `last_request` is the most recent
@@ -135,29 +140,42 @@ def as_it_runs(request: ActionRequest, began: ActionRequest | None, seen: Action
     A resource that is no longer configured is stopped and probed with the parameters of its last request. Without
     parameters, an agent can neither stop it nor report that there is nothing to stop.
     """
-    is_bare = not request.parameters.keys() - _ALWAYS_THERE
+    has_no_parameters = not request.parameters.keys() - _IMPLICIT_PARAMETERS
     if request.operation == "monitor" and not request.interval_ms:
-        known = [each for each in (began, seen) if each is not None and _agent(each) == _agent(request)]
-        last = next((each for each in known if is_bare or each is began and each.operation in MAKING), None)
+        candidates = [
+            earlier
+            for earlier in (active_request, last_request)
+            if earlier is not None and _agent_id(earlier) == _agent_id(request)
+        ]
+        source = next(
+            (
+                candidate
+                for candidate in candidates
+                if has_no_parameters or candidate is active_request and candidate.operation in APPLYING_PARAMETERS
+            ),
+            None,
+        )
     elif request.operation not in ("stop", "demote"):
         return request
-    elif began is not None and (began.operation in MAKING or _agent(began) != _agent(request)):
-        last = began
+    elif active_request is not None and (
+        active_request.operation in APPLYING_PARAMETERS or _agent_id(active_request) != _agent_id(request)
+    ):
+        source = active_request
     else:
-        last = (seen or began) if is_bare else None
-    if last is None:
+        source = (last_request or active_request) if has_no_parameters else None
+    if source is None:
         return request
     return msgspec.structs.replace(
         request,
-        agent_class=last.agent_class,
-        provider=last.provider,
-        agent=last.agent,
-        parameters=last.parameters,
-        meta=_of_resource(last.meta) | request.meta,
+        agent_class=source.agent_class,
+        provider=source.provider,
+        agent=source.agent,
+        parameters=source.parameters,
+        meta=_resource_meta(source.meta) | request.meta,
     )
 
 
-def _agent(request: ActionRequest) -> tuple[str, str | None, str]:
+def _agent_id(request: ActionRequest) -> tuple[str, str | None, str]:
     return request.agent_class, request.provider, request.agent
 
 
@@ -179,7 +197,7 @@ def stop_request(last: ActionRequest, number: int, timeout_ms: int) -> ActionReq
         timeout_ms=timeout_ms,
         target_rc=0,
         parameters=last.parameters,
-        meta=_of_resource(last.meta) | {"timeout": str(timeout_ms)},
+        meta=_resource_meta(last.meta) | {"timeout": str(timeout_ms)},
     )
 
 
@@ -190,8 +208,8 @@ def probe_request(monitor: ActionRequest, number: int) -> ActionRequest:
     return msgspec.structs.replace(request, key=key, operation="monitor", target_rc=results.OCF_NOT_RUNNING)
 
 
-def _of_resource(meta: Mapping[str, str]) -> dict[str, str]:
-    return {name: value for name, value in meta.items() if name in _OF_RESOURCE}
+def _resource_meta(meta: Mapping[str, str]) -> dict[str, str]:
+    return {name: value for name, value in meta.items() if name in _RESOURCE_META_NAMES}
 
 
 SEEN_MAX = 8192
@@ -209,7 +227,7 @@ class Activity:
         self.active: dict[Name, ActionRequest] = {}
         self.changes = 0
         self._promoted: dict[Name, None] = {}
-        self._doubtful: dict[
+        self._uncertain: dict[
             Name, ActionRequest
         ] = {}  # may be active here: the previous manager ran them, or no result was conclusive
         # the activating requests of resources whose history was cleared
@@ -217,129 +235,133 @@ class Activity:
         self._last_seen: OrderedDict[Name, ActionRequest] = (
             OrderedDict()
         )  # the request with which each resource was last monitored, started or reloaded here
-        self._holdings = Holdings()
+        self._held_resources = HeldResources()
 
-    def possible(self, starting: Mapping[Name, ActionRequest]) -> dict[Name, ActionRequest]:
+    def possibly_active(self, starting: Mapping[Name, ActionRequest]) -> dict[Name, ActionRequest]:
         """Return all resources that are not known to be stopped: the uncertain, the active and the `starting` ones."""
-        return {**self._doubtful, **self.active, **starting}
+        return {**self._uncertain, **self.active, **starting}
 
-    def recall(self, activities: Sequence[ActionRequest]) -> None:
+    def restore(self, activities: Sequence[ActionRequest]) -> None:
         """Record the resources that the previous manager process in this boot was running.
 
         They outlive that process, so they are stopped along with the others unless a probe or another action has
         established their state.
         """
-        self._doubtful = {(request.node, request.resource): request for request in activities}
+        self._uncertain = {(request.node, request.resource): request for request in activities}
 
     def resume(self, active: Mapping[str, bool], node: str) -> list[ActionRequest]:
         """Mark resources as active again if the history of this node (`node`) shows that they are still running.
 
         `active` maps the names of these resources to whether each is promoted. Return the requests that activated them.
         """
-        found = [(name, request) for name, request in self._doubtful.items() if name[0] == node and name[1] in active]
-        for name, request in found:
-            self._came_to_life(name, request, promoted=active[name[1]])
-        return [request for _, request in found]
+        resumed = [
+            (name, request) for name, request in self._uncertain.items() if name[0] == node and name[1] in active
+        ]
+        for name, request in resumed:
+            self._mark_active(name, request, promoted=active[name[1]])
+        return [request for _, request in resumed]
 
-    def situation_changed(self, situation: ev.Situation) -> None:
-        self._holdings.situation_changed(situation, {name: name in self._promoted for name in self.active})
+    def on_situation_changed(self, situation: ev.Situation) -> None:
+        self._held_resources.on_situation_changed(situation, {name: name in self._promoted for name in self.active})
 
-    def refusal(self, request: ActionRequest, name: Name) -> str:
+    def refusal_reason(self, request: ActionRequest, name: Name) -> str:
         """Return the reason why this node may not run the action, or "" if it may."""
-        return self._holdings.refusal(request, name)
+        return self._held_resources.refusal_reason(request, name)
 
-    def begins(self, request: ActionRequest, name: Name) -> ActionRequest:
+    def begin_action(self, request: ActionRequest, name: Name) -> ActionRequest:
         """Record that an action begins, and return the request to execute (see `with_running_parameters`)."""
         if request.operation == "monitor" and not request.interval_ms:
-            self._recall_cleared(request, name)
-        request = as_it_runs(request, self.active.get(name) or self._doubtful.get(name), self._last_seen.get(name))
-        if request.operation in TELLING:
+            self._restore_cleared_request(request, name)
+        request = with_running_parameters(
+            request, self.active.get(name) or self._uncertain.get(name), self._last_seen.get(name)
+        )
+        if request.operation in CARRYING_PARAMETERS:
             self._last_seen[name] = request
             self._last_seen.move_to_end(name)
             if len(self._last_seen) > SEEN_MAX:
                 self._last_seen.popitem(last=False)
-        if request.operation in GRANTING:
+        if request.operation in ACTIVATING:
             self.changes += 1
         return request
 
-    def history_cleared(self, cleared: HistoryCleared) -> None:
+    def on_history_cleared(self, cleared: HistoryCleared) -> None:
         """Forget the start parameters of resources whose history was cleared.
 
         An administrator may have changed such a resource by hand, so the next probe determines which parameters it runs
         with.
         """
-        for known in (self.active, self._doubtful):
-            for (node, resource), request in known.items():
+        for requests in (self.active, self._uncertain):
+            for (node, resource), request in requests.items():
                 if cleared.node in (None, node) and cleared.concerns(resource):
-                    if request.operation in MAKING:
+                    if request.operation in APPLYING_PARAMETERS:
                         self._cleared[node, resource] = request
-                    known[node, resource] = msgspec.structs.replace(request, operation="monitor")
+                    requests[node, resource] = msgspec.structs.replace(request, operation="monitor")
 
-    def _recall_cleared(self, probe: ActionRequest, name: Name) -> None:
+    def _restore_cleared_request(self, probe: ActionRequest, name: Name) -> None:
         """Undo `on_history_cleared` for a resource if the configuration has changed since its history was cleared.
 
         In that case the resource still runs with its start parameters, whereas the probe carries the new ones.
         """
-        began = self._cleared.pop(name, None)
-        if began is not None and probe.meta.get(AS_STARTED) == "true":
-            for known in (self.active, self._doubtful):
-                if name in known:
-                    known[name] = began
+        active_request = self._cleared.pop(name, None)
+        if active_request is not None and probe.meta.get(AS_STARTED) == "true":
+            for requests in (self.active, self._uncertain):
+                if name in requests:
+                    requests[name] = active_request
 
-    def note(self, name: Name, request: ActionRequest, ended: results.Outcome) -> None:
+    def record_outcome(self, name: Name, request: ActionRequest, outcome: results.Outcome) -> None:
         """Update the recorded state of a resource from the outcome of an action."""
-        rc, status, _ = ended
-        operation, good = request.operation, status == 0 and rc == 0
+        rc, status, _ = outcome
+        operation, succeeded = request.operation, status == 0 and rc == 0
         if rc == RC_REFUSED:
             return  # the action was not executed
         self.changes += 1
         if operation == "monitor":
             if status == 0 and rc in results.ACTIVE_CODES:
-                self._came_to_life(name, request, promoted=rc in (8, 191))
+                self._mark_active(name, request, promoted=rc in (8, 191))
             elif status == 0 and rc == results.OCF_NOT_RUNNING:
-                self._is_gone(name)
+                self._mark_stopped(name)
             elif rc == results.OCF_ERROR:  # this includes a monitor that timed out
-                self._doubt(name, request)
+                self._mark_uncertain(name, request)
         elif operation in ("stop", "migrate_to"):
-            if good:
-                self._is_gone(name)
-                self._holdings.ended(name, moved=operation == "migrate_to")
+            if succeeded:
+                self._mark_stopped(name)
+                self._held_resources.release(name, moved=operation == "migrate_to")
             else:
-                self._doubt(name, request)
+                self._mark_uncertain(name, request)
         elif operation == "demote":
-            if good:
+            if succeeded:
                 self._promoted.pop(name, None)
-                self._holdings.ended(name, demoted_only=True)
+                self._held_resources.release(name, demoted_only=True)
         elif operation in ("reload", "reload-agent"):
-            if good and name in self.active:
+            if succeeded and name in self.active:
                 self.active[name] = request  # it runs with these parameters now
-        elif operation in GRANTING:
-            if good:
-                self._came_to_life(name, request, promoted=operation == "promote")
+        elif operation in ACTIVATING:
+            if succeeded:
+                self._mark_active(name, request, promoted=operation == "promote")
             else:  # a failed action may have left the resource partly active
                 self.active.setdefault(name, request)
 
-    def _is_gone(self, name: Name) -> None:
-        for known in (self._doubtful, self.active, self._promoted, self._cleared):
-            known.pop(name, None)
+    def _mark_stopped(self, name: Name) -> None:
+        for records in (self._uncertain, self.active, self._promoted, self._cleared):
+            records.pop(name, None)
 
-    def _doubt(self, name: Name, request: ActionRequest) -> None:
+    def _mark_uncertain(self, name: Name, request: ActionRequest) -> None:
         """Record that the resource may be running here. That is a reason to stop it, but this node does not count as
         holding it.
         """
         if name not in self.active:
-            self._doubtful.setdefault(name, request)
+            self._uncertain.setdefault(name, request)
 
-    def _came_to_life(self, name: Name, request: ActionRequest, *, promoted: bool) -> None:
-        former = self.active.get(name) or self._doubtful.get(name)
-        self._doubtful.pop(name, None)
-        keeps = (
-            former is not None and former.operation in MAKING
+    def _mark_active(self, name: Name, request: ActionRequest, *, promoted: bool) -> None:
+        former = self.active.get(name) or self._uncertain.get(name)
+        self._uncertain.pop(name, None)
+        has_start_parameters = (
+            former is not None and former.operation in APPLYING_PARAMETERS
         )  # unlike a probe, such a request has the parameters that the resource runs with
-        if former is None or not keeps or request.operation == "start":
+        if former is None or not has_start_parameters or request.operation == "start":
             self.active[name] = request
         else:
             self.active[name] = former
         if promoted:
             self._promoted[name] = None
-        self._holdings.became_active(name, promoted)
+        self._held_resources.record_active(name, promoted)

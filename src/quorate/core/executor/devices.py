@@ -14,7 +14,7 @@ from quorate.model.time import parse_interval_ms
 
 from .queue import Name
 
-_CONTROL = ("pcmk_", "CRM_meta_")
+_CONTROL_PREFIXES = ("pcmk_", "CRM_meta_")
 _NOT_PASSED = frozenset({"crm_feature_set", "action", "provides", "priority"})
 
 
@@ -44,14 +44,16 @@ def monitor_effect(request: ActionRequest, run: str) -> fx.RunFenceAgent:
     """
     parameters = request.parameters
     action = parameters.get("pcmk_monitor_action") or "monitor"
-    passed = {
-        name: value for name, value in parameters.items() if not name.startswith(_CONTROL) and name not in _NOT_PASSED
+    agent_parameters = {
+        name: value
+        for name, value in parameters.items()
+        if not name.startswith(_CONTROL_PREFIXES) and name not in _NOT_PASSED
     }
     return fx.RunFenceAgent(
         key=run,
         agent=request.agent,
         action=action,
         timeout_ms=monitor_timeout_ms(request),
-        parameters={"action": action, **passed},
+        parameters={"action": action, **agent_parameters},
         device=request.resource,
     )

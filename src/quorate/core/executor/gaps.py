@@ -31,7 +31,7 @@ from quorate.model.sentences import Sentence, say
 
 from . import results
 from .activity import STARTING
-from .queue import Recurring
+from .queue import RecurringMonitor
 
 GAP_NS = 20 * SECOND  # the longest gap of an address or a mount that is treated as intentional
 # the same for a process that may have been stopped; its gap includes its start-up time
@@ -91,7 +91,7 @@ class Gaps:
         held = [resource for resource, gap in self._gaps.items() if gap.is_held]
         return [(resource, say("services.held", resource=resource, node=self._node)) for resource in held]
 
-    def open(self, event: ev.ServiceNews, monitor: Recurring, now: int) -> None:
+    def open(self, event: ev.ServiceNews, monitor: RecurringMonitor, now: int) -> None:
         """Record an event. Further events do not prolong a gap, and the first known cause is kept."""
         resource = monitor.request.resource
         gap = self._gaps.get(resource)
@@ -104,7 +104,7 @@ class Gaps:
         if gap.cause == "unknown":
             gap.cause = "crash" if event.has_crashed else "stop" if event.was_stopped else "unknown"
 
-    def may_ask(self, monitor: ActionRequest, recovery: Recovery) -> bool:
+    def can_monitor_early(self, monitor: ActionRequest, recovery: Recovery) -> bool:
         """Return whether the monitor may run early.
 
         Agents of promoted services delete their promotion score when they find the service down, so for them the
@@ -112,7 +112,7 @@ class Gaps:
         """
         return recovery != "lasting" or self._gaps[monitor.resource].cause == "crash"
 
-    def holds(
+    def update_hold(
         self, monitor: ActionRequest, outcome: results.Outcome, recovery: Recovery, is_recovering: bool, now: int
     ) -> bool:
         """Decide whether the failed result of an early monitor is held back from the log for now, and return the
@@ -154,10 +154,10 @@ class Gaps:
         gap = self._gaps.get(resource)
         if gap is None or not (gap.is_overdue and self._can_clear):
             return False
-        self.note_probe(resource, True, now)
+        self.record_probe_result(resource, True, now)
         return True
 
-    def note_answer(self, monitor: ActionRequest, has_failed: bool, begun_at: int, now: int) -> None:
+    def record_monitor_result(self, monitor: ActionRequest, has_failed: bool, begun_at: int, now: int) -> None:
         """Record a result of a recurring monitor that was not held back.
 
         A success closes the gap, unless the agent may have checked the service before the event.
@@ -177,7 +177,7 @@ class Gaps:
         elif gap.monitor is None or gap.monitor.key == monitor.key or now >= gap.due:
             self._close(monitor.resource)
 
-    def note_request(self, request: ActionRequest, now: int) -> None:
+    def record_request(self, request: ActionRequest, now: int) -> None:
         """Record that the cluster has requested a non-recurring action.
 
         A service that is stopped right after another service's event may depend on that service, so it is given the
@@ -216,7 +216,7 @@ class Gaps:
         gap.is_overdue = False
         return msgspec.structs.replace(gap.monitor, timeout_ms=min(gap.monitor.timeout_ms, LAST_PROBE_MS))
 
-    def retries(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
+    def should_retry(self, request: ActionRequest, outcome: results.Outcome, now: int) -> bool:
         """Return whether to run a failed action again before reporting it to the cluster.
 
         After a crash, a failed start is a reason to fail over at once. A failed stop gets the node fenced, so it is
@@ -230,7 +230,7 @@ class Gaps:
             return is_short or gap.cause != "crash"
         return request.operation == "start" and is_short and gap.cause != "crash"
 
-    def note_result(
+    def record_action_result(
         self, request: ActionRequest, outcome: results.Outcome, has_failed: bool, now: int
     ) -> results.Outcome:
         """Record the final result of a non-recurring action, and return the outcome to write to the log."""
@@ -271,12 +271,12 @@ class Gaps:
         )
         self._effects.set_timer(BAN_TIMER + resource, now + BAN_NS)
 
-    def find_probed(self, resource: str) -> ActionRequest | None:
+    def find_monitor_to_probe(self, resource: str) -> ActionRequest | None:
         """Return the monitor of a service that is still to be probed."""
         gap = self._gaps.get(resource)
         return gap.monitor if gap is not None and gap.probes is not None else None
 
-    def note_probe(self, resource: str, is_active: bool, now: int) -> None:
+    def record_probe_result(self, resource: str, is_active: bool, now: int) -> None:
         """Record the result of a probe that this node ran on its own initiative.
 
         If the service is back, the failure was only a gap, and it is cleared with the rest of the history. The cluster
@@ -297,7 +297,7 @@ class Gaps:
         else:
             gap.probes = None
 
-    def note_cleared(self, cleared: HistoryCleared) -> None:
+    def on_history_cleared(self, cleared: HistoryCleared) -> None:
         """Cancel the bans and probes that are obsolete now that failures or history were cleared, at the request of any
         node.
         """

@@ -18,43 +18,45 @@ from collections.abc import Iterable, Iterator
 from quorate.core import events as ev
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .queue import EarlyCheck, Name, Recurring, ResourceQueue
+from .queue import EarlyCheck, Name, RecurringMonitor, ResourceQueue
 
-SETTLES_NS = 3 * SECOND  # after a start, while addresses are still being announced and daemons fork
-EVERY_NS = SECOND  # between two early monitors of one service
+SETTLE_TIME_NS = 3 * SECOND  # after a start, while addresses are still being announced and daemons fork
+MIN_INTERVAL_NS = SECOND  # between two early monitors of one service
 MINUTE_NS, MINUTE_MAX = 60 * SECOND, 10  # the limit on early monitors of one service per minute
-AGAIN_NS = (SECOND, 2 * SECOND)  # after a failed result, while a supervisor may restart the service
-HELD_NS = (SECOND, *(2 * SECOND,) * 10, 10 * SECOND)  # after results that are held back; the last pause repeats
-FORGOTTEN_MAX = 4096
+SUPERVISED_PAUSES_NS = (SECOND, 2 * SECOND)  # after a failed result, while a supervisor may restart the service
+HELD_PAUSES_NS = (SECOND, *(2 * SECOND,) * 10, 10 * SECOND)  # after results that are held back; the last pause repeats
+TRACKED_MAX = 4096
 
 
-class News:
+class EarlyMonitors:
     """Schedules and rate-limits the monitor runs that events trigger."""
 
     def __init__(self) -> None:
-        self._begun: dict[Name, deque[int]] = {}  # the times of each service's recent early monitors
+        self._run_times: dict[Name, deque[int]] = {}  # the times of each service's recent early monitors
         self._started: dict[Name, int] = {}
         self.polled: dict[Name, None] = {}  # running services for whose failure this node would get no event
 
-    def started(self, name: Name, now: int) -> None:
+    def record_start(self, name: Name, now: int) -> None:
         """Record the time at which a service's start finished."""
         self._started[name] = now
-        if len(self._started) > FORGOTTEN_MAX:
+        if len(self._started) > TRACKED_MAX:
             self._started.pop(next(iter(self._started)))
 
-    def monitored(self, name: Name, event: ev.AgentExited) -> None:
+    def record_monitor_run(self, name: Name, event: ev.AgentExited) -> None:
         """Record whether the service depends on polling alone, as the agent's exit event reports."""
         self.polled.pop(name, None)
         if event.is_polled:
             self.polled[name] = None
 
-    def heard(self, event: ev.ServiceNews, instance: ResourceQueue, monitor: Recurring, now: int) -> bool:
+    def request_early_run(
+        self, event: ev.ServiceNews, queue: ResourceQueue, monitor: RecurringMonitor, now: int
+    ) -> bool:
         """Request an early run of the monitor, and return whether the caller must reschedule it.
 
         If False, a run is already pending, or the event is ignored and the next regular monitor will detect any
         failure.
         """
-        current = instance.current
+        current = queue.current
         if (
             event.about == "service" and not event.is_supervised
         ):  # the supervisor has exited too, so nothing will restart the service
@@ -62,62 +64,62 @@ class News:
                 earlier.is_supervised = False
         is_running = current is not None and current.recurring is monitor
         if (monitor.late if is_running else monitor.heard) is not None or (
-            at := self._next_turn(instance.name, now)
+            at := self._reserve_run_time(queue.name, now)
         ) is None:
             return False
-        heard = EarlyCheck(at=at, is_supervised=event.is_supervised)
+        check = EarlyCheck(at=at, is_supervised=event.is_supervised)
         if is_running:
-            monitor.late = heard  # the running monitor may have checked the service before the event
+            monitor.late = check  # the running monitor may have checked the service before the event
             return False
-        monitor.heard = heard
+        monitor.heard = check
         return not monitor.waiting
 
-    def _next_turn(self, name: Name, now: int) -> int | None:
+    def _reserve_run_time(self, name: Name, now: int) -> int | None:
         """Reserve and return the earliest time for another early monitor, or None if the limit per minute is reached."""
-        begun = self._begun.setdefault(name, deque(maxlen=MINUTE_MAX))
-        if len(self._begun) > FORGOTTEN_MAX:
-            self._begun.pop(next(iter(self._begun)))
-        if len(begun) == MINUTE_MAX and now - begun[0] < MINUTE_NS:
+        run_times = self._run_times.setdefault(name, deque(maxlen=MINUTE_MAX))
+        if len(self._run_times) > TRACKED_MAX:
+            self._run_times.pop(next(iter(self._run_times)))
+        if len(run_times) == MINUTE_MAX and now - run_times[0] < MINUTE_NS:
             return None
-        at = max(now, self._started.get(name, now - SETTLES_NS) + SETTLES_NS)
-        begun.append(max(at, begun[-1] + EVERY_NS) if begun else at)
-        return begun[-1]
+        at = max(now, self._started.get(name, now - SETTLE_TIME_NS) + SETTLE_TIME_NS)
+        run_times.append(max(at, run_times[-1] + MIN_INTERVAL_NS) if run_times else at)
+        return run_times[-1]
 
 
-def find_monitor(instance: ResourceQueue) -> Recurring | None:
+def find_monitor(queue: ResourceQueue) -> RecurringMonitor | None:
     """Return the monitor that an event brings forward.
 
     Return None while a non-recurring action is pending, because that action may be what stopped the service.
     """
-    jobs = (*instance.jobs, *([instance.current] if instance.current else []))
+    jobs = (*queue.jobs, *([queue.current] if queue.current else []))
     if any(job.recurring is None for job in jobs):
         return None
-    monitors = [each for each in instance.recurring.values() if each.request.operation == "monitor"]
+    monitors = [recurring for recurring in queue.recurring.values() if recurring.request.operation == "monitor"]
     monitors = [
-        each for each in monitors if each.last is not None or not each.request.start_delay_ms
+        recurring for recurring in monitors if recurring.last is not None or not recurring.request.start_delay_ms
     ]  # the service may need its start delay
     return min(monitors, key=lambda monitor: monitor.request.interval_ms, default=None)
 
 
-def counts(monitor: Recurring, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
+def accept_result(monitor: RecurringMonitor, has_failed: bool, system_stops: bool, is_held: bool) -> bool:
     """Update the monitor's early-run state with a result, and return whether the result counts for the log.
 
     Afterwards, `next_run_time` gives the time of the next run.
     """
-    heard = monitor.heard
-    if heard is not None and has_failed:
+    check = monitor.heard
+    if check is not None and has_failed:
         # the system is shutting down and stops services in its own order, so do not restart them
         if system_stops:
             monitor.heard = None
             return False
-        if is_held or (heard.is_supervised and heard.answers < len(AGAIN_NS)):
-            heard.answers += 1
+        if is_held or (check.is_supervised and check.answers < len(SUPERVISED_PAUSES_NS)):
+            check.answers += 1
             return False
     monitor.heard, monitor.late = None if has_failed else monitor.late, None
     return True
 
 
-def next_at(monitor: Recurring, now: int) -> int:
+def next_run_time(monitor: RecurringMonitor, now: int) -> int:
     """Return the time of a monitor's next run, after a run that finishes at `now`. An early run does not postpone the
     next regular one.
     """
@@ -125,34 +127,36 @@ def next_at(monitor: Recurring, now: int) -> int:
         monitor.due = now + monitor.request.interval_ms * MILLISECOND
     if monitor.heard is None:
         return monitor.due
-    answers = monitor.heard.answers
-    if monitor.heard.is_supervised and 0 < answers <= len(AGAIN_NS):
-        return now + AGAIN_NS[answers - 1]
-    if answers:
-        return min(now + HELD_NS[min(answers, len(HELD_NS)) - 1], monitor.due)
+    failures = monitor.heard.answers
+    if monitor.heard.is_supervised and 0 < failures <= len(SUPERVISED_PAUSES_NS):
+        return now + SUPERVISED_PAUSES_NS[failures - 1]
+    if failures:
+        return min(now + HELD_PAUSES_NS[min(failures, len(HELD_PAUSES_NS)) - 1], monitor.due)
     return min(max(now, monitor.heard.at), monitor.due)
 
 
-def concerned(event: ev.ServiceNews, instances: Iterable[ResourceQueue]) -> Iterator[ResourceQueue]:
+def affected_queues(event: ev.ServiceNews, queues: Iterable[ResourceQueue]) -> Iterator[ResourceQueue]:
     """Yield the queues of the services that an event concerns.
 
     For an address or a mount, these are the services that have it among their parameters.
     """
     if event.about == "service":
-        yield from (each for each in instances if each.name[1] == event.name)
+        yield from (queue for queue in queues if queue.name[1] == event.name)
         return
-    wanted = _as_written(event.about, event.name)
-    for instance in instances:
-        requests = [each.request for each in instance.recurring.values() if each.request.operation == "monitor"]
+    target = _normalize(event.about, event.name)
+    for queue in queues:
+        requests = [
+            recurring.request for recurring in queue.recurring.values() if recurring.request.operation == "monitor"
+        ]
         if any(
-            _as_written(event.about, value) == wanted for request in requests for value in request.parameters.values()
+            _normalize(event.about, value) == target for request in requests for value in request.parameters.values()
         ):
-            yield instance
+            yield queue
 
 
-def _as_written(about: str, value: str) -> str:
+def _normalize(kind: str, value: str) -> str:
     """Return the canonical form of an IP address or a mount point, so that different spellings compare equal."""
-    if about == "mount":
+    if kind == "mount":
         return value.rstrip("/") or "/"
     try:
         return str(ipaddress.ip_address(value.partition("/")[0]))

@@ -48,9 +48,9 @@ class Onsets:
         self._pending: dict[Name, list[PendingEvent]] = {}
         self._onsets: dict[Name, Onset] = {}
 
-    def on_event(self, name: Name, news: ev.ServiceNews, now: int) -> None:
+    def on_event(self, name: Name, service_event: ev.ServiceNews, now: int) -> None:
         pending = self._pending.setdefault(name, [])
-        pending[PENDING_MAX - 1 :] = [PendingEvent(now, news)]
+        pending[PENDING_MAX - 1 :] = [PendingEvent(now, service_event)]
 
     def on_action_ended(self, name: Name, job: AgentJob, *, has_failed: bool, timed_out: bool) -> None:
         """Record that an action has finished, even if its result is held back from the log."""
@@ -64,7 +64,7 @@ class Onsets:
             self._onsets.pop(name, None)
             if later := [event for event in self._pending.pop(name, ()) if event.at > job.begun_at]:
                 self._pending[name] = later
-        elif (onset := _choose(self._pending.pop(name, []), job, timed_out=timed_out)) is not None:
+        elif (onset := _choose_onset(self._pending.pop(name, []), job, timed_out=timed_out)) is not None:
             self._onsets.setdefault(name, onset)
 
     def take(self, request: ActionRequest, now: int) -> ServiceEvent | None:
@@ -72,11 +72,11 @@ class Onsets:
         onset = self._onsets.pop((request.node, request.resource), None) if request.interval_ms else None
         if onset is None:
             return None
-        news = onset.event.news
+        service_event = onset.event.news
         kind, name = (
             (_KINDS.get(request.agent_class, "process"), request.agent)
-            if news.about == "service"
-            else (news.about, news.name)
+            if service_event.about == "service"
+            else (service_event.about, service_event.name)
         )
         return ServiceEvent(
             kind=kind, name=name, age_ms=(now - onset.event.at) // MILLISECOND, is_confirmed=onset.is_confirmed
@@ -89,7 +89,7 @@ def _has_failed_before(job: AgentJob) -> bool:
     return last is not None and status.has_failed(status.effective_rc(last[0]), last[1], job.request.key)
 
 
-def _choose(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> Onset | None:
+def _choose_onset(pending: list[PendingEvent], job: AgentJob, *, timed_out: bool) -> Onset | None:
     """Choose the onset among the events before a failed result. A monitor that timed out confirms only an event that
     triggered it.
     """

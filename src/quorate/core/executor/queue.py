@@ -12,7 +12,7 @@ from collections import deque
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.slowness import cause, is_alive
+from quorate.core.slowness import diagnose_wait, is_merely_slow
 from quorate.model.agents.waits import WaitSample
 from quorate.model.entries import ActionRequest
 from quorate.model.ids import SECOND
@@ -30,7 +30,7 @@ class EarlyCheck(msgspec.Struct, kw_only=True):
     answers: int = 0  # failed results that did not count
 
 
-class Recurring(msgspec.Struct, kw_only=True):
+class RecurringMonitor(msgspec.Struct, kw_only=True):
     """The state of a recurring monitor."""
 
     request: ActionRequest
@@ -59,12 +59,12 @@ class AgentJob(msgspec.Struct, kw_only=True):
     run: str = ""  # the key of its RunAgent effect
     not_before: int = 0
     begun_at: int = 0
-    recurring: Recurring | None = None
+    recurring: RecurringMonitor | None = None
     local: bool = False  # requested by the executor itself, not through the log
     given_up: bool = False  # cancelled while running, or already reported, so its result is ignored
     survives: bool = False  # the agent could not be killed and may still do its work
     tries: int = 0  # how often it has failed before (see `gaps`)
-    slow: Slow | None = None  # set once its processes have been sampled to find out why it is slow
+    slow: SlowDiagnosis | None = None  # set once its processes have been sampled to find out why it is slow
 
     @property
     def is_own_probe(self) -> bool:
@@ -77,7 +77,7 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
     name: Name
     jobs: deque[AgentJob] = msgspec.field(default_factory=deque)
     current: AgentJob | None = None
-    recurring: dict[tuple[str, int], Recurring] = msgspec.field(default_factory=dict)
+    recurring: dict[tuple[str, int], RecurringMonitor] = msgspec.field(default_factory=dict)
 
     @property
     def is_idle(self) -> bool:
@@ -87,11 +87,11 @@ class ResourceQueue(msgspec.Struct, kw_only=True):
 # Slow actions: what this node stores and reports after sampling an action's processes. `core/slowness` works out what
 # they are waiting for. `AgentSlow` documents when a sample is taken.
 
-TOLD_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
-_NAMED_MAX = 5
+TOLERATED_NS = 3600 * SECOND  # how long a monitor that keeps timing out is only reported, not failed
+_LISTED_PROCESSES_MAX = 5
 
 
-class Slow(msgspec.Struct, frozen=True):
+class SlowDiagnosis(msgspec.Struct, frozen=True):
     """The diagnosis of a slow action, made from a sample of its processes."""
 
     cause: Sentence | None  # a localized message, or None if no rule matches
@@ -100,42 +100,46 @@ class Slow(msgspec.Struct, frozen=True):
     is_alive: bool  # whether the service is alive
 
     @property
-    def said(self) -> Said:
+    def message(self) -> Said:
         return self.cause or ""
 
 
-def judged(look: WaitSample, before: Slow | None, after_ns: int) -> Slow:
+def diagnose(sample: WaitSample, previous: SlowDiagnosis | None, after_ns: int) -> SlowDiagnosis:
     """Return the diagnosis for a sample. A sample that shows no cause keeps the previous cause; one that shows another
     replaces it.
     """
-    found = cause(look)
-    if found is None:
+    finding = diagnose_wait(sample)
+    if finding is None:
         return (
-            msgspec.structs.replace(before, is_alive=False)
-            if before is not None
-            else Slow(None, (), after_ns, is_alive=False)
+            msgspec.structs.replace(previous, is_alive=False)
+            if previous is not None
+            else SlowDiagnosis(None, (), after_ns, is_alive=False)
         )
-    return Slow(found.said, found.subject, after_ns, is_alive(look, found))
+    return SlowDiagnosis(finding.said, finding.subject, after_ns, is_merely_slow(sample, finding))
 
 
-def takes_long(request: ActionRequest, slow: Slow) -> Sentence:
+def format_slow_action(request: ActionRequest, slow: SlowDiagnosis) -> Sentence:
     return say(
         "slowness.takes-long",
         resource=request.resource,
         operation=request.operation,
         time=f"{slow.after_ns / SECOND:.0f}s",
         limit=f"{request.timeout_ms / 1000:g}s",
-        why=slow.said,
+        why=slow.message,
     )
 
 
-def reports(request: ActionRequest, slow: Slow, look: WaitSample) -> list[fx.Report]:
+def slow_action_reports(request: ActionRequest, slow: SlowDiagnosis, sample: WaitSample) -> list[fx.Report]:
     """Return the report of a slow action for this node's log: the cause if it is known, otherwise the states of its
     processes.
     """
     fields = {"resource": request.resource, "operation": request.operation, "time": f"{slow.after_ns / SECOND:.0f}s"}
     if slow.cause is not None:
         return [fx.Report(severity="notice", code="agent-slow", fields={**fields, "why": in_words(slow.cause)})]
-    seen = [each for each in look.processes if each.part == "operation" and "-" not in each.states][-_NAMED_MAX:]
-    doing = ", ".join(f"{each.name} (PID {each.pid}): {each.call or each.states}" for each in seen)
-    return [fx.Report(severity="info", code="agent-slow-unexplained", fields={**fields, "processes": doing or "?"})]
+    processes = [process for process in sample.processes if process.part == "operation" and "-" not in process.states][
+        -_LISTED_PROCESSES_MAX:
+    ]
+    summary = ", ".join(
+        f"{process.name} (PID {process.pid}): {process.call or process.states}" for process in processes
+    )
+    return [fx.Report(severity="info", code="agent-slow-unexplained", fields={**fields, "processes": summary or "?"})]

@@ -15,7 +15,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.events import AgentExited
-from quorate.model.agents import AgentError, in_full, parse_metadata, shortened
+from quorate.model.agents import AgentError, full_reason, parse_metadata, shorten
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
     COMPLETE,
@@ -27,8 +27,8 @@ from quorate.model.cib.status import (
     has_failed,
     request_digest,
 )
-from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, coded
-from quorate.model.fencing.devices import last_words
+from quorate.model.entries import ActionRequest, ActionResult, ServiceEvent, localized_field
+from quorate.model.fencing.devices import failure_reason
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
@@ -61,7 +61,7 @@ def read_facts(xml: bytes) -> ParameterFacts | None:
     return ParameterFacts(restart=metadata.restart_parameters, private=metadata.private_parameters)
 
 
-def spaced(names: tuple[str, ...]) -> str:
+def format_name_list(names: tuple[str, ...]) -> str:
     """Join names with surrounding spaces, as Pacemaker does so that " name " can be searched for. Return "" for no
     names.
     """
@@ -99,40 +99,44 @@ def agent_name(request: ActionRequest) -> str:
     return ":".join(part for part in parts if part)
 
 
-def outcome(event: AgentExited, request: ActionRequest) -> Outcome:
+def exit_outcome(event: AgentExited, request: ActionRequest) -> Outcome:
     """Return the rc, op-status and exit reason of a finished action."""
     # always a success, because the action that it announces must not depend on it
     if request.operation == "notify":
         return OCF_OK, COMPLETE, ""
-    told = event.said or event.reason
+    exit_reason = event.said or event.reason
     if event.is_refused:
-        return refused(told)
+        return refused_outcome(exit_reason)
     if event.missing:
-        return OCF_NOT_INSTALLED, NOT_INSTALLED, told or say("reasons.no-such-agent", agent=agent_name(request))
+        return OCF_NOT_INSTALLED, NOT_INSTALLED, exit_reason or say("reasons.no-such-agent", agent=agent_name(request))
     if event.timed_out:
         is_device = request.agent_class == "stonith"
         time = f"{(monitor_timeout_ms(request) if is_device else request.timeout_ms) / 1000:g}s"
         if event.alive:
-            late = say("reasons.fence-agent-stays" if is_device else "reasons.agent-stays", time=time)
+            timeout_reason = say("reasons.fence-agent-stays" if is_device else "reasons.agent-stays", time=time)
         elif is_device:
-            late = say("reasons.fence-agent-late-option", time=time, option="pcmk_monitor_timeout")
+            timeout_reason = say("reasons.fence-agent-late-option", time=time, option="pcmk_monitor_timeout")
         else:
-            late = say("reasons.agent-late", time=time)
-        return OCF_ERROR, TIMEOUT, say("reasons.with-why", what=late, why=told) if told else late
+            timeout_reason = say("reasons.agent-late", time=time)
+        return (
+            OCF_ERROR,
+            TIMEOUT,
+            say("reasons.with-why", what=timeout_reason, why=exit_reason) if exit_reason else timeout_reason,
+        )
     if event.killed:
-        return OCF_ERROR, ERROR, told or say("reasons.ended-early")
+        return OCF_ERROR, ERROR, exit_reason or say("reasons.ended-early")
     if request.agent_class == "stonith" and event.rc:  # fence agents do not print ocf-exit-reason
-        return event.rc, COMPLETE, told or last_words(event.errors)
-    reason: Said = told
+        return event.rc, COMPLETE, exit_reason or failure_reason(event.errors)
+    reason: Said = exit_reason
     if event.rc == OCF_UNIMPLEMENTED and not reason:
         reason = say("reasons.no-action", agent=agent_name(request), operation=request.operation)
-    if _has_another_way(request.operation, event.rc):
-        answered = say("reasons.answered", agent=agent_name(request), operation=request.operation, code=event.rc)
-        return OCF_ERROR, ERROR, reason or answered
+    if _can_fall_back_to_restart(request.operation, event.rc):
+        default_reason = say("reasons.answered", agent=agent_name(request), operation=request.operation, code=event.rc)
+        return OCF_ERROR, ERROR, reason or default_reason
     return event.rc, COMPLETE, reason
 
 
-def only_slow(request: ActionRequest, *, is_promoted: bool) -> Outcome:
+def degraded_outcome(request: ActionRequest, *, is_promoted: bool) -> Outcome:
     """Return the outcome of a monitor that timed out while the service still answers its clients.
 
     It uses Pacemaker's "degraded" codes, which mean that a resource is running but not healthy.
@@ -144,8 +148,8 @@ def only_slow(request: ActionRequest, *, is_promoted: bool) -> Outcome:
     )
 
 
-def with_last_words(
-    ended: Outcome, event: AgentExited | None, request: ActionRequest, waited_for: Said = ""
+def with_failure_details(
+    outcome: Outcome, event: AgentExited | None, request: ActionRequest, waited_for: Said = ""
 ) -> Outcome:
     """Return the outcome for the history, with details added to the reason if it is a failure.
 
@@ -155,24 +159,28 @@ def with_last_words(
     Use the plain outcome to decide whether a monitor's result has changed, because the agent's output may contain a
     different timestamp on each run.
     """
-    rc, status, reason = ended
+    rc, status, reason = outcome
     if event is None or rc == RC_REFUSED or not has_failed(rc, status, request.key):
-        return ended
+        return outcome
     if event.timed_out and waited_for:
         reason = say("slowness.behind" if event.reason else "reasons.with-why", what=reason, why=waited_for)
-    exact = event.rc if event.exit_code is None else event.exit_code
-    is_told = (
-        exact == rc and rc in _NAMED_CODES or f"code {exact}" in in_words(reason) or event.timed_out or event.killed
+    exit_code = event.rc if event.exit_code is None else event.exit_code
+    is_code_evident = (
+        exit_code == rc
+        and rc in _NAMED_CODES
+        or f"code {exit_code}" in in_words(reason)
+        or event.timed_out
+        or event.killed
     )
     errors = (
         "" if request.agent_class == "stonith" and not event.timed_out else event.errors
     )  # a fence agent's reason already comes from its standard error
     if request.agent_class in _SCRIPTS and not errors.strip():
         errors = event.output[-OUTPUT_CHARACTERS_MAX:]  # init scripts print their errors to standard output
-    return rc, status, in_full(reason, None if is_told else exact, errors)
+    return rc, status, full_reason(reason, None if is_code_evident else exit_code, errors)
 
 
-def _has_another_way(operation: str, rc: int) -> bool:
+def _can_fall_back_to_restart(operation: str, rc: int) -> bool:
     """Return whether a stop and a start can achieve what the failed reload or migration did not.
 
     The agent's code then says nothing about those actions. In particular, code 3 (unimplemented) would ban the resource
@@ -181,15 +189,15 @@ def _has_another_way(operation: str, rc: int) -> bool:
     return rc != OCF_OK and operation in _RELOADS or rc == OCF_UNIMPLEMENTED and operation in _MIGRATIONS
 
 
-def refused(reason: Said) -> Outcome:
+def refused_outcome(reason: Said) -> Outcome:
     return RC_REFUSED, ERROR, say("reasons.not-executed", why=reason)
 
 
-def unsupported(request: ActionRequest) -> Outcome:
+def unsupported_outcome(request: ActionRequest) -> Outcome:
     return 3, NOT_SUPPORTED, say("reasons.no-action", agent=agent_name(request), operation=request.operation)
 
 
-class EndedAction(msgspec.Struct, frozen=True, kw_only=True):
+class FinishedAction(msgspec.Struct, frozen=True, kw_only=True):
     """A finished job whose result is yet to be logged. `started_at` and `changed_at` are in wall-clock seconds."""
 
     request: ActionRequest
@@ -207,10 +215,10 @@ def queue_ms(job: AgentJob) -> int:
     return max(0, (job.begun_at - job.queued_at) // MILLISECOND) if job.begun_at else 0
 
 
-def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionResult:
+def action_result(action: FinishedAction, facts: ParameterFacts | None) -> ActionResult:
     """Build the log entry for a finished action. `facts` is None if the agent's metadata is not known."""
-    request = ended.request
-    rc, status, reason = ended.outcome
+    request = action.request
+    rc, status, reason = action.outcome
     text = in_words(reason)
     facts = facts if facts is not None and needs_metadata(request) else NO_FACTS
     restart = facts.restart if not request.interval_ms else None  # monitors are never reloaded
@@ -226,23 +234,23 @@ def action_result(ended: EndedAction, facts: ParameterFacts | None) -> ActionRes
         interval_ms=request.interval_ms,
         rc=rc,
         status=status,
-        call_id=ended.call_id,
-        reason=shortened(text, REASON_CHARACTERS_MAX),
-        output=ended.output[:OUTPUT_CHARACTERS_MAX],
-        started_at=ended.started_at,
-        changed_at=ended.changed_at,
-        execution_ms=ended.execution_ms,
-        queue_ms=ended.queue_ms,
+        call_id=action.call_id,
+        reason=shorten(text, REASON_CHARACTERS_MAX),
+        output=action.output[:OUTPUT_CHARACTERS_MAX],
+        started_at=action.started_at,
+        changed_at=action.changed_at,
+        execution_ms=action.execution_ms,
+        queue_ms=action.queue_ms,
         digest=request_digest(request),
         restart_digest=None if restart is None else restart_digest(request.parameters, restart),
-        restart_parameters=None if restart is None else spaced(restart),
+        restart_parameters=None if restart is None else format_name_list(restart),
         secure_digest=request_digest(request, facts.private) if facts.private else None,
-        secure_parameters=spaced(facts.private) if facts.private else None,
+        secure_parameters=format_name_list(facts.private) if facts.private else None,
         migrate_source=request.meta.get("migrate_source"),
         migrate_target=request.meta.get("migrate_target"),
         # an agent may put a whole file into its reason
-        said=coded(reason if len(text) <= REASON_CHARACTERS_MAX else text),
-        event=ended.event or msgspec.UNSET,
+        said=localized_field(reason if len(text) <= REASON_CHARACTERS_MAX else text),
+        event=action.event or msgspec.UNSET,
     )
 
 
@@ -265,45 +273,47 @@ class AwaitingMetadata:
         self._out = out
         self._facts: OrderedDict[str, ParameterFacts] = OrderedDict()
         self._loading: dict[str, int] = {}  # agents whose metadata is loading, and since when
-        self._lacking: dict[str, int] = {}  # agents whose metadata could not be loaded, and when that was tried
-        self._waiting: dict[str, list[EndedAction]] = {}  # by agent
+        self._unavailable: dict[str, int] = {}  # agents whose metadata could not be loaded, and when that was tried
+        self._waiting: dict[str, list[FinishedAction]] = {}  # by agent
 
     def keys(self) -> Iterator[str]:
         """Return the transition keys of the waiting results."""
-        return (ended.request.key for waiting in self._waiting.values() for ended in waiting)
+        return (action.request.key for waiting in self._waiting.values() for action in waiting)
 
-    def want(self, request: ActionRequest, now: int) -> None:
+    def request_metadata(self, request: ActionRequest, now: int) -> None:
         """Start loading the metadata of the request's agent, unless it is cached or was requested recently."""
         agent = agent_name(request)
         if request.agent_class not in ("ocf", "stonith") or agent in self._facts:
             return
-        last = max(self._loading.get(agent, now - METADATA_RETRY_NS), self._lacking.get(agent, now - METADATA_RETRY_NS))
+        last = max(
+            self._loading.get(agent, now - METADATA_RETRY_NS), self._unavailable.get(agent, now - METADATA_RETRY_NS)
+        )
         if now - last >= METADATA_RETRY_NS:
             self._loading[agent] = now
             self._out.append(fx.LoadMetadata(agent=agent))
 
-    def add(self, ended: EndedAction, now: int) -> None:
+    def add(self, action: FinishedAction, now: int) -> None:
         """Log the result, either at once or when the agent's metadata has arrived."""
-        agent = agent_name(ended.request)
-        since = self._loading.get(agent) if needs_metadata(ended.request) else None
+        agent = agent_name(action.request)
+        since = self._loading.get(agent) if needs_metadata(action.request) else None
         if since is None or now - since >= METADATA_WAIT_NS:
-            self._log(action_result(ended, self._facts.get(agent)))
+            self._log(action_result(action, self._facts.get(agent)))
             return
         if agent not in self._waiting:
             self._waiting[agent] = []
             self._out.set_timer(METADATA_TIMER + agent, since + METADATA_WAIT_NS)
-        self._waiting[agent].append(ended)
+        self._waiting[agent].append(action)
 
-    def loaded(self, event: ev.MetadataLoaded) -> None:
+    def on_metadata_loaded(self, event: ev.MetadataLoaded) -> None:
         facts = read_facts(event.xml) if event.xml is not None else None
         since = self._loading.pop(event.agent, None)
         if facts is not None:
             self._facts[event.agent] = facts
-            self._lacking.pop(event.agent, None)
+            self._unavailable.pop(event.agent, None)
             if len(self._facts) > FACTS_MAX:
                 self._facts.popitem(last=False)
         elif since is not None:
-            self._lacking[event.agent] = since
+            self._unavailable[event.agent] = since
             self._out.report("warning", "no-metadata", agent=event.agent, error=event.error or "it is not valid XML")
         self.release(event.agent)
 
@@ -313,5 +323,5 @@ class AwaitingMetadata:
         if waiting is None:
             return
         self._out.cancel_timer(METADATA_TIMER + agent)
-        for ended in waiting:
-            self._log(action_result(ended, self._facts.get(agent)))
+        for action in waiting:
+            self._log(action_result(action, self._facts.get(agent)))

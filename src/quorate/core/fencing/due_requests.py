@@ -39,8 +39,8 @@ class DueRequest(msgspec.Struct, frozen=True, kw_only=True):
     def need(self) -> Need:
         return need_of(self.target, self.action, self.by_operator)
 
-    def serves(self, need: Need) -> bool:
-        return serves(self.target, self.action, need)
+    def satisfies(self, need: Need) -> bool:
+        return action_satisfies(self.target, self.action, need)
 
 
 def need_of(target: str, action: str, by_operator: bool) -> Need:
@@ -54,20 +54,25 @@ def need_of(target: str, action: str, by_operator: bool) -> Need:
     return target, "off" if by_operator and action == "off" else "down"
 
 
-def serves(target: str, action: str, need: Need) -> bool:
+def action_satisfies(target: str, action: str, need: Need) -> bool:
     """Return whether a fencing with this target and action satisfies `need`."""
     return target == need[0] and need[1] in {"on": ("on",), "off": ("down", "off")}.get(action, ("down",))
 
 
-def pause_ns(failures: int) -> int:
+def backoff_ns(failures: int) -> int:
     """Return the delay before the next fencing attempt: 1 s after the first failure, doubled with each further one, up
     to a minute.
     """
     return min(BACKOFF_NS_MAX, SECOND << min(failures - 1, 10)) if failures else 0
 
 
-def confirmation(
-    request: protocol.FenceConfirmed, client: str, executor: str, wall: int, state: ReplicatedState, serves: str
+def manual_confirmation(
+    request: protocol.FenceConfirmed,
+    client: str,
+    executor: str,
+    wall_time: int,
+    state: ReplicatedState,
+    open_request_id: str,
 ) -> entries.FenceResult:
     """Return the result entry for an operator's confirmation that a node is off.
 
@@ -76,28 +81,28 @@ def confirmation(
     """
     target = request.target
     presence = state.presence(target)
-    refused: Said = ""
+    refusal: Said = ""
     if target not in state.nodes:
-        refused = say("refusals.no-node", node=target)
+        refusal = say("refusals.no-node", node=target)
     elif is_present(presence) and presence is not Presence.GRACED:
-        refused = say("refusals.alive-fence-it", node=target)
-    reason = refused or say("reasons.confirmed-by", user=client)
+        refusal = say("refusals.alive-fence-it", node=target)
+    reason = refusal or say("reasons.confirmed-by", user=client)
     return entries.FenceResult(
-        id=serves if serves and not refused else request.request,
+        id=open_request_id if open_request_id and not refusal else request.request,
         target=target,
         boot_id=state.boot_ids.get(target, ""),
         action="off",
         executor=executor,
         device=MANUAL,
-        confirmed=not refused,
+        confirmed=not refusal,
         by_hand=True,
         reason=in_words(reason),
-        at=wall,
-        said=entries.coded(reason),
+        at=wall_time,
+        said=entries.localized_field(reason),
     )
 
 
-def just_done(request: protocol.FenceAsked, wall: int, state: ReplicatedState) -> FenceState | None:
+def recent_fencing(request: protocol.FenceAsked, wall_time: int, state: ReplicatedState) -> FenceState | None:
     """Return a fencing with the same target and action that succeeded within the request's tolerance and need not be
     repeated, or None.
     """
@@ -107,6 +112,6 @@ def just_done(request: protocol.FenceAsked, wall: int, state: ReplicatedState) -
         result = fence.result
         if result is None or not result.confirmed or is_refuted(result) or result.target != request.target:
             continue
-        if fence.request.action == request.action and result.at >= wall - -(-request.tolerance_ms // 1000):
+        if fence.request.action == request.action and result.at >= wall_time - -(-request.tolerance_ms // 1000):
             return fence
     return None

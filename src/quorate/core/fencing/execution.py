@@ -22,7 +22,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence, is_present
-from quorate.core.replication.refuted import doubted_for, ends_at_once
+from quorate.core.replication.refuted import doubted_for, stops_node_immediately
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import options_at
@@ -32,7 +32,7 @@ from quorate.model.fencing.devices import (
     AgentFacts,
     Device,
     read_devices,
-    too_late,
+    timeout_message,
 )
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Said, say
@@ -42,29 +42,29 @@ from .plan import (
     REASON_CHARS_MAX,
     FenceLevel,
     FenceStep,
-    bounded,
+    host_check_actions,
+    join_reasons,
     levels_for,
-    may_end_itself,
-    questions,
+    may_self_fence,
+    no_device_reason,
     reason_of,
     steps_of,
-    together,
-    why_nobody,
+    truncate_reason,
 )
 from .turns import Turns
 from .wall import WallTime
-from .watchdog_fencing import WATCHDOG_AGENT, Ways, ways
+from .watchdog_fencing import WATCHDOG_AGENT, SelfFenceWaits, self_fence_waits
 
 CONTROLLER = "quorate-controller"  # The client name in the DC's own requests.
 STATUS_OFF = 2  # The exit code of a fence agent's `status` action if the target is off.
 JOB_TIMER = "fencing-job:"
-_STEPS = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
+_STEP_MESSAGES = {"off": "reasons.step-off", "on": "reasons.step-on", "reboot": "reasons.step-reboot"}
 METADATA_WAIT_NS = 5 * SECOND  # After this, the agent is assumed to behave like a typical one.
 LIST_VALID_NS = 60 * SECOND  # How long a device's host list is cached, as in Pacemaker.
 # A member that is off has left the view after this many token timeouts plus this time.
 LEAVES_TOKENS, LEAVES_NS = 5, 5 * SECOND
 # While a retry waits for its turn, the device is asked at this interval whether the target is off.
-LOOK_AGAIN_NS = 10 * SECOND
+STATUS_POLL_NS = 10 * SECOND
 RETRY_SHARE = 0.7  # As in Pacemaker, an action is not retried once it has used this fraction of its timeout.
 
 
@@ -108,7 +108,7 @@ class FenceJob(msgspec.Struct):
     looks: set[str] = msgspec.field(default_factory=set)
 
     @property
-    def acts(self) -> bool:
+    def is_irrevocable(self) -> bool:
         """Whether an agent is acting on the target, or has finished and its result is not submitted yet. That cannot be
         undone.
         """
@@ -132,14 +132,14 @@ class FenceExecution:
         self._facts = facts
         self._wall = wall
         # Device id -> (time of the read, hosts, the device's configuration at that time).
-        self._lists: dict[str, tuple[int, frozenset[str], Device]] = {}
+        self._host_lists: dict[str, tuple[int, frozenset[str], Device]] = {}
         # Devices that never returned a host list in their current configuration. They are asked for the target's status
         # instead.
-        self._listless: dict[str, Device] = {}
+        self._without_host_list: dict[str, Device] = {}
         self._situation: ev.Situation | None = None
         self._effects: list[fx.Effect] = []
 
-    def running(self) -> tuple[str, ...]:
+    def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
         return tuple(sorted({key for key, job in self.jobs.items() if not job.told} | set(self.results)))
 
@@ -148,7 +148,7 @@ class FenceExecution:
         turns = self.turns.get(target)
         return turns if turns is not None and turns.boot_id == boot_id else None
 
-    def begin(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def start_job(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """Start executing a committed request that names this node as its executor."""
         fence = state.fences.get(request.id)
         if request.id in self.jobs or fence is None or not fence.is_open:
@@ -162,45 +162,45 @@ class FenceExecution:
         )
         self.jobs[request.id] = job
         if request.target == self.node and request.action != "on":
-            if self._situation is not None and may_end_itself(self._situation, self.node) and not request.devices:
+            if self._situation is not None and may_self_fence(self._situation, self.node) and not request.devices:
                 self._report("critical", "self-fencing", job, cause=request.cause)
                 how = "off" if request.action == "off" else "reboot"
                 self._effects.append(
                     fx.StopNode(how=how, cause=f"no quorum, no-quorum-policy=suicide: {request.cause}")
                 )
-                return self._take()
-            self._finish(job, now, reason=say("reasons.own-fencing"))
-            return self._take()
+                return self._drain_effects()
+            self._fail_job(job, now, reason=say("reasons.own-fencing"))
+            return self._drain_effects()
         self._report("notice", "fencing-begun", job, devices=" ".join(request.devices), cause=request.cause)
-        run = {device.agent for device in read_devices(state.cib) if device.id in request.devices}
-        job.waits_for = run - set(self._facts) - {WATCHDOG_AGENT}
+        agent_names = {device.agent for device in read_devices(state.cib) if device.id in request.devices}
+        job.waits_for = agent_names - set(self._facts) - {WATCHDOG_AGENT}
         if job.waits_for:
             self._effects += [fx.LoadMetadata(agent=f"stonith:{agent}") for agent in sorted(job.waits_for)]
             self._wait(job, now + METADATA_WAIT_NS)
         else:
-            self._be_delayed(job, now, state)
-        return self._take()
+            self._wait_for_delay(job, now, state)
+        return self._drain_effects()
 
-    def _be_delayed(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+    def _wait_for_delay(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Wait for the fencing delay, or start the first level if it is over. The agents' metadata has been loaded, or
         the wait for it has timed out.
         """
         job.waits_for.clear()
         if now < job.acts_at:
-            self._wait(job, min(job.acts_at, now + LOOK_AGAIN_NS) if job.request.attempt > 1 else job.acts_at)
+            self._wait(job, min(job.acts_at, now + STATUS_POLL_NS) if job.request.attempt > 1 else job.acts_at)
             if not job.looks:
-                self._look(job, now, state)
+                self._probe_power_status(job, now, state)
         else:
-            self._next_level(job, now, state)
+            self._start_next_level(job, now, state)
 
-    def _look(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+    def _probe_power_status(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Ask the first level's devices whether the target is already off, while this node waits in a fence race.
 
         A target without power cannot fence this node, so the delay is then unnecessary. A delay that the operator has
         configured is always kept.
         """
-        is_chosen = options_at(state.cib, self._wall.local).priority_fencing_delay_ms is not None
-        is_race = self._situation is not None and not self._situation.exclusive and not is_chosen
+        is_configured = options_at(state.cib, self._wall.local).priority_fencing_delay_ms is not None
+        is_race = self._situation is not None and not self._situation.exclusive and not is_configured
         if not is_race or not job.was_absent or job.request.client != CONTROLLER:
             return
         levels = self._levels(job.request, state)
@@ -212,9 +212,9 @@ class FenceExecution:
             key = f"fence:{job.request.id}:look{number}-{(job.acts_at - now) // SECOND}"
             job.looks.add(key)
             timeout_ms = min(device.action_timeout_ms("status", CHECK_TIMEOUT_MS), (job.acts_at - now) // MILLISECOND)
-            self._effects.append(self._run_of(key, device, "status", max(1, timeout_ms), job, state))
+            self._effects.append(self._agent_effect(key, device, "status", max(1, timeout_ms), job, state))
 
-    def _looked(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+    def _on_status_probe_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         job.looks.discard(event.key)
         if event.rc != STATUS_OFF or event.timed_out:
             job.looks.clear()  # The results of the other probes no longer matter.
@@ -222,19 +222,19 @@ class FenceExecution:
             self._report("notice", "fencing-at-once", job)
             job.was_off = True
             job.acts_at, job.waits_until = now, 0
-            self._go_on(job, now, state)
+            self._continue_job(job, now, state)
 
-    def metadata(self, agent: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_metadata_loaded(self, agent: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
         for job in list(self.jobs.values()):
             if agent in job.waits_for:
                 job.waits_for.discard(agent)
                 if not job.waits_for:
-                    self._be_delayed(job, now, state)
-        return self._take()
+                    self._wait_for_delay(job, now, state)
+        return self._drain_effects()
 
-    def situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> list[fx.Effect]:
-        self._situation = situation
-        if not situation.synced:
+    def on_situation(self, on_situation: ev.Situation, now: int, state: ReplicatedState) -> list[fx.Effect]:
+        self._situation = on_situation
+        if not on_situation.synced:
             for job in self.jobs.values():
                 job.passes_at = 0  # The target may have rejoined in the meantime, so the wait starts over.
             return []
@@ -245,23 +245,27 @@ class FenceExecution:
             else:
                 self._effects.append(fx.Log(entry=result))
         for job in list(self.jobs.values()):
-            if job.acts and self._is_forgotten(job, state):
-                about = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
-                self._report("notice", "fencing-requested", job, executor=self.node, **about)
+            if job.is_irrevocable and self._is_forgotten(job, state):
+                context = {"cause": job.request.cause, "attempt": str(job.request.attempt)}
+                self._report("notice", "fencing-requested", job, executor=self.node, **context)
                 self._effects.append(fx.Log(entry=job.request))
                 continue
             if job.held:
                 job.held = False
-                self._go_on(job, now, state)
+                self._continue_job(job, now, state)
             elif job.off_by:
-                self._believe(job, now, state)
-            elif not job.agent_key and not job.told and (self._obstacle(job, now, state) or self._counts_anew(job)):
-                self._go_on(job, now, state)
-        self._make_room(now, state)
-        return self._take()
+                self._verify_success(job, now, state)
+            elif (
+                not job.agent_key
+                and not job.told
+                and (self._stop_reason(job, now, state) or self._must_restart_wait(job))
+            ):
+                self._continue_job(job, now, state)
+        self._start_queued(now, state)
+        return self._drain_effects()
 
     @staticmethod
-    def _counts_anew(job: FenceJob) -> bool:
+    def _must_restart_wait(job: FenceJob) -> bool:
         """Return whether a view change has interrupted the wait of a virtual device."""
         return (
             0 <= job.level
@@ -270,18 +274,18 @@ class FenceExecution:
             and not job.passes_at
         )
 
-    def timer(self, name: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_timer(self, name: str, now: int, state: ReplicatedState) -> list[fx.Effect]:
         job = self.jobs.get(name.removeprefix(JOB_TIMER))
         if job is None or job.agent_key or not job.waits_until or now < job.waits_until:
             return []
         job.waits_until = 0
         if job.waits_for or job.level < 0 and now < job.acts_at:
-            self._be_delayed(job, now, state)
+            self._wait_for_delay(job, now, state)
         else:
-            self._go_on(job, now, state)
-        return self._take()
+            self._continue_job(job, now, state)
+        return self._drain_effects()
 
-    def settled(self, result: entries.FenceResult, now: int) -> list[fx.Effect]:
+    def on_result_applied(self, result: entries.FenceResult, now: int) -> list[fx.Effect]:
         """End the job for a request whose result is now in the log, whichever node submitted it."""
         self.results.pop(result.id, None)
         job = self.jobs.get(result.id)
@@ -289,57 +293,57 @@ class FenceExecution:
             job.told = True  # There is nothing left to report. A running agent is allowed to finish.
             if not job.agent_key:
                 self._drop(job)
-        return self._take()
+        return self._drain_effects()
 
-    def lost(self, result: entries.FenceResult, state: ReplicatedState) -> list[fx.Effect]:
+    def on_result_lost(self, result: entries.FenceResult, state: ReplicatedState) -> list[fx.Effect]:
         """Resubmit a result of this node that the log has lost, at the latest in the next view."""
-        kept = self.results.get(result.id)
+        pending = self.results.get(result.id)
         fence = state.fences.get(result.id)
-        if kept is None or fence is None or not fence.is_open:
+        if pending is None or fence is None or not fence.is_open:
             self.results.pop(result.id, None)
             return []
         if self._situation is not None and self._situation.synced:
-            return [fx.Log(entry=kept)]
+            return [fx.Log(entry=pending)]
         return []
 
-    def exited(self, event: ev.AgentExited, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def on_agent_exited(self, event: ev.AgentExited, now: int, state: ReplicatedState) -> list[fx.Effect]:
         job = self.jobs.get(event.key.split(":")[1]) if event.key.count(":") == 2 else None
         if job is not None and event.key in job.looks:
-            self._looked(job, event, now, state)
-            return self._take()
+            self._on_status_probe_exited(job, event, now, state)
+            return self._drain_effects()
         if job is None or event.key != job.agent_key:
             return []
-        fine = event.rc == 0 and not event.timed_out
-        about = {"device": job.device, "step": job.action, "target": job.request.target}
-        self._effects += fx.agent_reports(event.errors, failed=not fine, **about)
+        succeeded = event.rc == 0 and not event.timed_out
+        context = {"device": job.device, "step": job.action, "target": job.request.target}
+        self._effects += fx.agent_reports(event.errors, failed=not succeeded, **context)
         job.agent_key = job.device = ""
         device, job.check = job.check, None
         if device is not None:
-            self._checked(job, device, event, now, state)
+            self._on_host_check_exited(job, device, event, now, state)
         else:
-            self._stepped(job, event, now, state)
-        self._make_room(now, state)
-        return self._take()
+            self._on_step_exited(job, event, now, state)
+        self._start_queued(now, state)
+        return self._drain_effects()
 
-    def _go_on(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+    def _continue_job(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         if job.off_by:
-            self._believe(job, now, state)
+            self._verify_success(job, now, state)
         elif job.queued is not None:
-            if not self._stopped(job, now, state):
-                self._make_room(now, state)
+            if not self._stop_if_needed(job, now, state):
+                self._start_queued(now, state)
         elif job.level < 0:
-            self._next_level(job, now, state)
+            self._start_next_level(job, now, state)
         else:
-            self._run(job, now, state)
+            self._run_step(job, now, state)
 
-    def _next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
-        if self._stopped(job, now, state):
+    def _start_next_level(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+        if self._stop_if_needed(job, now, state):
             return
         if job.level < 0:
             job.levels = self._levels(job.request, state)
         job.level += 1
         if job.level >= len(job.levels):
-            self._finish(job, now, reason=together(job.reasons) or why_nobody(state, job.request.target))
+            self._fail_job(job, now, reason=join_reasons(job.reasons) or no_device_reason(state, job.request.target))
             return
         request = job.request
         default_ms = self._step_timeout_ms(state, request)
@@ -347,7 +351,7 @@ class FenceExecution:
         job.step, job.tries, job.passes_at, job.began = 0, 0, 0, 0
         wait_ns = self._wait_for_turn_ns(job, now) if job.level and not job.steps[0].device.wait_ms else 0
         if not wait_ns:
-            self._run(job, now, state)
+            self._run_step(job, now, state)
             return
         self._report(
             "info", "fencing-delayed", job, device=job.steps[0].device.id, delay_ms=str(wait_ns // MILLISECOND)
@@ -364,13 +368,17 @@ class FenceExecution:
         is_race = job.was_absent and not job.was_off and request.client == CONTROLLER and request.action != "on"
         return turns.wait_ns(now) if turns is not None and is_race else 0
 
-    def _ways(self, target: str, state: ReplicatedState) -> Ways:
-        return ways(options_at(state.cib, self._wall.local), self._situation, state.presence(target), target)
+    def _self_fence_waits(self, target: str, state: ReplicatedState) -> SelfFenceWaits:
+        return self_fence_waits(
+            options_at(state.cib, self._wall.local), self._situation, state.presence(target), target
+        )
 
     def _levels(self, request: entries.FenceRequest, state: ReplicatedState) -> tuple[FenceLevel, ...]:
-        usable = self._ways(request.target, state)
+        self_fencing = self._self_fence_waits(request.target, state)
         doubted = doubted_for(state, request.target)
-        levels = levels_for(state.cib, request.target, self._facts, usable, action=request.action, doubted=doubted)
+        levels = levels_for(
+            state.cib, request.target, self._facts, self_fencing, action=request.action, distrusted=doubted
+        )
         return tuple(
             level
             for level in levels
@@ -380,15 +388,15 @@ class FenceExecution:
     def _step_timeout_ms(self, state: ReplicatedState, request: entries.FenceRequest) -> int:
         return min(options_at(state.cib, self._wall.local).stonith_timeout_ms, request.timeout_ms)
 
-    def _run(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+    def _run_step(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Run the current step, after the device's host check and the step's delay if there are any."""
-        if self._stopped(job, now, state):
+        if self._stop_if_needed(job, now, state):
             return
         step = job.steps[job.step]
         if step.device.wait_ms:
-            self._let_pass(job, step, now, state)
+            self._wait_for_virtual_device(job, step, now, state)
             return
-        if not self._knows(job, step.device, now, state):
+        if not self._check_target(job, step.device, now, state):
             return
         if job.tries == 0 and step.delay_ms and job.request.delay_ms >= 0:
             job.tries = 1
@@ -396,71 +404,71 @@ class FenceExecution:
             self._wait(job, now + step.delay_ms * MILLISECOND)
             return
         job.tries = max(1, job.tries)
-        self._start_agent(job, step.device, step.action, self._time_left(job, step.timeout_ms, now), now, state)
+        self._start_agent(job, step.device, step.action, self._remaining_ms(job, step.timeout_ms, now), now, state)
 
     @staticmethod
-    def _time_left(job: FenceJob, timeout_ms: int, now: int) -> int:
+    def _remaining_ms(job: FenceJob, timeout_ms: int, now: int) -> int:
         return max(1, timeout_ms - (now - job.began) // MILLISECOND) if job.began else timeout_ms
 
-    def _let_pass(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
+    def _wait_for_virtual_device(self, job: FenceJob, step: FenceStep, now: int, state: ReplicatedState) -> None:
         """Wait until the target's promise to self-fence has expired."""
         # It is about to rejoin, and is then not fenced.
         if state.presence(job.request.target) is Presence.JOINING:
             job.passes_at = 0
             self._wait(job, now + SECOND)
             return
-        usable = self._ways(job.request.target, state)
-        wait_ms = usable.wait_ms(step.device)
+        self_fencing = self._self_fence_waits(job.request.target, state)
+        wait_ms = self_fencing.wait_ms(step.device)
         if not wait_ms:
-            self._level_failed(job, say("reasons.device-gone", device=step.device.id), now, state)
+            self._fail_level(job, say("reasons.device-gone", device=step.device.id), now, state)
             return
-        over_at = usable.over_at(step.device)
+        over_at = self_fencing.ends_at(step.device)
         if not job.passes_at:
             self._report("notice", "fencing-waits", job, device=step.device.id, wait_ms=str(wait_ms))
         job.passes_at = over_at or now + SECOND  # A member must first self-fence and leave the view.
         if now >= job.passes_at:
-            self._step_done(job, now, state)
+            self._on_step_done(job, now, state)
         else:
             self._wait(job, job.passes_at)
 
-    def _knows(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
+    def _check_target(self, job: FenceJob, device: Device, now: int, state: ReplicatedState) -> bool:
         """Return whether the device is known to be able to fence the target.
 
         If the result is False, this has either failed the level or started a host check whose result continues the job.
         """
-        question = self._question(device)
+        check_action = self._host_check_action(device)
         target = job.request.target
-        if not question or device.id in job.checked:
+        if not check_action or device.id in job.checked:
             return True
-        known = self._last_list(device) if question == "list" else None
-        if known is not None and now - known[0] < LIST_VALID_NS:
-            if device.alias(target).lower() in known[1]:
+        cached = self._cached_host_list(device) if check_action == "list" else None
+        if cached is not None and now - cached[0] < LIST_VALID_NS:
+            if device.alias(target).lower() in cached[1]:
                 job.checked.add(device.id)
                 return True
-            self._level_failed(job, say("reasons.not-on-list", device=device.id, node=target), now, state)
+            self._fail_level(job, say("reasons.not-on-list", device=device.id, node=target), now, state)
             return False
         job.check = device
         job.questions += 1
-        timeout_ms = device.action_timeout_ms(question, CHECK_TIMEOUT_MS)
-        self._start_agent(job, device, question, self._time_left(job, timeout_ms, now), now, state)
+        timeout_ms = device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS)
+        self._start_agent(job, device, check_action, self._remaining_ms(job, timeout_ms, now), now, state)
         return False
 
-    def _question(self, device: Device) -> str:
+    def _host_check_action(self, device: Device) -> str:
         """Return the agent action that finds out whether the device can fence a node, or "" if none is needed."""
-        asked = questions(device, self._facts.get(device.agent, UNKNOWN_AGENT))
-        return asked[-1 if self._listless.get(device.id) == device else 0] if asked else ""
+        actions = host_check_actions(device, self._facts.get(device.agent, UNKNOWN_AGENT))
+        return actions[-1 if self._without_host_list.get(device.id) == device else 0] if actions else ""
 
-    def _last_list(self, device: Device) -> tuple[int, frozenset[str], Device] | None:
-        known = self._lists.get(device.id)
-        return known if known is not None and known[2] == device else None
+    def _cached_host_list(self, device: Device) -> tuple[int, frozenset[str], Device] | None:
+        cached = self._host_lists.get(device.id)
+        return cached if cached is not None and cached[2] == device else None
 
-    def _without_list(self, job: FenceJob, device: Device, event: ev.AgentExited) -> bool | None:
+    def _on_list_failed(self, job: FenceJob, device: Device, event: ev.AgentExited) -> bool | None:
         """Return whether the target is in the last host list of a device whose `list` action has failed.
 
         Return None if the device never returned a list and can be asked for the target's status instead.
         """
-        last = self._last_list(device)
-        if last is not None:
+        cached = self._cached_host_list(device)
+        if cached is not None:
             self._report(
                 "warning",
                 "fencing-list-failed",
@@ -469,50 +477,52 @@ class FenceExecution:
                 reason=reason_of(event),
                 instead="its last list",
             )
-            return device.alias(job.request.target).lower() in last[1]
-        can_be_asked = len(questions(device, self._facts.get(device.agent, UNKNOWN_AGENT))) > 1
-        if can_be_asked and not event.missing and not event.alive:
+            return device.alias(job.request.target).lower() in cached[1]
+        supports_status = len(host_check_actions(device, self._facts.get(device.agent, UNKNOWN_AGENT))) > 1
+        if supports_status and not event.missing and not event.alive:
             self._report(
                 "warning", "fencing-list-failed", job, device=device.id, reason=reason_of(event), instead="status"
             )
-            self._listless[device.id] = device
+            self._without_host_list[device.id] = device
             return None
         return False
 
-    def _checked(self, job: FenceJob, device: Device, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+    def _on_host_check_exited(
+        self, job: FenceJob, device: Device, event: ev.AgentExited, now: int, state: ReplicatedState
+    ) -> None:
         target = job.request.target
-        question = job.action
+        check_action = job.action
         # The metadata has arrived in the meantime, and shows that no check was needed.
-        if not self._question(device):
+        if not self._host_check_action(device):
             job.questions = job.began = 0
-            self._drop(job) if job.told else self._run(job, now, state)
+            self._drop(job) if job.told else self._run_step(job, now, state)
             return
-        answered = not event.timed_out and event.rc in ((0,) if question == "list" else (0, 2))
-        timeout_ms = device.action_timeout_ms(question, CHECK_TIMEOUT_MS)
+        succeeded = not event.timed_out and event.rc in ((0,) if check_action == "list" else (0, 2))
+        timeout_ms = device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS)
         if (
-            not answered
+            not succeeded
             and not job.told
-            and job.questions < device.tries(question)
+            and job.questions < device.tries(check_action)
             and self._has_time(job, timeout_ms, event, now)
         ):
-            self._run(job, now, state)
+            self._run_step(job, now, state)
             return
         job.questions = job.began = 0
-        knows = answered
-        if answered and question == "list":
-            self._lists[device.id] = (now, parse_hosts(event.output), device)
-            knows = device.alias(target).lower() in self._lists[device.id][1]
-        elif question == "list" and not job.told:
-            known = self._without_list(job, device, event)
-            if known is None:
-                self._run(job, now, state)
+        can_fence = succeeded
+        if succeeded and check_action == "list":
+            self._host_lists[device.id] = (now, parse_hosts(event.output), device)
+            can_fence = device.alias(target).lower() in self._host_lists[device.id][1]
+        elif check_action == "list" and not job.told:
+            is_listed = self._on_list_failed(job, device, event)
+            if is_listed is None:
+                self._run_step(job, now, state)
                 return
-            knows = known
+            can_fence = is_listed
         if job.told:
             self._drop(job)
-        elif knows:
+        elif can_fence:
             job.checked.add(device.id)
-            self._run(job, now, state)
+            self._run_step(job, now, state)
         else:
             is_unknown = event.rc == 0
             reason = (
@@ -520,12 +530,12 @@ class FenceExecution:
                 if is_unknown
                 else (say("reasons.of-device", device=device.id, why=reason_of(event)))
             )
-            self._level_failed(job, reason, now, state)
+            self._fail_level(job, reason, now, state)
 
     def _start_agent(
         self, job: FenceJob, device: Device, action: str, timeout_ms: int, now: int, state: ReplicatedState
     ) -> None:
-        if not self._has_room(device):
+        if not self._has_capacity(device):
             job.queued = (device, action, timeout_ms)
             self._report("info", "fencing-queued", job, device=device.id, limit=str(device.action_limit))
             return
@@ -533,9 +543,9 @@ class FenceExecution:
         job.agent_key = f"fence:{job.request.id}:{job.runs}"
         job.began = job.began or now
         job.device, job.action = device.id, action
-        self._effects.append(self._run_of(job.agent_key, device, action, timeout_ms, job, state))
+        self._effects.append(self._agent_effect(job.agent_key, device, action, timeout_ms, job, state))
 
-    def _run_of(
+    def _agent_effect(
         self, key: str, device: Device, action: str, timeout_ms: int, job: FenceJob, state: ReplicatedState
     ) -> fx.RunFenceAgent:
         facts = self._facts.get(device.agent, UNKNOWN_AGENT)
@@ -552,33 +562,33 @@ class FenceExecution:
             device=device.id,
         )
 
-    def _has_room(self, device: Device) -> bool:
+    def _has_capacity(self, device: Device) -> bool:
         busy = sum(job.device == device.id for job in self.jobs.values())
         return not device.action_limit or busy < device.action_limit
 
-    def _make_room(self, now: int, state: ReplicatedState) -> None:
+    def _start_queued(self, now: int, state: ReplicatedState) -> None:
         """Start the queued agent runs whose device is below its action limit, in the order of their requests."""
         for job in list(self.jobs.values()):
-            if job.queued is None or job.request.id not in self.jobs or not self._has_room(job.queued[0]):
+            if job.queued is None or job.request.id not in self.jobs or not self._has_capacity(job.queued[0]):
                 continue
-            if self._stopped(job, now, state):
+            if self._stop_if_needed(job, now, state):
                 continue
             (device, action, timeout_ms), job.queued = job.queued, None
             self._start_agent(job, device, action, timeout_ms, now, state)
 
-    def _stepped(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
+    def _on_step_exited(self, job: FenceJob, event: ev.AgentExited, now: int, state: ReplicatedState) -> None:
         step = job.steps[job.step]
         if event.rc == 0 and not event.timed_out and not event.alive:
             job.acted = True
             self._report("info", "fencing-step", job, device=step.device.id, step=step.action)
-            self._step_done(job, now, state)
+            self._on_step_done(job, now, state)
             return
-        said = event.reason or event.errors
-        why = too_late(step.action, step.timeout_ms, said) if event.timed_out else reason_of(event)
-        reason = say(_STEPS[step.action], device=step.device.id, why=why)
+        output = event.reason or event.errors
+        cause = timeout_message(step.action, step.timeout_ms, output) if event.timed_out else reason_of(event)
+        reason = say(_STEP_MESSAGES[step.action], device=step.device.id, why=cause)
         self._report("warning", "fencing-step-failed", job, device=step.device.id, step=step.action, reason=reason)
         if not step.essential:
-            self._step_done(job, now, state)
+            self._on_step_done(job, now, state)
             return
         if job.told:
             self._drop(job)
@@ -589,9 +599,9 @@ class FenceExecution:
             and not self._wait_for_turn_ns(job, now)
         ):
             job.tries += 1
-            self._run(job, now, state)
+            self._run_step(job, now, state)
             return
-        self._level_failed(job, reason, now, state)
+        self._fail_level(job, reason, now, state)
 
     @staticmethod
     def _has_time(job: FenceJob, timeout_ms: int, event: ev.AgentExited, now: int) -> bool:
@@ -599,21 +609,21 @@ class FenceExecution:
         used = (now - job.began) / MILLISECOND / max(1, timeout_ms)
         return used < RETRY_SHARE and not event.missing and not event.alive
 
-    def _step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+    def _on_step_done(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         device = job.steps[job.step].device.id
         job.step += 1
         job.tries = job.began = 0
-        left = job.steps[job.step :]
-        if not any(step.essential for step in left) and not job.told:
+        remaining = job.steps[job.step :]
+        if not any(step.essential for step in remaining) and not job.told:
             job.off_by, job.off_at = device, now
-            self._believe(job, now, state)
+            self._verify_success(job, now, state)
             return
-        if not left:
+        if not remaining:
             self._drop(job)
             return
-        self._run(job, now, state)
+        self._run_step(job, now, state)
 
-    def _believe(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
+    def _verify_success(self, job: FenceJob, now: int, state: ReplicatedState) -> None:
         """Submit the result after a device has reported success, once the target has had time to leave the view.
 
         A node that is off leaves the view, so a target that stays proves the device wrong. If it is an online member,
@@ -627,26 +637,26 @@ class FenceExecution:
         if fence is None or not fence.is_open:
             self._drop(job)
             return
-        is_here = self._is_heard(job, state)
+        is_alive = self._is_target_still_sending(job, state)
         until = job.off_at + self._leaves_ns
-        if is_here and (now < until or self._situation is None or not self._situation.synced):
+        if is_alive and (now < until or self._situation is None or not self._situation.synced):
             self._wait(job, max(until, now + SECOND))
             return
         device, job.off_by = job.off_by, ""
-        if is_here and state.presence(job.request.target) is not Presence.ONLINE:
-            self._level_failed(job, say("reasons.ran-on-device", device=device), now, state)
+        if is_alive and state.presence(job.request.target) is not Presence.ONLINE:
+            self._fail_level(job, say("reasons.ran-on-device", device=device), now, state)
             return
         took_ms = 0 if job.was_off else max(1, (job.off_at - job.acts_at) // MILLISECOND)
-        self._tell(
+        self._submit_result(
             job,
             job.off_at,
             confirmed=True,
             device=device,
-            reason=say("reasons.ran-on") if is_here else "",
+            reason=say("reasons.ran-on") if is_alive else "",
             took_ms=took_ms,
         )
         if job.step < len(job.steps):
-            self._run(job, now, state)
+            self._run_step(job, now, state)
         else:
             self._drop(job)
 
@@ -660,7 +670,7 @@ class FenceExecution:
         request = job.request
         return request.id not in state.fences and state.boot_ids.get(request.target, "") == request.boot_id
 
-    def _is_heard(self, job: FenceJob, state: ReplicatedState) -> bool:
+    def _is_target_still_sending(self, job: FenceJob, state: ReplicatedState) -> bool:
         """Return whether the boot that should have ended still sends messages, from its manager or only from its
         messaging engine.
 
@@ -671,24 +681,24 @@ class FenceExecution:
         record = state.nodes.get(request.target)
         if request.action == "on" or record is None or record.boot_id != request.boot_id or job.steps[0].device.wait_ms:
             return False
-        if not record.id or not ends_at_once(state.cib, job.off_by):
+        if not record.id or not stops_node_immediately(state.cib, job.off_by):
             # A remote node is in no view, and its connection host notices the loss in its own time.
             return False
         view = situation.view if situation is not None else None
         return record.presence is Presence.ONLINE or (view is not None and record.id in view.nodes)
 
-    def _level_failed(self, job: FenceJob, reason: Said, now: int, state: ReplicatedState) -> None:
+    def _fail_level(self, job: FenceJob, reason: Said, now: int, state: ReplicatedState) -> None:
         job.reasons.append(reason)
-        self._next_level(job, now, state)
+        self._start_next_level(job, now, state)
 
-    def _obstacle(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
+    def _stop_reason(self, job: FenceJob, now: int, state: ReplicatedState) -> str:
         """Return a keyword that says why the job must not continue, or "" if it may."""
         situation = self._situation
         fence = state.fences.get(job.request.id)
         if fence is None or not fence.is_open:
             return "settled"
-        known = state.boot_ids.get(job.request.target, "")
-        if job.request.action != "on" and known not in ("", job.request.boot_id):
+        boot_id = state.boot_ids.get(job.request.target, "")
+        if job.request.action != "on" and boot_id not in ("", job.request.boot_id):
             return "booted"
         if situation is not None and not situation.rights.fence:
             return "no-right"
@@ -699,36 +709,36 @@ class FenceExecution:
                 return "back"
         return "timeout" if now > job.deadline else ""
 
-    def _stopped(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
+    def _stop_if_needed(self, job: FenceJob, now: int, state: ReplicatedState) -> bool:
         """End or pause the job if it must not continue now. Return whether it did so."""
         if job.told:  # The fencing is done; only the power-on steps remain.
             return False
         if self._situation is None or not self._situation.synced:
             job.held = True
             return True
-        obstacle = self._obstacle(job, now, state)
-        match obstacle:
+        stop_reason = self._stop_reason(job, now, state)
+        match stop_reason:
             case "":
                 return False
             case "settled":
                 self._drop(job)
             case "booted":
-                self._finish(job, now, reason=say("reasons.booted-since", node=job.request.target), void=True)
+                self._fail_job(job, now, reason=say("reasons.booted-since", node=job.request.target), void=True)
             case "back":
-                self._finish(job, now, reason=say("reasons.member-again", node=job.request.target), void=True)
+                self._fail_job(job, now, reason=say("reasons.member-again", node=job.request.target), void=True)
             case "postponed":
-                self._finish(job, now, reason=say("reasons.postponed", node=job.request.target), void=True)
+                self._fail_job(job, now, reason=say("reasons.postponed", node=job.request.target), void=True)
             case "no-right":
-                self._finish(job, now, reason=say("reasons.right-lost"))
+                self._fail_job(job, now, reason=say("reasons.right-lost"))
             case _:
-                self._finish(job, now, reason=together(job.reasons) or say("reasons.time-used"))
+                self._fail_job(job, now, reason=join_reasons(job.reasons) or say("reasons.time-used"))
         return True
 
-    def _finish(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
-        self._tell(job, now, confirmed=False, device="", reason=reason, void=void)
+    def _fail_job(self, job: FenceJob, now: int, *, reason: Said, void: bool = False) -> None:
+        self._submit_result(job, now, confirmed=False, device="", reason=reason, void=void)
         self._drop(job)
 
-    def _tell(
+    def _submit_result(
         self,
         job: FenceJob,
         now: int,
@@ -752,7 +762,7 @@ class FenceExecution:
             at=self._wall.seconds(now),
             void=void,
             took_ms=took_ms or msgspec.UNSET,
-            said=entries.coded(bounded(reason)),
+            said=entries.localized_field(truncate_reason(reason)),
         )
         job.told = True
         self.results[request.id] = result
@@ -767,20 +777,20 @@ class FenceExecution:
 
     def _report(self, severity: str, code: str, job: FenceJob, **fields: Said) -> None:
         request = job.request
-        about = {"target": request.target, "action": request.action, "request": request.id}
-        told = {name: in_words(field) for name, field in fields.items()}
-        self._effects.append(fx.Report(severity=severity, code=code, fields=about | told))
+        context = {"target": request.target, "action": request.action, "request": request.id}
+        texts = {name: in_words(field) for name, field in fields.items()}
+        self._effects.append(fx.Report(severity=severity, code=code, fields=context | texts))
 
-    def _take(self) -> list[fx.Effect]:
+    def _drain_effects(self) -> list[fx.Effect]:
         effects, self._effects = self._effects, []
         return effects
 
 
 def parse_hosts(output: str) -> frozenset[str]:
     """Parse the output of an agent's `list` action (name,alias per line) into a set of lowercase names and aliases."""
-    found: set[str] = set()
+    hosts: set[str] = set()
     for line in output.lower().splitlines():
         fields = [part.strip() for part in re.split(r"[,\t]", line.strip())]
-        found.update(part for part in fields[:2] if part)
-        found.update(fields[0].split()[:1])
-    return frozenset(found)
+        hosts.update(part for part in fields[:2] if part)
+        hosts.update(fields[0].split()[:1])
+    return frozenset(hosts)

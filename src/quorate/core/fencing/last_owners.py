@@ -35,21 +35,21 @@ def load(state: ReplicatedState, node: str, *, with_won: bool = False) -> Load:
 
     With `with_won`, the result includes `won_load`.
     """
-    counted = _Counted(state.cib, node)
-    own = _sum([counted.load, won_load(state.cib, node)]) if with_won else counted.load
-    return _sum([own, *(_Counted(state.cib, name).load for name in remote_names(state.cib) if name in counted)])
+    counter = _LoadCounter(state.cib, node)
+    own = _sum([counter.load, won_load(state.cib, node)]) if with_won else counter.load
+    return _sum([own, *(_LoadCounter(state.cib, name).load for name in remote_names(state.cib) if name in counter)])
 
 
 def won_load(cib: Cib, node: str) -> Load:
     """Return the load of what the node has won in the two-node key-value store: a primary that no cluster agent runs,
     such as Patroni's.
     """
-    found = won.read(known_attribute(cib, node, won.ATTRIBUTE))
-    return (0, found.keys, found.claims)
+    wins = won.parse_attribute(known_attribute(cib, node, won.ATTRIBUTE))
+    return (0, wins.keys, wins.claims)
 
 
 def _sum(loads: Iterable[Load]) -> Load:
-    priorities, promoted, count = (sum(each) for each in zip(*loads, strict=True))
+    priorities, promoted, count = (sum(column) for column in zip(*loads, strict=True))
     return (priorities, promoted, count)
 
 
@@ -67,14 +67,14 @@ def resource_priority(cib: Cib, instance: str) -> int:
     return 0
 
 
-class _Step(msgspec.Struct, frozen=True):
+class _LoadSnapshot(msgspec.Struct, frozen=True):
     """The load of each node from log entry `index` on."""
 
     index: int
     loads: Mapping[str, Load]
 
 
-class _Counted:
+class _LoadCounter:
     """The load of one node, kept per resource, so that a log entry about one resource needs only that one to be
     recounted.
     """
@@ -89,10 +89,13 @@ class _Counted:
     def __contains__(self, resource: str) -> bool:
         return resource in self._shares
 
-    def look(self, cib: Cib, resource: str) -> None:
+    def recount(self, cib: Cib, resource: str) -> None:
         history = status.find_history(cib, self._node, resource)
-        how = service_state(history) if history is not None else ""
-        self._count(resource, (resource_priority(cib, resource), int(how == "promoted"), 1) if how else (0, 0, 0))
+        resource_state = service_state(history) if history is not None else ""
+        self._count(
+            resource,
+            (resource_priority(cib, resource), int(resource_state == "promoted"), 1) if resource_state else (0, 0, 0),
+        )
 
     def _count(self, resource: str, share: Load) -> None:
         before = self._shares.pop(resource, (0, 0, 0))
@@ -102,7 +105,7 @@ class _Counted:
         self.load = (priorities + share[0] - before[0], promoted + share[1] - before[1], count + share[2] - before[2])
 
 
-_SAYS_NOTHING = (  # Entries that do not change what any node runs.
+_LOAD_NEUTRAL_ENTRIES = (  # Entries that do not change what any node runs.
     entries.AttributeUpdate,
     entries.ActionCancel,
     entries.FenceRequest,
@@ -129,74 +132,78 @@ class LastOwners:
         # The last shared view had a member of an older release, whose fencing delay leaves no time for retries.
         self.has_earlier_release = False
         self._members: frozenset[int] = frozenset()
-        self._steps: deque[_Step] = deque(maxlen=STEPS_MAX)
-        self._seen: tuple[int, ...] = ()
-        self._counted: dict[str, _Counted] = {}
+        self._snapshots: deque[_LoadSnapshot] = deque(maxlen=STEPS_MAX)
+        self._cib_version: tuple[int, ...] = ()
+        self._counters: dict[str, _LoadCounter] = {}
         self._counted_at = 0  # The CIB's `configuration_changes` when the loads were counted.
         # The resources in the entries applied since the last `record_loads`; None if no entry was reported.
-        self._heard: set[str] | None = None
+        self._changed_resources: set[str] | None = None
 
-    def applied(self, entry: entries.Entry) -> None:
+    def on_entry_applied(self, entry: entries.Entry) -> None:
         """Note what an entry may have changed, for the next `record_loads`."""
-        if not self._counted:
+        if not self._counters:
             return  # Either loads are not being recorded, or everything will be recounted anyway.
-        if self._heard is None:
-            self._heard = set()
+        if self._changed_resources is None:
+            self._changed_resources = set()
         if isinstance(entry, (entries.ActionRequest, entries.ActionResult)):
-            self._heard.add(entry.resource)  # Recount it on all nodes: a migration involves two.
-        elif not isinstance(entry, _SAYS_NOTHING):
-            self._counted.clear()
+            self._changed_resources.add(entry.resource)  # Recount it on all nodes: a migration involves two.
+        elif not isinstance(entry, _LOAD_NEUTRAL_ENTRIES):
+            self._counters.clear()
 
-    def note(self, index: int, state: ReplicatedState, *, with_won: bool = True) -> None:
+    def record_loads(self, index: int, state: ReplicatedState, *, with_won: bool = True) -> None:
         """Record the load of each node after entry `index` of the view.
 
         Everything is recounted unless `on_entry_applied` has reported what changed. `with_won` is true if all members
         include `won_load`.
         """
         version = state.cib.version
-        seen = (version.admin_epoch, version.epoch, version.num_updates)
-        if self._steps and seen == self._seen:
+        cib_version = (version.admin_epoch, version.epoch, version.num_updates)
+        if self._snapshots and cib_version == self._cib_version:
             return
-        self._seen = seen
+        self._cib_version = cib_version
         loads = self._loads(state)
         if with_won:
-            loads = {name: _sum((each, won_load(state.cib, name))) for name, each in loads.items()}
-        if not self._steps or loads != self._steps[-1].loads:
-            self._steps.append(_Step(index, loads))
+            loads = {name: _sum((node_load, won_load(state.cib, name))) for name, node_load in loads.items()}
+        if not self._snapshots or loads != self._snapshots[-1].loads:
+            self._snapshots.append(_LoadSnapshot(index, loads))
 
     def _loads(self, state: ReplicatedState) -> dict[str, Load]:
-        cib, heard = state.cib, self._heard
-        if heard is None or cib.configuration_changes != self._counted_at:
-            self._counted.clear()
-        self._counted_at, self._heard = cib.configuration_changes, None
-        for counted in self._counted.values():
-            for resource in heard or ():
-                counted.look(cib, resource)
+        cib, changed = state.cib, self._changed_resources
+        if changed is None or cib.configuration_changes != self._counted_at:
+            self._counters.clear()
+        self._counted_at, self._changed_resources = cib.configuration_changes, None
+        for counter in self._counters.values():
+            for resource in changed or ():
+                counter.recount(cib, resource)
         remotes = remote_names(cib)
-        self._counted = {name: self._counted.get(name) or _Counted(cib, name) for name in (*state.nodes, *remotes)}
+        self._counters = {
+            name: self._counters.get(name) or _LoadCounter(cib, name) for name in (*state.nodes, *remotes)
+        }
         loads = {}
         for name in state.nodes:
-            counted = self._counted[name]
-            loads[name] = _sum([counted.load, *(self._counted[each].load for each in remotes if each in counted)])
+            counter = self._counters[name]
+            loads[name] = _sum(
+                [counter.load, *(self._counters[remote].load for remote in remotes if remote in counter)]
+            )
         return loads
 
     def leave_view(self, all_have: Callable[[int], bool]) -> None:
         """Keep only the newest loads that all members share, when the view ends. `all_have` returns whether every
         member has acknowledged an entry.
         """
-        while len(self._steps) > 1 and all_have(self._steps[1].index):
-            self._steps.popleft()
-        while len(self._steps) > 1:
-            self._steps.pop()
+        while len(self._snapshots) > 1 and all_have(self._snapshots[1].index):
+            self._snapshots.popleft()
+        while len(self._snapshots) > 1:
+            self._snapshots.pop()
 
     def enter_view(self, members: Collection[int]) -> None:
         """Begin a new view. If a member was lost, keep the loads from before in `shared`. Call this after `leave_view`."""
         if self._members - set(members):
             self.parted = self._members - set(members)
-            self.shared = self._steps[0].loads if self._steps else None
+            self.shared = self._snapshots[0].loads if self._snapshots else None
         elif set(members) - self._members:
             self.shared, self.parted = None, frozenset()
         self._members = frozenset(members)
         self.met |= self._members
-        self._steps.clear()
-        self._counted.clear()
+        self._snapshots.clear()
+        self._counters.clear()

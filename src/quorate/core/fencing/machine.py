@@ -29,7 +29,7 @@ from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.outbox import NO_ROOM
-from quorate.core.replication.refuted import doubted_for, liars, why_of
+from quorate.core.replication.refuted import doubted_for, refuted_devices, result_reason
 from quorate.core.replication.state import FenceState, ReplicatedState
 from quorate.model import entries
 from quorate.model.agents import AgentError
@@ -44,24 +44,24 @@ from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
 from . import race
-from .due_requests import DueRequest, Need, confirmation, need_of, pause_ns, serves
+from .due_requests import DueRequest, Need, action_satisfies, backoff_ns, manual_confirmation, need_of
 from .execution import CONTROLLER, JOB_TIMER, FenceExecution
 from .last_owners import LastOwners
-from .plan import FenceLevel, choose_executor, levels_for, may_end_itself, total_timeout_ms
+from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
-from .race import LateOrders, OwnLinks, occupied, struck_by
-from .takeover import Takeovers
+from .race import LateOrders, OwnLinks, busy_executors, late_order_deadline
+from .takeover import FailoverReporter
 from .wall import WallTime
-from .watchdog_fencing import counts_on_target, ways
+from .watchdog_fencing import relies_on_self_fencing, self_fence_waits
 
 LOST_RETRY_NS = 200 * MILLISECOND  # The delay before resubmitting an entry that the log lost.
 GUARD_MARGIN_NS = 30 * SECOND  # A request's outcome counts as unknown this long after its own timeout.
-WANTS_MAX = 1_000
-WORD_NS = 20 * SECOND  # An operator's confirmation that the log lost is resubmitted for this long.
+DUE_REQUESTS_MAX = 1_000
+CONFIRMATION_RETRY_NS = 20 * SECOND  # An operator's confirmation that the log lost is resubmitted for this long.
 
-WANT_TIMER = "fencing-want"
+DUE_TIMER = "fencing-want"
 GUARD_TIMER = "fencing-guard"
-WORD_TIMER = "fencing-word"
+CONFIRMATION_TIMER = "fencing-word"
 
 
 class Fencer(ManagerPart):
@@ -97,32 +97,32 @@ class Fencer(ManagerPart):
         self._execution = FenceExecution(node, self._facts, self._wall, token_ms)
         self._situation: ev.Situation | None = None
         self._incarnation = 0
-        self._number = 0
+        self._request_count = 0
         # Fencings that are needed and have not been submitted to the log.
-        self._wants: dict[Need, DueRequest] = {}
+        self._due: dict[Need, DueRequest] = {}
         self._sent: dict[str, DueRequest] = {}  # By request id: submitted to the log, but not applied yet.
         # Operators' requests that have no result yet, by the id of the logged request that satisfies them.
-        self._asked: dict[str, DueRequest] = {}
+        self._operator_requests: dict[str, DueRequest] = {}
         self._absent: tuple[str, ...] = ()  # The absent nodes in the last synchronized situation.
         # (target, boot id, whether the action is `on`) -> (number of failures, time of the last one in ns).
         self._failures: dict[tuple[str, str, bool], tuple[int, int]] = {}
         self._open_since: dict[str, int] = {}
-        self._late = LateOrders(token_ms)
+        self._late_orders = LateOrders(token_ms)
         self._given_up: set[str] = set()  # Requests for which this node has submitted an unknown outcome.
         # Operators' confirmations in flight, each with its retry deadline.
-        self._words: dict[str, tuple[entries.FenceResult, int]] = {}
+        self._confirmations: dict[str, tuple[entries.FenceResult, int]] = {}
         # (target, boot id) pairs whose postponement has been logged.
         self._postponed: set[tuple[str, str]] = set()
         self._links = OwnLinks(node, token_ms)
-        self.takeovers = Takeovers(node)
-        self._liars: dict[str, str] = {}  # The distrusted devices, as last reported.
+        self.takeovers = FailoverReporter(node)
+        self._refuted_devices: dict[str, str] = {}  # The distrusted devices, as last reported.
         self._configuration_at = -1
         self._agents: frozenset[str] = frozenset()  # The devices' agents as of `_configuration_at`.
         self._effects: list[fx.Effect] = []
 
-    def running(self) -> tuple[str, ...]:
+    def unfinished_requests(self) -> tuple[str, ...]:
         """Return the ids of the requests that this node has accepted and whose result is not in the log yet."""
-        return self._execution.running()
+        return self._execution.unfinished_requests()
 
     def devices(self, state: ReplicatedState, target: str | None = None) -> tuple[str, ...]:
         """Return the ids of the enabled devices. With `target`, return those that may fence it, in the order in which
@@ -130,15 +130,15 @@ class Fencer(ManagerPart):
         """
         if target is None:
             return tuple(device.id for device in read_devices(state.cib))
-        found = [device.id for level in self._levels(target, state) for device in level.devices]
-        return tuple(dict.fromkeys(found))
+        device_ids = [device.id for level in self._levels(target, state) for device in level.devices]
+        return tuple(dict.fromkeys(device_ids))
 
-    def attempt(self, target: str, state: ReplicatedState) -> tuple[str, ...]:
+    def devices_in_use(self, target: str, state: ReplicatedState) -> tuple[str, ...]:
         """Return the devices of the open request to fence a lost node, in the order in which they are tried."""
-        fence = self._open((target, "down"), state)
+        fence = self._find_open((target, "down"), state)
         return () if fence is None else fence.request.devices
 
-    def failed(self, target: str, state: ReplicatedState) -> tuple[Said, Said] | None:
+    def last_failure(self, target: str, state: ReplicatedState) -> tuple[Said, Said] | None:
         """Return (cause, reason) of the last attempt to fence the target's current boot, or None if that did not fail.
 
         If no node could be asked to make the attempt, only the DC knows of the failure.
@@ -151,29 +151,31 @@ class Fencer(ManagerPart):
             if result.confirmed:
                 return None
             if not result.void and not result.by_hand:
-                return request.why, why_of(result) or say("reasons.unknown-reason")
-        want = self._wants.get(need_of(target, "reboot", False))
-        if want is None or (target, boot_id, False) not in self._failures:
+                return request.why, result_reason(result) or say("reasons.unknown-reason")
+        due = self._due.get(need_of(target, "reboot", False))
+        if due is None or (target, boot_id, False) not in self._failures:
             return None
-        return want.cause, say("reasons.nobody")
+        return due.cause, say("reasons.nobody")
 
     def _options(self, state: ReplicatedState) -> ClusterOptions:
         return options_at(state.cib, self._wall.local)
 
     def _levels(self, target: str, state: ReplicatedState, action: str = "off") -> tuple[FenceLevel, ...]:
-        usable = ways(self._options(state), self._situation, state.presence(target), target)
-        return levels_for(state.cib, target, self._facts, usable, action=action, doubted=doubted_for(state, target))
+        self_fencing = self_fence_waits(self._options(state), self._situation, state.presence(target), target)
+        return levels_for(
+            state.cib, target, self._facts, self_fencing, action=action, distrusted=doubted_for(state, target)
+        )
 
-    def pursues(self, target: str, action: str, state: ReplicatedState) -> bool:
+    def is_in_progress(self, target: str, action: str, state: ReplicatedState) -> bool:
         """Return whether an operator's request will still lead to a result in the log, or to another attempt from this
         node.
         """
         need = need_of(target, action, True)
-        if need in self._wants or self._open(need, state) is not None:
+        if need in self._due or self._find_open(need, state) is not None:
             return True
         boot_id = state.boot_ids.get(target, "")
-        wants = (*self._sent.values(), *self._asked.values())
-        return any(want.serves(need) and (want.action == "on" or want.boot_id == boot_id) for want in wants)
+        requests = (*self._sent.values(), *self._operator_requests.values())
+        return any(due.satisfies(need) and (due.action == "on" or due.boot_id == boot_id) for due in requests)
 
     def withdraw(self, target: str, action: str) -> bool:
         """Withdraw an operator's request that no client waits for any more.
@@ -182,16 +184,16 @@ class Fencer(ManagerPart):
         target stays.
         """
         need = need_of(target, action, True)
-        is_operators = need in self._wants and self._wants[need].by_operator
+        is_operators = need in self._due and self._due[need].by_operator
         if is_operators:
-            del self._wants[need]
+            del self._due[need]
         return is_operators
 
     def is_final(self, result: entries.FenceResult) -> bool:
         """Return whether a failed result is final for the operator who asked. Only a request that never began is tried
         again.
         """
-        return result.id not in self._asked or not result.void
+        return result.id not in self._operator_requests or not result.void
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> list[fx.Effect]:
         now, state = moment.now, moment.state
@@ -202,89 +204,95 @@ class Fencer(ManagerPart):
             case ev.WallClock():
                 self._wall.set(event.wall, now, event.zone)
             case ev.Situation():
-                self._situation_changed(event, now, state)
+                self._on_situation(event, now, state)
             case ev.Applied():
                 if isinstance(event.entry, entries.FenceResult):
-                    self._words.pop(event.entry.id, None)
+                    self._confirmations.pop(event.entry.id, None)
                 # A rejected confirmation changes nothing.
                 if not (event.rc and isinstance(event.entry, entries.FenceResult)):
-                    self._applied(event.entry, now, state)
+                    self._on_entry_applied(event.entry, now, state)
             case ev.Committed():
                 if isinstance(event.entry, entries.FenceRequest):
-                    self._committed(event.entry, now, state)
+                    self._on_request_committed(event.entry, now, state)
             case ev.EntryLost():
-                self._lost(event, now, state)
+                self._on_entry_lost(event, now, state)
             case ev.AgentExited():
-                self._effects += self._execution.exited(event, now, state)
+                self._effects += self._execution.on_agent_exited(event, now, state)
             case ev.MetadataLoaded():
-                self._metadata(event, now, state)
+                self._on_metadata_loaded(event, now, state)
             case ev.TimerFired():
-                self._timer(event.name, now, state)
+                self._on_timer(event.name, now, state)
             case group.LinkChanged():
-                self.takeovers.link(moment.name_of(event.peer), event.link, event.up, now)
+                self.takeovers.on_link_changed(moment.name_of(event.peer), event.link, event.up, now)
                 if event.up:
-                    self._links.works(event.link)
-                self._effects += self._links.settle(self._situation, now, state)
+                    self._links.on_link_up(event.link)
+                self._effects += self._links.publish_faults(self._situation, now, state)
             case group.Diagnosis():
                 if event.code == "send-error" and event.link is not None:
-                    self._links.could_not_send(event.link, now)
-                self._effects += self._links.settle(self._situation, now, state)
+                    self._links.on_send_error(event.link, now)
+                self._effects += self._links.publish_faults(self._situation, now, state)
             case _:
                 pass
         self._effects += self.takeovers.handle(event, now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def _situation_changed(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
+    def _on_situation(self, situation: ev.Situation, now: int, state: ReplicatedState) -> None:
         self._situation = situation
         self._incarnation = situation.incarnation
-        self._effects += self._execution.situation(situation, now, state)
+        self._effects += self._execution.on_situation(situation, now, state)
         if not situation.synced:
             return
         boot_ids = dict(situation.boot_ids)
         # If a returned node is lost again, its fencing starts over without backoff.
         returned = {*self._absent} & {*situation.online}
         self._absent = situation.absent
-        for owed in [key for key in self._failures if key[0] in returned or boot_ids.get(key[0], key[1]) != key[1]]:
-            del self._failures[owed]
-        self._postponed = {owed for owed in self._postponed if owed[0] in situation.postponed}
-        self._learn_agents(state)
-        self._tell_liars(state)
-        self._ask_again(now, state)
+        for failure_key in [
+            key for key in self._failures if key[0] in returned or boot_ids.get(key[0], key[1]) != key[1]
+        ]:
+            del self._failures[failure_key]
+        self._postponed = {boot for boot in self._postponed if boot[0] in situation.postponed}
+        self._load_agent_metadata(state)
+        self._report_refuted_devices(state)
+        self._retry_operator_requests(now, state)
         self._given_up.clear()
         open_ids = [fence.request.id for fence in state.fences.values() if fence.is_open]
         self._open_since = {key: self._open_since.get(key, now) for key in open_ids}
-        self._guard(now, state)
-        self._effects += self._links.settle(situation, now, state)
-        self._pursue(now, state)
+        self._expire_open_requests(now, state)
+        self._effects += self._links.publish_faults(situation, now, state)
+        self._submit_due(now, state)
 
-    def _applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
+    def _on_entry_applied(self, entry: entries.Entry, now: int, state: ReplicatedState) -> None:
         match entry:
             case entries.Change():
-                self._learn_agents(state)
+                self._load_agent_metadata(state)
             case entries.FenceRequest():
                 self._sent.pop(entry.id, None)
                 self._open_since[entry.id] = now
-                self._set_guard(now, state)
+                self._set_guard_timer(now, state)
             case entries.FenceResult():
-                self._result(entry, now, state)
-                self._obey(entry, state)
+                self._on_result(entry, now, state)
+                self._self_fence_if_declared_fenced(entry, state)
             case entries.AttributeUpdate():
-                self._links.applied(entry, now)
+                self._links.on_attribute_applied(entry, now)
             case _:
                 pass
 
-    def _committed(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
+    def _on_request_committed(self, request: entries.FenceRequest, now: int, state: ReplicatedState) -> None:
         if request.executor == self.node:
-            self._effects += self._execution.begin(request, now, state)
-        elif request.target == self.node and request.action != "on" and counts_on_target(state.cib, request.devices):
+            self._effects += self._execution.start_job(request, now, state)
+        elif (
+            request.target == self.node
+            and request.action != "on"
+            and relies_on_self_fencing(state.cib, request.devices)
+        ):
             # The other nodes rely on this node to self-fence.
             if request.boot_id == state.boot_ids.get(self.node, ""):
                 self._report("critical", "self-fencing", cause=request.cause, by=request.executor)
                 how = "off" if request.action == "off" else "reboot"
                 self._effects.append(fx.StopNode(how=how, cause=f"to be fenced, by its own end: {request.cause}"))
 
-    def _obey(self, result: entries.FenceResult, state: ReplicatedState) -> None:
+    def _self_fence_if_declared_fenced(self, result: entries.FenceResult, state: ReplicatedState) -> None:
         """Self-fence if a result says that this node has been fenced: the device, or the operator who confirmed it, was
         wrong.
 
@@ -306,8 +314,8 @@ class Fencer(ManagerPart):
         )
         self._effects.append(fx.StopNode(how=how, cause=f"fenced according to {result.device}, and still alive"))
 
-    def _result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
-        self._effects += self._execution.settled(result, now)
+    def _on_result(self, result: entries.FenceResult, now: int, state: ReplicatedState) -> None:
+        self._effects += self._execution.on_result_applied(result, now)
         began = self._open_since.pop(result.id, now)
         if (
             result.confirmed
@@ -315,18 +323,22 @@ class Fencer(ManagerPart):
             and result.action != "on"
             and result.boot_id != state.boot_ids.get(result.target, "")
         ):
-            self._late.ended(result.target, began, now)
+            self._late_orders.on_order_succeeded(result.target, began, now)
         self._given_up.discard(result.id)
-        asked = self._asked.pop(result.id, None)
-        if asked is not None and result.void and state.boot_ids.get(asked.target, "") == asked.boot_id:
+        operator_request = self._operator_requests.pop(result.id, None)
+        if (
+            operator_request is not None
+            and result.void
+            and state.boot_ids.get(operator_request.target, "") == operator_request.boot_id
+        ):
             # Nothing was done, and the target has not rebooted.
-            self._keep(msgspec.structs.replace(asked, id=""), now)
-        owed = (result.target, result.boot_id, result.action == "on")
+            self._schedule_retry(msgspec.structs.replace(operator_request, id=""), now)
+        failure_key = (result.target, result.boot_id, result.action == "on")
         if result.confirmed:
-            self._failures.pop(owed, None)
+            self._failures.pop(failure_key, None)
         elif not result.void:
-            count, _ = self._failures.get(owed, (0, 0))
-            self._failures[owed] = (count + 1, now)
+            count, _ = self._failures.get(failure_key, (0, 0))
+            self._failures[failure_key] = (count + 1, now)
         severity, code = ("notice", "fenced") if result.confirmed else ("error", "fencing-failed")
         if result.void:
             severity, code = "notice", "fencing-void"
@@ -346,62 +358,64 @@ class Fencer(ManagerPart):
             took_s=str(took_s),
             request=result.id,
         )
-        self._tell_liars(state)
-        if any(target == result.target for target, _ in self._wants):
-            self._effects.append(fx.SetTimer(name=WANT_TIMER, at=now))
+        self._report_refuted_devices(state)
+        if any(target == result.target for target, _ in self._due):
+            self._effects.append(fx.SetTimer(name=DUE_TIMER, at=now))
 
-    def _tell_liars(self, state: ReplicatedState) -> None:
+    def _report_refuted_devices(self, state: ReplicatedState) -> None:
         """Report the devices whose success report has newly been refuted.
 
         Every node does this, because each keeps its own record of how well fencing works.
         """
-        known, self._liars = self._liars, liars(state)
-        for device, target in sorted(self._liars.items()):
-            if known.get(device) != target:
+        previous, self._refuted_devices = self._refuted_devices, refuted_devices(state)
+        for device, target in sorted(self._refuted_devices.items()):
+            if previous.get(device) != target:
                 self._report("error", "fencing-refuted", device=device, target=target)
 
-    def _lost(self, event: ev.EntryLost, now: int, state: ReplicatedState) -> None:
+    def _on_entry_lost(self, event: ev.EntryLost, now: int, state: ReplicatedState) -> None:
         entry = event.entry
         if isinstance(entry, entries.FenceRequest):
-            want = self._sent.pop(entry.id, None)
-            self._asked.pop(entry.id, None)  # It is tracked again under the id of the request that replaces it.
-            if want is not None and want.need not in self._wants:
-                self._keep(want, now + LOST_RETRY_NS)
+            due = self._sent.pop(entry.id, None)
+            self._operator_requests.pop(
+                entry.id, None
+            )  # It is tracked again under the id of the request that replaces it.
+            if due is not None and due.need not in self._due:
+                self._schedule_retry(due, now + LOST_RETRY_NS)
         elif isinstance(entry, entries.FenceResult):
             if entry.unknown:
                 self._given_up.discard(entry.id)
-                self._set_guard(now, state, at=now + LOST_RETRY_NS)
+                self._set_guard_timer(now, state, at=now + LOST_RETRY_NS)
             elif entry.by_hand:
                 if event.cause not in NO_ROOM:  # It was in flight. The log queues it until it can be sent.
                     self._effects.append(fx.Log(entry=entry))
-                elif entry.id in self._words:
-                    self._effects.append(fx.SetTimer(name=WORD_TIMER, at=now + LOST_RETRY_NS))
+                elif entry.id in self._confirmations:
+                    self._effects.append(fx.SetTimer(name=CONFIRMATION_TIMER, at=now + LOST_RETRY_NS))
             else:
-                self._effects += self._execution.lost(entry, state)
+                self._effects += self._execution.on_result_lost(entry, state)
 
-    def _timer(self, name: str, now: int, state: ReplicatedState) -> None:
+    def _on_timer(self, name: str, now: int, state: ReplicatedState) -> None:
         if name.startswith(JOB_TIMER):
-            self._effects += self._execution.timer(name, now, state)
-        elif name == WANT_TIMER:
-            self._pursue(now, state)
+            self._effects += self._execution.on_timer(name, now, state)
+        elif name == DUE_TIMER:
+            self._submit_due(now, state)
         elif name == GUARD_TIMER:
-            self._guard(now, state)
-        elif name == WORD_TIMER:
-            self._say_again(now, state)
+            self._expire_open_requests(now, state)
+        elif name == CONFIRMATION_TIMER:
+            self._resubmit_confirmations(now, state)
         elif name == LINKS_TIMER:
-            self._effects += self._links.settle(self._situation, now, state)
+            self._effects += self._links.publish_faults(self._situation, now, state)
 
-    def _say_again(self, now: int, state: ReplicatedState) -> None:
+    def _resubmit_confirmations(self, now: int, state: ReplicatedState) -> None:
         """Resubmit lost operator confirmations, unless their deadline has passed or the node has rebooted since."""
-        for key, (word, until) in sorted(self._words.items()):
-            if now >= until or state.boot_ids.get(word.target, "") != word.boot_id:
-                del self._words[key]
+        for key, (entry, until) in sorted(self._confirmations.items()):
+            if now >= until or state.boot_ids.get(entry.target, "") != entry.boot_id:
+                del self._confirmations[key]
             elif self._situation is not None and self._situation.synced:
-                self._effects.append(fx.Log(entry=word))
+                self._effects.append(fx.Log(entry=entry))
             else:
-                self._effects.append(fx.SetTimer(name=WORD_TIMER, at=now + LOST_RETRY_NS))
+                self._effects.append(fx.SetTimer(name=CONFIRMATION_TIMER, at=now + LOST_RETRY_NS))
 
-    def want(
+    def request_fencing(
         self, target: str, action: str, *, cause: Said, delay_ms: int, timeout_ms: int, now: int, state: ReplicatedState
     ) -> list[fx.Effect]:
         """Request a fencing for the DC's transition graph.
@@ -412,7 +426,7 @@ class Fencer(ManagerPart):
         boot_id = state.boot_ids.get(target, "")
         count, last = self._failures.get((target, boot_id, action == "on"), (0, 0))
         turns = self._execution.turns_against(target, boot_id) if action != "on" else None
-        want = DueRequest(
+        due = DueRequest(
             target=target,
             action=action,
             boot_id=boot_id,
@@ -420,26 +434,26 @@ class Fencer(ManagerPart):
             client=CONTROLLER,
             delay_ms=delay_ms,
             timeout_ms=timeout_ms,
-            not_before=last + (turns.pause_ns(count, last) if turns else pause_ns(count)) if count else now,
+            not_before=last + (turns.backoff_ns(count, last) if turns else backoff_ns(count)) if count else now,
         )
-        self._wants[want.need] = want
-        self._pursue(now, state)
+        self._due[due.need] = due
+        self._submit_due(now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def want_only(self, needs: Sequence[tuple[str, str]]) -> list[fx.Effect]:
+    def retain_only(self, needs: Sequence[tuple[str, str]]) -> list[fx.Effect]:
         """Drop the cluster's due requests that a new transition graph does not contain. Requests that are already open
         run to completion.
         """
-        kept = {need_of(target, action, False) for target, action in needs}
-        self._wants = {need: want for need, want in self._wants.items() if want.by_operator or need in kept}
+        retained = {need_of(target, action, False) for target, action in needs}
+        self._due = {need: due for need, due in self._due.items() if due.by_operator or need in retained}
         return []
 
-    def release(self) -> None:
+    def drop_cluster_requests(self) -> None:
         """Drop the due requests that do not come from an operator, because this node is no longer the DC."""
-        self._wants = {need: want for need, want in self._wants.items() if want.by_operator}
+        self._due = {need: due for need, due in self._due.items() if due.by_operator}
 
-    def asked(
+    def on_operator_request(
         self,
         request: protocol.FenceAsked | protocol.FenceConfirmed,
         user: str,
@@ -453,12 +467,12 @@ class Fencer(ManagerPart):
         self._wall.set(wall, now)
         client = request.client or user or "operator"
         if isinstance(request, protocol.FenceConfirmed):
-            answered = self._open((request.target, "down"), state)
-            key = "" if answered is None else answered.request.id
-            word = confirmation(request, client, self.node, self._wall.seconds(now), state, key)
-            self._words[word.id] = (word, now + WORD_NS)
-            return [fx.Log(entry=word)]
-        want = DueRequest(
+            open_fence = self._find_open((request.target, "down"), state)
+            key = "" if open_fence is None else open_fence.request.id
+            entry = manual_confirmation(request, client, self.node, self._wall.seconds(now), state, key)
+            self._confirmations[entry.id] = (entry, now + CONFIRMATION_RETRY_NS)
+            return [fx.Log(entry=entry)]
+        due = DueRequest(
             target=request.target,
             action=request.action,
             boot_id=state.boot_ids.get(request.target, ""),
@@ -470,102 +484,104 @@ class Fencer(ManagerPart):
             by_operator=True,
             id=request.request,
         )
-        same = self._open(want.need, state)
-        if same is not None:
-            self._asked.setdefault(same.request.id, want)
+        existing = self._find_open(due.need, state)
+        if existing is not None:
+            self._operator_requests.setdefault(existing.request.id, due)
         else:
-            self._wants[want.need] = want
-            self._pursue(now, state)
+            self._due[due.need] = due
+            self._submit_due(now, state)
         effects, self._effects = self._effects, []
         return effects
 
-    def _keep(self, want: DueRequest, not_before: int) -> None:
-        if len(self._wants) < WANTS_MAX:
-            self._wants[want.need] = msgspec.structs.replace(want, not_before=not_before)
-            self._effects.append(fx.SetTimer(name=WANT_TIMER, at=not_before))
+    def _schedule_retry(self, due: DueRequest, not_before: int) -> None:
+        if len(self._due) < DUE_REQUESTS_MAX:
+            self._due[due.need] = msgspec.structs.replace(due, not_before=not_before)
+            self._effects.append(fx.SetTimer(name=DUE_TIMER, at=not_before))
 
-    def _pursue(self, now: int, state: ReplicatedState) -> None:
+    def _submit_due(self, now: int, state: ReplicatedState) -> None:
         """Submit the requests that are due to the log, and set the timer for the rest."""
         situation = self._situation
         if situation is None or not situation.synced:
             return
-        later: list[int] = []
-        for need, want in sorted(self._wants.items()):
-            if self._open(need, state) is not None or any(sent.serves(need) for sent in self._sent.values()):
-                del self._wants[need]  # The other request satisfies this need too.
+        retry_times: list[int] = []
+        for need, due in sorted(self._due.items()):
+            if self._find_open(need, state) is not None or any(sent.satisfies(need) for sent in self._sent.values()):
+                del self._due[need]  # The other request satisfies this need too.
                 continue
-            if need[1] == "off" and self._open((want.target, "down"), state) is not None:
+            if need[1] == "off" and self._find_open((due.target, "down"), state) is not None:
                 continue  # Let the open request finish first: it would power the node on again.
-            if want.action != "on" and state.boot_ids.get(want.target, "") != want.boot_id:
-                del self._wants[need]  # The target has rebooted, so no fencing is needed.
+            if due.action != "on" and state.boot_ids.get(due.target, "") != due.boot_id:
+                del self._due[need]  # The target has rebooted, so no fencing is needed.
                 continue
-            if now < want.not_before:
-                later.append(want.not_before)
+            if now < due.not_before:
+                retry_times.append(due.not_before)
                 continue
-            if may_end_itself(situation, want.target):
-                self._put(want, want.target, (), 1, now)
+            if may_self_fence(situation, due.target):
+                self._submit(due, due.target, (), 1, now)
                 continue
-            if not situation.rights.fence and not want.by_operator:
+            if not situation.rights.fence and not due.by_operator:
                 continue  # This is checked again when the situation changes.
-            if waits.holds_back_request(want.target, situation.postponed, by_operator=want.by_operator):
-                self._tell_postponed(want)
+            if waits.is_request_held_back(due.target, situation.postponed, by_operator=due.by_operator):
+                self._report_postponed(due)
                 continue  # This is checked again when the postponement ends.
-            if not want.by_operator and want.action != "on":
-                until = struck_by(want.target, want.boot_id, state, self._open_since, now)
-                until = until or self._late.back_by(want.target, want.boot_id, now)
+            if not due.by_operator and due.action != "on":
+                until = late_order_deadline(due.target, due.boot_id, state, self._open_since, now)
+                until = until or self._late_orders.back_by(due.target, due.boot_id, now)
                 if now < until:
-                    self._tell_postponed(want)
-                    later.append(until)  # It is also checked again when the late order ends.
+                    self._report_postponed(due)
+                    retry_times.append(until)  # It is also checked again when the late order ends.
                     continue
-            self._request(want, now, state, situation)
-            if need in self._wants:
-                later.append(self._wants[need].not_before)
-        if later:
-            self._effects.append(fx.SetTimer(name=WANT_TIMER, at=min(later)))
+            self._choose_executor_and_submit(due, now, state, situation)
+            if need in self._due:
+                retry_times.append(self._due[need].not_before)
+        if retry_times:
+            self._effects.append(fx.SetTimer(name=DUE_TIMER, at=min(retry_times)))
 
-    def _tell_postponed(self, want: DueRequest) -> None:
-        if (want.target, want.boot_id) not in self._postponed:
-            self._postponed.add((want.target, want.boot_id))
-            self._report("warning", "fencing-postponed", target=want.target, cause=want.cause)
+    def _report_postponed(self, due: DueRequest) -> None:
+        if (due.target, due.boot_id) not in self._postponed:
+            self._postponed.add((due.target, due.boot_id))
+            self._report("warning", "fencing-postponed", target=due.target, cause=due.cause)
 
-    def _request(self, want: DueRequest, now: int, state: ReplicatedState, situation: ev.Situation) -> None:
-        levels = self._levels(want.target, state, want.action)
-        owed = (want.target, want.boot_id, want.action == "on")
-        attempt = self._failures.get(owed, (0, 0))[0] + 1
-        sent = {
-            each.target
-            for each in self._sent.values()
-            if each.action != "on" and each.boot_id == state.boot_ids.get(each.target, "")
+    def _choose_executor_and_submit(
+        self, due: DueRequest, now: int, state: ReplicatedState, situation: ev.Situation
+    ) -> None:
+        levels = self._levels(due.target, state, due.action)
+        failure_key = (due.target, due.boot_id, due.action == "on")
+        attempt = self._failures.get(failure_key, (0, 0))[0] + 1
+        submitted_targets = {
+            submitted.target
+            for submitted in self._sent.values()
+            if submitted.action != "on" and submitted.boot_id == state.boot_ids.get(submitted.target, "")
         }
-        going = sent | state.being_fenced
-        spared = [name for name in situation.online if name not in going]
+        being_fenced = submitted_targets | state.being_fenced
+        candidates = [name for name in situation.online if name not in being_fenced]
 
         def executor_of(online: Sequence[str]) -> str | None:
-            return choose_executor(state, online, want.target, want.action, levels, self._facts, attempt, self.node)
+            return choose_executor(state, online, due.target, due.action, levels, self._facts, attempt, self.node)
 
-        busy = occupied(want.target, want.boot_id, state)
-        executor = executor_of([name for name in spared if name not in busy]) or executor_of(spared)
+        busy = busy_executors(due.target, due.boot_id, state)
+        executor = executor_of([name for name in candidates if name not in busy]) or executor_of(candidates)
         if executor is None and executor_of(situation.online) is not None:
             # The only possible executor is about to be fenced itself, so wait for that.
-            self._keep(want, now + SECOND)
+            self._schedule_retry(due, now + SECOND)
             return
-        if executor is None and want.by_operator:
+        if executor is None and due.by_operator:
             # Execution will fail here, which gives a history entry and a reply.
             executor, levels = self.node, ()
         if executor is None:
-            self._failures[owed] = (attempt, now)
-            self._keep(want, now + pause_ns(attempt))
-            about = {"target": want.target, "action": want.action, "cause": want.cause}
+            self._failures[failure_key] = (attempt, now)
+            self._schedule_retry(due, now + backoff_ns(attempt))
+            context = {"target": due.target, "action": due.action, "cause": due.cause}
             if devices := dict.fromkeys(device.id for level in levels for device in level.devices):
-                self._report("error", "fencing-devices-unusable", **about, devices=", ".join(devices))
+                self._report("error", "fencing-devices-unusable", **context, devices=", ".join(devices))
             else:
-                self._report("error", "fencing-no-executor", **about)
+                self._report("error", "fencing-no-executor", **context)
             return
-        want = self._with_head_start(want, attempt, now, state, situation)
-        self._put(want, executor, levels, attempt, now)
+        due = self._with_fencing_delay(due, attempt, now, state, situation)
+        self._submit(due, executor, levels, attempt, now)
 
-    def _with_head_start(
-        self, want: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
+    def _with_fencing_delay(
+        self, due: DueRequest, attempt: int, now: int, state: ReplicatedState, situation: ev.Situation
     ) -> DueRequest:
         """Return the request with its fencing delay: if the other partition may be about to fence this one, the one
         that should lose waits.
@@ -574,100 +590,99 @@ class Fencer(ManagerPart):
         sum, so both partitions might wait and then fence each other.
         """
         # A remote node fences no one.
-        if want.by_operator or want.action == "on" or want.target in remote_names(state.cib):
-            return want
-        faulty, options = self._links.faulty(now, state), self._options(state)
+        if due.by_operator or due.action == "on" or due.target in remote_names(state.cib):
+            return due
+        faulty, options = self._links.faulty_count(now, state), self._options(state)
         devices = read_devices(state.cib)
-        position = race.position(
-            state, situation, want.target, devices, faulty, options, self.token_ms, self.last_owners
+        position = race.race_position(
+            state, situation, due.target, devices, faulty, options, self.token_ms, self.last_owners
         )
         if position is None:
-            self._execution.turns.pop(want.target, None)
-            return want
-        turns = self._execution.turns_against(want.target, want.boot_id)
+            self._execution.turns.pop(due.target, None)
+            return due
+        turns = self._execution.turns_against(due.target, due.boot_id)
         if attempt > 1 and turns is not None:
             delay_ms = turns.retry_delay_ms(now, is_faulty=position.is_faulty)
         else:
-            self._execution.turns[want.target] = position.turns(want.boot_id, now, is_first_attempt=attempt == 1)
+            self._execution.turns[due.target] = position.turns(due.boot_id, now, is_first_attempt=attempt == 1)
             # If this is a retry, another node has had the first turn.
             delay_ms = position.first_delay_ms + (2 * position.delay_ms if attempt > 1 else 0)
-        if delay_ms == want.delay_ms:
-            return want
+        if delay_ms == due.delay_ms:
+            return due
         if delay_ms:
-            self._report("notice", "fencing-head-start", target=want.target, delay_ms=str(delay_ms))
-        return msgspec.structs.replace(want, delay_ms=delay_ms)
+            self._report("notice", "fencing-head-start", target=due.target, delay_ms=str(delay_ms))
+        return msgspec.structs.replace(due, delay_ms=delay_ms)
 
-    def _put(self, want: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int) -> None:
-        del self._wants[want.need]
-        self._number += 1
+    def _submit(self, due: DueRequest, executor: str, levels: Sequence[FenceLevel], attempt: int, now: int) -> None:
+        del self._due[due.need]
+        self._request_count += 1
         turns = (
-            self._execution.turns_against(want.target, want.boot_id)
-            if want.action != "on" and not want.by_operator
+            self._execution.turns_against(due.target, due.boot_id)
+            if due.action != "on" and not due.by_operator
             else None
         )
         # Each further level may have to wait for a turn.
         turns_ms = 2 * turns.delay_ns // MILLISECOND * len(levels[1:]) if turns else 0
         request = entries.FenceRequest(
-            id=want.id or self._new_id(),
-            target=want.target,
-            boot_id=want.boot_id,
-            action=want.action,
+            id=due.id or self._new_id(),
+            target=due.target,
+            boot_id=due.boot_id,
+            action=due.action,
             origin=self.node,
-            client=want.client,
+            client=due.client,
             executor=executor,
             devices=tuple(dict.fromkeys(device.id for level in levels for device in level.devices)),
-            timeout_ms=total_timeout_ms(levels, want.action, want.target, want.id, want.timeout_ms, self._facts)
-            + turns_ms,
-            delay_ms=want.delay_ms,
-            cause=in_words(want.cause),
+            timeout_ms=total_timeout_ms(levels, due.action, due.target, due.id, due.timeout_ms, self._facts) + turns_ms,
+            delay_ms=due.delay_ms,
+            cause=in_words(due.cause),
             at=self._wall.seconds(now),
             attempt=attempt,
-            said=entries.coded(want.cause),
+            said=entries.localized_field(due.cause),
         )
-        self._sent[request.id] = want
-        if want.by_operator:
-            self._asked[request.id] = want
+        self._sent[request.id] = due
+        if due.by_operator:
+            self._operator_requests[request.id] = due
         self._report(
             "notice",
             "fencing-requested",
-            target=want.target,
-            action=want.action,
+            target=due.target,
+            action=due.action,
             executor=executor,
-            cause=want.cause,
+            cause=due.cause,
             attempt=str(attempt),
             request=request.id,
         )
         self._effects.append(fx.Log(entry=request))
 
     def _new_id(self) -> str:
-        digest = hashlib.sha256(f"fence:{self.node}:{self._incarnation}:{self._number}".encode()).hexdigest()
+        digest = hashlib.sha256(f"fence:{self.node}:{self._incarnation}:{self._request_count}".encode()).hexdigest()
         return f"{digest[:8]}-{digest[8:12]}-{digest[12:16]}-{digest[16:20]}-{digest[20:32]}"
 
     @staticmethod
-    def _open(need: Need, state: ReplicatedState) -> FenceState | None:
+    def _find_open(need: Need, state: ReplicatedState) -> FenceState | None:
         """Return an open request that satisfies the need, or None."""
         for fence in state.fences.values():
             request = fence.request
-            if not fence.is_open or not serves(request.target, request.action, need):
+            if not fence.is_open or not action_satisfies(request.target, request.action, need):
                 continue
             if need[1] == "on" or state.boot_ids.get(request.target, "") == request.boot_id:
                 return fence
         return None
 
-    def _ask_again(self, now: int, state: ReplicatedState) -> None:
+    def _retry_operator_requests(self, now: int, state: ReplicatedState) -> None:
         """Retry the operators' requests that a membership change voided before they began."""
-        for key, want in sorted(self._asked.items()):
+        for key, due in sorted(self._operator_requests.items()):
             fence = state.fences.get(key)
             if key in self._sent or (fence is not None and fence.result is None):
                 continue  # It is still in flight.
-            del self._asked[key]
+            del self._operator_requests[key]
             if fence is None or fence.result is None:
                 # It was lost in a merge with another partition. Its outcome is unknown, so it is not repeated.
                 continue
-            if fence.result.void and state.boot_ids.get(want.target, "") == want.boot_id:
-                self._keep(msgspec.structs.replace(want, id=""), now)
+            if fence.result.void and state.boot_ids.get(due.target, "") == due.boot_id:
+                self._schedule_retry(msgspec.structs.replace(due, id=""), now)
 
-    def _guard(self, now: int, state: ReplicatedState) -> None:
+    def _expire_open_requests(self, now: int, state: ReplicatedState) -> None:
         """On the DC, submit an unknown outcome for each request whose executor is gone or whose deadline has passed.
 
         Such a request must not be relied on, and the fencing is still needed.
@@ -686,14 +701,14 @@ class Fencer(ManagerPart):
                 reason = say("reasons.executor-silent", node=request.executor)
             if reason:
                 self._given_up.add(request.id)
-                self._effects.append(fx.Log(entry=self._unknown(request, reason, now)))
-        self._set_guard(now, state)
+                self._effects.append(fx.Log(entry=self._unknown_result(request, reason, now)))
+        self._set_guard_timer(now, state)
 
     def _deadline(self, request: entries.FenceRequest, now: int) -> int:
         since = self._open_since.setdefault(request.id, now)
         return since + (request.timeout_ms + max(0, request.delay_ms)) * MILLISECOND + GUARD_MARGIN_NS
 
-    def _set_guard(self, now: int, state: ReplicatedState, at: int | None = None) -> None:
+    def _set_guard_timer(self, now: int, state: ReplicatedState, at: int | None = None) -> None:
         times = [
             self._deadline(fence.request, now)
             for fence in state.fences.values()
@@ -704,7 +719,7 @@ class Fencer(ManagerPart):
         if times:
             self._effects.append(fx.SetTimer(name=GUARD_TIMER, at=min(times)))
 
-    def _unknown(self, request: entries.FenceRequest, reason: Said, now: int) -> entries.FenceResult:
+    def _unknown_result(self, request: entries.FenceRequest, reason: Said, now: int) -> entries.FenceResult:
         return entries.FenceResult(
             id=request.id,
             target=request.target,
@@ -716,23 +731,23 @@ class Fencer(ManagerPart):
             unknown=True,
             reason=in_words(reason),
             at=self._wall.seconds(now),
-            said=entries.coded(reason),
+            said=entries.localized_field(reason),
         )
 
-    def _learn_agents(self, state: ReplicatedState) -> None:
+    def _load_agent_metadata(self, state: ReplicatedState) -> None:
         """Load the metadata of the devices' agents once per configuration, long before it is needed."""
-        at = state.cib.configuration_changes
-        if at == self._configuration_at:
+        changes = state.cib.configuration_changes
+        if changes == self._configuration_at:
             return
-        self._configuration_at = at
-        known, self._agents = self._agents, agents(state.cib)
+        self._configuration_at = changes
+        previous, self._agents = self._agents, agents(state.cib)
         # An agent whose metadata fails to load is asked again when it is needed.
-        for agent in sorted(self._agents - known):
+        for agent in sorted(self._agents - previous):
             if agent not in self._facts and agent not in self._metadata_asked:
                 self._metadata_asked.add(agent)
                 self._effects.append(fx.LoadMetadata(agent=f"stonith:{agent}"))
 
-    def _metadata(self, event: ev.MetadataLoaded, now: int, state: ReplicatedState) -> None:
+    def _on_metadata_loaded(self, event: ev.MetadataLoaded, now: int, state: ReplicatedState) -> None:
         if not event.agent.startswith("stonith:"):
             return
         agent = event.agent.removeprefix("stonith:")
@@ -743,8 +758,8 @@ class Fencer(ManagerPart):
             self._facts[agent] = parse_agent(event.xml, event.agent)
         except (AgentError, ValueError) as error:
             self._report("warning", "fence-agent-metadata", agent=agent, error=str(error))
-        self._effects += self._execution.metadata(agent, now, state)
+        self._effects += self._execution.on_metadata_loaded(agent, now, state)
 
     def _report(self, severity: str, code: str, **fields: Said) -> None:
-        told = {name: in_words(field) for name, field in fields.items()}
-        self._effects.append(fx.Report(severity=severity, code=code, fields=told))
+        texts = {name: in_words(field) for name, field in fields.items()}
+        self._effects.append(fx.Report(severity=severity, code=code, fields=texts))

@@ -17,25 +17,25 @@ from quorate.core.events import Situation
 from quorate.core.replication.refuted import doubted_for
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib
-from quorate.model.fencing.agents import is_proof, lack_of, told
+from quorate.model.fencing.agents import format_device_problem, is_proof, lack_of
 from quorate.model.fencing.devices import (
     CHECK_TIMEOUT_MS,
     UNKNOWN_AGENT,
     AgentFacts,
     Device,
     HostCheck,
-    last_words,
+    failure_reason,
     node_attributes,
     read_devices,
     running_on,
     topology,
 )
-from quorate.model.sentences import Said, Sentence, say, with_texts
+from quorate.model.sentences import Said, Sentence, map_texts, say
 
-from .watchdog_fencing import NO_WAYS, WATCHDOG, WATCHDOG_AGENT, Ways, with_watchdogs
+from .watchdog_fencing import NO_SELF_FENCING, WATCHDOG, WATCHDOG_AGENT, SelfFenceWaits, with_watchdogs
 
 WAIT_MARGIN_MS = 1_000  # The margin for the timer of a virtual device.
-_QUESTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status",)}
+_HOST_CHECK_ACTIONS = {HostCheck.DYNAMIC: ("list",), HostCheck.STATUS: ("status",)}
 
 
 class FenceStep(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,10 +59,10 @@ def levels_for(
     cib: Cib,
     target: str,
     facts: Mapping[str, AgentFacts],
-    ways: Ways = NO_WAYS,
+    self_fencing: SelfFenceWaits = NO_SELF_FENCING,
     *,
     action: str = "off",
-    doubted: Collection[str] = (),
+    distrusted: Collection[str] = (),
 ) -> tuple[FenceLevel, ...]:
     """Return the fencing levels in the order in which they are tried. Without a topology, each suitable device is its
     own level.
@@ -76,44 +76,44 @@ def levels_for(
     * Waiting for the target's self-fencing promise to expire comes last.
     """
     configured_devices = read_devices(cib)
-    devices = with_watchdogs({device.id: device for device in configured_devices}, ways)
-    lapse, watchdog = ways.lapse(), ways.watchdog()
+    devices = with_watchdogs({device.id: device for device in configured_devices}, self_fencing)
+    lapse, watchdog = self_fencing.lapse(), self_fencing.watchdog()
     if any(device.agent == WATCHDOG_AGENT for device in configured_devices):
         watchdog = None  # The configured watchdog device says which nodes have one.
-    last = (FenceLevel(devices=(lapse,)),) if lapse is not None else ()
+    last_resort = (FenceLevel(devices=(lapse,)),) if lapse is not None else ()
     if watchdog is not None:
         devices.setdefault(WATCHDOG, watchdog)
     configured = topology(cib, target, node_attributes(cib, target))
-    fitting = {
+    suitable = {
         name: device
         for name, device in devices.items()
         if not device.excludes(target, facts.get(device.agent, UNKNOWN_AGENT))
     }
 
-    def counts(level: Sequence[Device]) -> bool:
-        return action == "on" or (is_proof(level, cib, target) and all(device.id not in doubted for device in level))
+    def is_sufficient(level: Sequence[Device]) -> bool:
+        return action == "on" or (is_proof(level, cib, target) and all(device.id not in distrusted for device in level))
 
-    unfencing = tuple(device for device in fitting.values() if facts.get(device.agent, UNKNOWN_AGENT).automatic)
+    unfencing = tuple(device for device in suitable.values() if facts.get(device.agent, UNKNOWN_AGENT).automatic)
     if action == "on" and unfencing:
         return (FenceLevel(devices=unfencing),)
     if configured:
-        levels = (tuple(fitting[name] for name in names if name in fitting) for names in configured)
-        whole = zip(levels, configured, strict=True)
-        usable = (level for level, names in whole if len(level) == len(names) and counts(level))
-        return (*(FenceLevel(devices=level) for level in usable if level), *last)
+        levels = (tuple(suitable[name] for name in names if name in suitable) for names in configured)
+        pairs = zip(levels, configured, strict=True)
+        usable = (level for level, names in pairs if len(level) == len(names) and is_sufficient(level))
+        return (*(FenceLevel(devices=level) for level in usable if level), *last_resort)
     certain: list[FenceLevel] = []
-    perhaps: list[FenceLevel] = []
-    for device in fitting.values():
+    uncertain: list[FenceLevel] = []
+    for device in suitable.values():
         if device.id == WATCHDOG and device.wait_ms and not device.hosts:
             # The implicit watchdog device, which has no resource, is used only if there is no other way.
             continue
-        if not counts((device,)):
+        if not is_sufficient((device,)):
             continue
         check = device.host_check(facts.get(device.agent, UNKNOWN_AGENT))
-        (certain if check in (HostCheck.STATIC, HostCheck.NONE) else perhaps).append(FenceLevel(devices=(device,)))
-    if not certain and not perhaps and watchdog is not None:
+        (certain if check in (HostCheck.STATIC, HostCheck.NONE) else uncertain).append(FenceLevel(devices=(device,)))
+    if not certain and not uncertain and watchdog is not None:
         certain.append(FenceLevel(devices=(watchdog,)))
-    return (*certain, *perhaps, *last)
+    return (*certain, *uncertain, *last_resort)
 
 
 def steps_of(
@@ -125,46 +125,48 @@ def steps_of(
     """
     delays = {device.id: delay_ms(device, target, request) for device in level.devices}
 
-    def step(device: Device, what: str, *, delayed: bool, essential: bool = True) -> FenceStep:
-        own_ms = device.wait_ms + WAIT_MARGIN_MS if device.wait_ms else device.action_timeout_ms(what, timeout_ms)
+    def step(device: Device, step_action: str, *, delayed: bool, essential: bool = True) -> FenceStep:
+        step_timeout_ms = (
+            device.wait_ms + WAIT_MARGIN_MS if device.wait_ms else device.action_timeout_ms(step_action, timeout_ms)
+        )
         return FenceStep(
             device=device,
-            action=what,
-            timeout_ms=own_ms,
-            tries=device.tries(what),
+            action=step_action,
+            timeout_ms=step_timeout_ms,
+            tries=device.tries(step_action),
             delay_ms=delays[device.id] if delayed else 0,
             essential=essential,
         )
 
-    def reboots(device: Device) -> bool:
-        known = facts.get(device.agent, UNKNOWN_AGENT)
-        return bool(device.wait_ms) or "pcmk_reboot_action" in device.options or known.supports("reboot")
+    def can_reboot(device: Device) -> bool:
+        agent_facts = facts.get(device.agent, UNKNOWN_AGENT)
+        return bool(device.wait_ms) or "pcmk_reboot_action" in device.options or agent_facts.supports("reboot")
 
-    if action != "reboot" or (len(level.devices) == 1 and reboots(level.devices[0])):
+    if action != "reboot" or (len(level.devices) == 1 and can_reboot(level.devices[0])):
         return [step(device, action, delayed=action != "on") for device in level.devices]
     off = [step(device, "off", delayed=True) for device in level.devices]
     on = [step(device, "on", delayed=False, essential=False) for device in level.devices if not device.wait_ms]
     return off + on
 
 
-def questions(device: Device, facts: AgentFacts) -> tuple[str, ...]:
+def host_check_actions(device: Device, facts: AgentFacts) -> tuple[str, ...]:
     """Return the agent actions that find out whether a device can fence a node.
 
     The second action is the fallback if the first has never succeeded. Pacemaker does the same, unless
     pcmk_host_check=dynamic-list is set.
     """
-    asked = _QUESTIONS.get(device.host_check(facts), ())
-    has_second = asked == ("list",) and "pcmk_host_check" not in device.options and facts.supports("status")
-    return (*asked, "status") if has_second else asked
+    actions = _HOST_CHECK_ACTIONS.get(device.host_check(facts), ())
+    has_fallback = actions == ("list",) and "pcmk_host_check" not in device.options and facts.supports("status")
+    return (*actions, "status") if has_fallback else actions
 
 
 def delay_ms(device: Device, target: str, request: str) -> int:
     """Return the device's delay for this request: between its base and its maximum, chosen by a hash of the request id."""
-    least, most = device.delay_bounds_ms(target)
-    if most <= least:
-        return least
+    min_ms, max_ms = device.delay_bounds_ms(target)
+    if max_ms <= min_ms:
+        return min_ms
     draw = int.from_bytes(hashlib.sha256(f"{request}:{device.id}".encode()).digest()[:8], "big")
-    return least + draw % (most - least + 1)
+    return min_ms + draw % (max_ms - min_ms + 1)
 
 
 def total_timeout_ms(
@@ -181,12 +183,12 @@ def total_timeout_ms(
         for step in steps_of(level, action, target, request, timeout_ms, facts):
             total += step.timeout_ms + step.delay_ms
         for device in level.devices:
-            asked = questions(device, facts.get(device.agent, UNKNOWN_AGENT))
-            total += sum(device.action_timeout_ms(question, CHECK_TIMEOUT_MS) for question in asked)
+            actions = host_check_actions(device, facts.get(device.agent, UNKNOWN_AGENT))
+            total += sum(device.action_timeout_ms(check_action, CHECK_TIMEOUT_MS) for check_action in actions)
     return max(total, timeout_ms)
 
 
-def may_end_itself(situation: Situation, target: str) -> bool:
+def may_self_fence(situation: Situation, target: str) -> bool:
     """Return whether the target should self-fence under no-quorum-policy=suicide.
 
     A partition without quorum may not fence other nodes, but under this policy each of its members fences itself.
@@ -212,25 +214,27 @@ def choose_executor(
     `node`, then the others. Each retry uses the next candidate.
     """
 
-    def able_for(devices: Sequence[Device]) -> list[str]:
+    def candidates_for(devices: Sequence[Device]) -> list[str]:
         return [name for name in online if name != target and all(name not in device.banned for device in devices)]
 
-    devices = next((level.devices for level in levels if able_for(level.devices)), levels[0].devices if levels else ())
+    devices = next(
+        (level.devices for level in levels if candidates_for(level.devices)), levels[0].devices if levels else ()
+    )
     if action == "on" and any(facts.get(device.agent, UNKNOWN_AGENT).on_target for device in devices):
         return target if target in online else None
-    able = able_for(devices)
-    if not able:
+    candidates = candidates_for(devices)
+    if not candidates:
         return None
     started = running_on(state.cib, devices[0].id) if devices else ()
-    able.sort(key=lambda name: (name not in started, name != node, name))
-    return able[(attempt - 1) % len(able)]
+    candidates.sort(key=lambda name: (name not in started, name != node, name))
+    return candidates[(attempt - 1) % len(candidates)]
 
 
 REASON_CHARS_MAX = 300
 REASONS_MAX = 10  # The failure reasons of at most this many levels are reported.
 
 
-def together(reasons: Sequence[Said]) -> Said:
+def join_reasons(reasons: Sequence[Said]) -> Said:
     return (
         reasons[0]
         if len(reasons) == 1
@@ -240,11 +244,11 @@ def together(reasons: Sequence[Said]) -> Said:
     )
 
 
-def bounded(said: Said) -> Said:
-    return with_texts(said, lambda text: text[:REASON_CHARS_MAX]) if isinstance(said, Sentence) else said
+def truncate_reason(reason: Said) -> Said:
+    return map_texts(reason, lambda text: text[:REASON_CHARS_MAX]) if isinstance(reason, Sentence) else reason
 
 
-def why_nobody(state: ReplicatedState, target: str) -> Said:
+def no_device_reason(state: ReplicatedState, target: str) -> Said:
     """Return why no device was used for the target.
 
     A device that is configured but would not stop the target is reported first, because operators rely on it.
@@ -252,17 +256,17 @@ def why_nobody(state: ReplicatedState, target: str) -> Said:
     for device, node in sorted(doubted_for(state, target).items()):
         return say("reasons.not-trusted", device=device, node=node)
     lacks = ((device, lack_of(device, state.cib, target)) for device in read_devices(state.cib))
-    said = (told(device, lack) for device, lack in lacks if lack is not None)
-    return next(said, say("reasons.no-device-for", node=target))
+    reasons = (format_device_problem(device, lack) for device, lack in lacks if lack is not None)
+    return next(reasons, say("reasons.no-device-for", node=target))
 
 
 def reason_of(event: ev.AgentExited) -> Sentence:
     """Return a message that says why a fence agent failed."""
-    why = event.said or last_words(event.reason or event.errors)
+    detail = event.said or failure_reason(event.reason or event.errors)
     if event.timed_out:
-        return say("reasons.late-why", why=why) if why else say("reasons.late")
+        return say("reasons.late-why", why=detail) if detail else say("reasons.late")
     if event.missing:
         return say("reasons.no-agent")
     if event.alive:
         return say("reasons.agent-alive")
-    return say("reasons.said-code", why=why, code=event.rc) if why else say("reasons.exit-code", code=event.rc)
+    return say("reasons.said-code", why=detail, code=event.rc) if detail else say("reasons.exit-code", code=event.rc)

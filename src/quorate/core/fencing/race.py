@@ -34,7 +34,7 @@ from quorate.model.fencing.devices import Device, node_attributes, read_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.options import ClusterOptions
 from quorate.model.time import INTERVAL_MS_MAX, parse_interval_ms
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 from .last_owners import LastOwners, Load, load
 from .turns import Turns
@@ -48,16 +48,16 @@ from .turns import Turns
 # withdraws nothing while the two are separated.
 
 
-TOLD = "#faulty-links"  # A private attribute of the node that has the faulty links.
+FAULTY_LINKS_ATTRIBUTE = "#faulty-links"  # A private attribute of the node that has the faulty links.
 TIMER = "fencing-links"
 # A link counts as faulty for this long after a send error. The engine repeats the error every 10 s.
 FAULT_NS = 15 * SECOND
-AGAIN_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
+RESUBMIT_NS = 2 * SECOND  # The delay before resubmitting an update that the log may have lost.
 DOUBT_TOKENS = 5  # After withdrawing a report, the node counts as faulty for at least this many token timeouts.
 
 
-def has_told(cib: Cib, node: str) -> bool:
-    return known_attribute(cib, node, TOLD) is not None
+def has_reported_fault(cib: Cib, node: str) -> bool:
+    return known_attribute(cib, node, FAULTY_LINKS_ATTRIBUTE) is not None
 
 
 class OwnLinks:
@@ -68,43 +68,45 @@ class OwnLinks:
         self._doubt_ns = max(FAULT_NS, DOUBT_TOKENS * token_ms * MILLISECOND)
         self._faults: dict[str, int] = {}  # Link -> time of its last send error, in ns.
         self._doubted_until = 0
-        self._said_at = -AGAIN_NS
-        self._number = 0
+        self._submitted_at = -RESUBMIT_NS
+        self._update_count = 0
 
-    def could_not_send(self, link: str, now: int) -> None:
+    def on_send_error(self, link: str, now: int) -> None:
         self._faults[link] = now
 
-    def works(self, link: str) -> None:
+    def on_link_up(self, link: str) -> None:
         self._faults.pop(link, None)
 
-    def faulty(self, now: int, state: ReplicatedState) -> int:
+    def faulty_count(self, now: int, state: ReplicatedState) -> int:
         """Return the number of links with a recent send error. It is at least 1 while other nodes may believe that this
         node has a fault.
         """
-        found = sum(now - at <= FAULT_NS for at in self._faults.values())
-        return found or int(now < self._doubted_until or has_told(state.cib, self._node))
+        count = sum(now - at <= FAULT_NS for at in self._faults.values())
+        return count or int(now < self._doubted_until or has_reported_fault(state.cib, self._node))
 
-    def applied(self, entry: entries.AttributeUpdate, now: int) -> None:
-        if (entry.node, entry.name, entry.value) == (self._node, TOLD, None):
+    def on_attribute_applied(self, entry: entries.AttributeUpdate, now: int) -> None:
+        if (entry.node, entry.name, entry.value) == (self._node, FAULTY_LINKS_ATTRIBUTE, None):
             self._doubted_until = now + self._doubt_ns
 
-    def settle(self, situation: ev.Situation | None, now: int, state: ReplicatedState) -> list[fx.Effect]:
+    def publish_faults(self, situation: ev.Situation | None, now: int, state: ReplicatedState) -> list[fx.Effect]:
         """Set or clear the attribute if it no longer matches the state of the links."""
-        is_told = has_told(state.cib, self._node)
-        if situation is None or not situation.synced or not (self._faults or is_told):
+        is_reported = has_reported_fault(state.cib, self._node)
+        if situation is None or not situation.synced or not (self._faults or is_reported):
             return []
         self._faults = {link: at for link, at in self._faults.items() if now - at <= FAULT_NS}
-        timer = fx.SetTimer(name=TIMER, at=now + AGAIN_NS)
-        is_parted = any(blocks_takeover(state.presence(name)) for name in situation.absent)
-        if bool(self._faults) is is_told or (is_told and is_parted) or now < self._said_at + AGAIN_NS:
+        timer = fx.SetTimer(name=TIMER, at=now + RESUBMIT_NS)
+        is_split = any(blocks_takeover(state.presence(name)) for name in situation.absent)
+        if bool(self._faults) is is_reported or (is_reported and is_split) or now < self._submitted_at + RESUBMIT_NS:
             return [timer]
-        self._said_at = now
-        self._number += 1
-        request = f"{TOLD.lstrip('#')}:{self._node}:{situation.incarnation}:{self._number}"
+        self._submitted_at = now
+        self._update_count += 1
+        request = f"{FAULTY_LINKS_ATTRIBUTE.lstrip('#')}:{self._node}:{situation.incarnation}:{self._update_count}"
         value = " ".join(sorted(self._faults)) or None
         return [
             fx.Log(
-                entry=entries.AttributeUpdate(request=request, node=self._node, name=TOLD, value=value, private=True)
+                entry=entries.AttributeUpdate(
+                    request=request, node=self._node, name=FAULTY_LINKS_ATTRIBUTE, value=value, private=True
+                )
             ),
             timer,
         ]
@@ -136,32 +138,32 @@ MEASURED_SHARE, MEASURED_MORE_MS = (
 def lead_ms(state: ReplicatedState, devices: Sequence[Device], token_ms: int) -> int:
     """Return the lead that the favored node needs in order to be certain to fence first."""
     return NOTICE_TOKENS * token_ms + max(
-        (shot_ms(state, device, devices) for device in devices), default=UNMEASURED_MS
+        (power_off_ms(state, device, devices) for device in devices), default=UNMEASURED_MS
     )
 
 
 def is_measured(state: ReplicatedState, devices: Iterable[Device]) -> bool:
     """Return whether the agent of every device has been seen to power a node off."""
-    known = measured(state, devices)
-    return all(device.agent in known for device in devices)
+    durations = measured_durations(state, devices)
+    return all(device.agent in durations for device in devices)
 
 
-def shot_ms(state: ReplicatedState, device: Device, devices: Iterable[Device]) -> int:
+def power_off_ms(state: ReplicatedState, device: Device, devices: Iterable[Device]) -> int:
     """Return the longest time that this kind of device may need from the command until the power is off."""
-    known = measured(state, devices).get(device.agent)
-    if known is not None:
-        return max(round(known * MEASURED_SHARE), known + MEASURED_MORE_MS)
+    longest_ms = measured_durations(state, devices).get(device.agent)
+    if longest_ms is not None:
+        return max(round(longest_ms * MEASURED_SHARE), longest_ms + MEASURED_MORE_MS)
     own_delay_ms = parse_interval_ms(device.parameters.get("delay"), 0) or 0
     return UNMEASURED_MS + 2 * _login_ms(state.cib, device.id) + max(0, own_delay_ms)
 
 
-def measured(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int]:
+def measured_durations(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int]:
     """Return the duration of the slowest successful fencing for each agent, in milliseconds.
 
     Older releases record only whole seconds, so one second is added for their results.
     """
     agents = {device.id: device.agent for device in devices}
-    found: dict[str, int] = {}
+    durations: dict[str, int] = {}
     for fence in state.fences.values():
         request, result = fence.request, fence.result
         if (
@@ -178,8 +180,8 @@ def measured(state: ReplicatedState, devices: Iterable[Device]) -> dict[str, int
         took_ms = result.took_ms if isinstance(result.took_ms, int) else 0
         if agent is None or not took_ms and (took_s < 0 or request.origin != result.executor):
             continue  # The target was already off, or the times come from two different clocks.
-        found[agent] = max(found.get(agent, 0), took_ms or (took_s + 1) * 1000)
-    return found
+        durations[agent] = max(durations.get(agent, 0), took_ms or (took_s + 1) * 1000)
+    return durations
 
 
 def _login_ms(cib: Cib, device: str) -> int:
@@ -195,19 +197,19 @@ def _login_ms(cib: Cib, device: str) -> int:
                     and operation.get("rc-code") == "0"
                     and text.isdecimal()
                 ):
-                    longest = max(longest, min(whole(text), INTERVAL_MS_MAX))
+                    longest = max(longest, min(parse_digits(text), INTERVAL_MS_MAX))
     return longest
 
 
 # Extra fencing delays for a partition that knows it is unhealthy. It should win only if there is no other.
-ILL = 2
+UNHEALTHY_DELAYS = 2
 HEALTH_PREFIX = "#health"
 
 # A partition's load (see `last_owners.Load`), followed by its negated lowest node id.
 Weight = tuple[int, int, int, int]
 
 
-class Position(msgspec.Struct, frozen=True, kw_only=True):
+class RacePosition(msgspec.Struct, frozen=True, kw_only=True):
     """This partition's position in the fence race against a lost node."""
 
     delay_ms: int  # The fencing delay.
@@ -221,7 +223,7 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
         """The delay of the first attempt."""
         wait_ms = 0 if self.is_favoured else self.delay_ms
         if self.is_faulty:
-            return wait_ms + ILL * self.delay_ms
+            return wait_ms + UNHEALTHY_DELAYS * self.delay_ms
         return 0 if self.is_target_faulty else wait_ms
 
     def turns(self, boot_id: str, now: int, *, is_first_attempt: bool) -> Turns:
@@ -229,7 +231,7 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
         the target still waits.
         """
         # This lasts until one fencing delay before the target's first attempt.
-        clear_ms = (ILL - (not self.is_favoured)) * self.delay_ms + self.open_ms
+        clear_ms = (UNHEALTHY_DELAYS - (not self.is_favoured)) * self.delay_ms + self.open_ms
         is_clear = is_first_attempt and self.is_target_faulty and not self.is_faulty
         return Turns(
             boot_id=boot_id,
@@ -241,7 +243,7 @@ class Position(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def position(
+def race_position(
     state: ReplicatedState,
     situation: ev.Situation,
     target: str,
@@ -250,7 +252,7 @@ def position(
     options: ClusterOptions,
     token_ms: int,
     last_owners: LastOwners,
-) -> Position | None:
+) -> RacePosition | None:
     """Return this partition's position in the fence race against an absent node.
 
     Return None if there is no race, or if devices have delays of their own. `faulty_links` is this node's own count of
@@ -266,27 +268,27 @@ def position(
         return None
     if situation.view is not None and node_id(state, target) in situation.view.nodes:
         return None  # The node is reachable but its manager is gone, so it cannot fence.
-    head_start = head_start_ms(state, options, devices, token_ms, has_earlier_release=last_owners.has_earlier_release)
-    if not head_start:
+    delay_ms = fencing_delay_ms(state, options, devices, token_ms, has_earlier_release=last_owners.has_earlier_release)
+    if not delay_ms:
         return None
-    here, there = (*situation.online, *situation.graced), situation.absent
+    local_nodes, other_nodes = (*situation.online, *situation.graced), situation.absent
     if node_id(state, target) in last_owners.parted:
-        there = tuple(name for name in there if node_id(state, name) in last_owners.parted)
-    is_favoured = weight(state, here, last_owners.shared) > weight(state, there, last_owners.shared)
-    spare_ms = max(0, head_start - lead_ms(state, devices, token_ms)) if is_favoured else 0
-    return Position(
-        delay_ms=head_start,
+        other_nodes = tuple(name for name in other_nodes if node_id(state, name) in last_owners.parted)
+    is_favoured = weight(state, local_nodes, last_owners.shared) > weight(state, other_nodes, last_owners.shared)
+    spare_ms = max(0, delay_ms - lead_ms(state, devices, token_ms)) if is_favoured else 0
+    return RacePosition(
+        delay_ms=delay_ms,
         open_ms=spare_ms
-        + min(round(RETRY_TOKENS * token_ms), head_start // 3),  # A manually set delay may be very short.
+        + min(round(RETRY_TOKENS * token_ms), delay_ms // 3),  # A manually set delay may be very short.
         is_favoured=is_favoured,
         is_faulty=bool(faulty_links)
         or node_id(state, target) not in last_owners.met
-        or any(is_ill(state.cib, node) for node in here),
-        is_target_faulty=len(here) == len(there) == 1 and has_told(state.cib, target),
+        or any(is_unhealthy(state.cib, node) for node in local_nodes),
+        is_target_faulty=len(local_nodes) == len(other_nodes) == 1 and has_reported_fault(state.cib, target),
     )
 
 
-def head_start_ms(
+def fencing_delay_ms(
     state: ReplicatedState,
     options: ClusterOptions,
     devices: Sequence[Device],
@@ -323,12 +325,12 @@ def weight(
         shared[name] if shared is not None and name in shared else load(state, name, with_won=with_won)
         for name in names
     ]
-    priorities, promoted, count = (sum(each) for each in zip(*loads, strict=True)) if loads else (0, 0, 0)
+    priorities, promoted, count = (sum(column) for column in zip(*loads, strict=True)) if loads else (0, 0, 0)
     ids = [node_id(state, name) for name in names]
     return (priorities, promoted, count, -min(ids, default=1 << 31))
 
 
-def is_ill(cib: Cib, node: str) -> bool:
+def is_unhealthy(cib: Cib, node: str) -> bool:
     """Return whether a health agent has marked the node red (Pacemaker's #health attributes)."""
     attributes = node_attributes(cib, node)
     return any(name.startswith(HEALTH_PREFIX) and value.lower() == "red" for name, value in attributes.items())
@@ -352,7 +354,7 @@ def node_id(state: ReplicatedState, name: str) -> int:
 # `arbitration/lost_node_waits`.
 
 
-class _Late(msgspec.Struct):
+class _LateOrder(msgspec.Struct):
     """A successful fencing command for an earlier boot of its target."""
 
     ended_at: int
@@ -365,47 +367,51 @@ class LateOrders:
 
     def __init__(self, token_ms: int) -> None:
         self._notice_ns = waits.late_order_notice_ns(token_ms)
-        self._orders: dict[str, _Late] = {}
+        self._orders: dict[str, _LateOrder] = {}
 
-    def ended(self, target: str, began: int, now: int) -> None:
+    def on_order_succeeded(self, target: str, began: int, now: int) -> None:
         """Record that a command for an earlier boot of the target has succeeded."""
-        self._orders[target] = _Late(now, waits.late_order_boot_until(began, now))
+        self._orders[target] = _LateOrder(now, waits.late_order_boot_until(began, now))
 
     def back_by(self, target: str, boot_id: str, now: int) -> int:
         """Return until when this lost boot of the target need not be fenced, or 0 if no late order caused the loss."""
-        late = self._orders.get(target)
-        if late is None:
+        order = self._orders.get(target)
+        if order is None:
             return 0
-        if late.boot_id is None and now <= late.ended_at + self._notice_ns:
-            late.boot_id = boot_id
-        return late.back_by if late.boot_id == boot_id else 0
+        if order.boot_id is None and now <= order.ended_at + self._notice_ns:
+            order.boot_id = boot_id
+        return order.back_by if order.boot_id == boot_id else 0
 
 
-def _late(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
+def _open_late_orders(target: str, boot_id: str, state: ReplicatedState) -> list[entries.FenceRequest]:
     """Return the open requests for an earlier boot of the target."""
     requests = (fence.request for fence in state.fences.values() if fence.is_open)
     return [
-        each for each in requests if each.target == target and each.action != "on" and each.boot_id not in ("", boot_id)
+        request
+        for request in requests
+        if request.target == target and request.action != "on" and request.boot_id not in ("", boot_id)
     ]
 
 
-def struck_by(target: str, boot_id: str, state: ReplicatedState, begun: Mapping[str, int], now: int) -> int:
+def late_order_deadline(
+    target: str, boot_id: str, state: ReplicatedState, open_since: Mapping[str, int], now: int
+) -> int:
     """Return until when a command for an earlier boot may still hit the target; 0 if there is none, or it counts as
     hung.
 
     `open_since` has the time at which each request became known.
     """
-    requests = _late(target, boot_id, state)
+    requests = _open_late_orders(target, boot_id, state)
     devices = read_devices(state.cib) if requests else ()
     latest = 0
     for request in requests:
         needed_ms = max(
-            (shot_ms(state, device, devices) for device in devices if device.id in request.devices), default=0
+            (power_off_ms(state, device, devices) for device in devices if device.id in request.devices), default=0
         )
-        latest = max(latest, waits.late_order_until(begun.get(request.id, now), needed_ms, request.delay_ms))
+        latest = max(latest, waits.late_order_until(open_since.get(request.id, now), needed_ms, request.delay_ms))
     return latest if now < latest else 0
 
 
-def occupied(target: str, boot_id: str, state: ReplicatedState) -> set[str]:
+def busy_executors(target: str, boot_id: str, state: ReplicatedState) -> set[str]:
     """Return the nodes on which a late order hangs. A new request would be queued there by the device's action limit."""
-    return {request.executor for request in _late(target, boot_id, state)}
+    return {request.executor for request in _open_late_orders(target, boot_id, state)}

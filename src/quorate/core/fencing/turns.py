@@ -14,7 +14,7 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .due_requests import BACKOFF_NS_MAX, pause_ns
+from .due_requests import BACKOFF_NS_MAX, backoff_ns
 
 # The first backoff within the first turn. Each further failure doubles it, up to a second.
 RETRY_NS = 125 * MILLISECOND
@@ -45,9 +45,9 @@ class Turns(msgspec.Struct, frozen=True, kw_only=True):
         skipped_ns = 0 if not is_faulty else 2 * self.delay_ns if self.is_favoured else BACKOFF_NS_MAX
         return -(-(skipped_ns + self.wait_ns(now + skipped_ns)) // MILLISECOND)
 
-    def pause_ns(self, failures: int, failed_at: int) -> int:
+    def backoff_ns(self, failures: int, failed_at: int) -> int:
         """Return the backoff after a failed attempt. It is shorter than the usual one if that would waste a turn."""
-        usual_ns = pause_ns(failures)
+        usual_ns = backoff_ns(failures)
         if failed_at <= max(self.clear_until, self.began + self.open_ns if self.is_favoured else 0):
             return min(SECOND, RETRY_NS << min(failures - 1, 10))
         if self.is_favoured and failed_at < self.began + EAGER_NS:

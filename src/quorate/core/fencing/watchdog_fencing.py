@@ -31,7 +31,7 @@ DISK_AGENT = "fence_quorate_disk"
 UNARMED = "#watchdog-unarmed"
 
 
-class Ways(msgspec.Struct, frozen=True, kw_only=True):
+class SelfFenceWaits(msgspec.Struct, frozen=True, kw_only=True):
     """The waits after which a target has certainly self-fenced. A duration of 0 means that the method is not available."""
 
     watchdog_ms: int = 0  # After this wait the watchdog has reset the target.
@@ -50,41 +50,41 @@ class Ways(msgspec.Struct, frozen=True, kw_only=True):
         """Return the current wait of a virtual device, or 0 if the device cannot be relied on."""
         return self.lapse_ms if device.id == LAPSE else self.watchdog_ms
 
-    def over_at(self, device: Device) -> int:
+    def ends_at(self, device: Device) -> int:
         """Return when the wait of a virtual device ends, or 0 if it has not begun."""
         return self.lapse_at if device.id == LAPSE else self.watchdog_at
 
 
-NO_WAYS = Ways()
+NO_SELF_FENCING = SelfFenceWaits()
 
 
 def virtual_device(name: str, wait_ms: int) -> Device:
     return Device(id=name, agent="", priority=0, options={}, parameters={}, wait_ms=wait_ms)
 
 
-def with_watchdogs(devices: Mapping[str, Device], ways: Ways) -> dict[str, Device]:
+def with_watchdogs(devices: Mapping[str, Device], waits: SelfFenceWaits) -> dict[str, Device]:
     """Return the usable devices by id.
 
     Watchdog devices become virtual devices that wait, or are left out while the watchdog cannot be relied on.
     Poison-pill devices are left out if the target does not read its mailbox.
     """
-    found: dict[str, Device] = {}
+    usable: dict[str, Device] = {}
     for name, device in devices.items():
-        if device.agent == DISK_AGENT and not ways.listens:
+        if device.agent == DISK_AGENT and not waits.listens:
             continue
         if device.agent != WATCHDOG_AGENT:
-            found[name] = device
-        elif ways.watchdog_ms:
-            found[name] = msgspec.structs.replace(device, wait_ms=ways.watchdog_ms)
-    return found
+            usable[name] = device
+        elif waits.watchdog_ms:
+            usable[name] = msgspec.structs.replace(device, wait_ms=waits.watchdog_ms)
+    return usable
 
 
-def counts_on_target(cib: Cib, devices: Sequence[str]) -> bool:
+def relies_on_self_fencing(cib: Cib, devices: Sequence[str]) -> bool:
     """Return whether one of these devices relies on the target to self-fence, by its watchdog or by a poison pill on
     the quorum disk.
     """
-    own = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
-    return any(name == WATCHDOG or name in own for name in devices)
+    self_fencing_ids = {device.id for device in read_devices(cib) if device.agent in (WATCHDOG_AGENT, DISK_AGENT)}
+    return any(name == WATCHDOG or name in self_fencing_ids for name in devices)
 
 
 def may_be_armed(cib: Cib, node: str) -> bool:
@@ -92,18 +92,20 @@ def may_be_armed(cib: Cib, node: str) -> bool:
     return status.get_attribute(cib, node, UNARMED) is None
 
 
-def ways(options: ClusterOptions, situation: ev.Situation | None, presence: Presence, target: str) -> Ways:
+def self_fence_waits(
+    options: ClusterOptions, situation: ev.Situation | None, presence: Presence, target: str
+) -> SelfFenceWaits:
     """Return the self-fencing waits that can be relied on for this target now."""
     if situation is None:
-        return NO_WAYS
+        return NO_SELF_FENCING
     # The node left with its watchdog disarmed and its services running, so its silence proves nothing.
     if presence is Presence.HOLDING:
-        return Ways(listens=False)
+        return SelfFenceWaits(listens=False)
     lapse_ms = 0 if is_present(presence) else dict(situation.lapses).get(target, 0)
     lapse_at = dict(situation.lapsed_at).get(target, 0) if lapse_ms else 0
-    is_counted = (
+    has_watchdog = (
         options.watchdog_wait_ms > 0 and target in situation.watchdogs and (is_present(presence) or lapse_ms > 0)
     )
-    watchdog_ms = max(options.watchdog_wait_ms, lapse_ms) if is_counted else 0
+    watchdog_ms = max(options.watchdog_wait_ms, lapse_ms) if has_watchdog else 0
     watchdog_at = lapse_at + (watchdog_ms - lapse_ms) * MILLISECOND if lapse_ms else 0
-    return Ways(watchdog_ms=watchdog_ms, lapse_ms=lapse_ms, watchdog_at=watchdog_at, lapse_at=lapse_at)
+    return SelfFenceWaits(watchdog_ms=watchdog_ms, lapse_ms=lapse_ms, watchdog_at=watchdog_at, lapse_at=lapse_at)

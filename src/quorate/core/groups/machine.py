@@ -67,14 +67,14 @@ class _Client(msgspec.Struct):
     waiting_bytes: int = 0
     last_number: int = 0
     # the members in the last view sent to the client; None if it is not a member yet
-    told: dict[NodeId, int] | None = None
+    last_members: dict[NodeId, int] | None = None
     held: bool = False
 
 
-class _Sent(msgspec.Struct):
+class _Submission(msgspec.Struct):
     """A message in flight in the engine. `client` and `send` are None for the layer's own control messages."""
 
-    what: applications.Enveloped
+    message: applications.Enveloped
     client: int | None = None
     number: int = 0
     send: applications.GroupSend | None = None
@@ -97,13 +97,13 @@ class GroupLayer:
         self._together: set[NodeId] = set()
         self._rosters: dict[NodeId, dict[str, int]] = {}  # by node: the member ID in each group
         self._changes = 0
-        self._sent: dict[int, _Sent] = {}
+        self._sent: dict[int, _Submission] = {}
         self._last_token = 0
-        self._outstanding = 0
-        self._room = 0
+        self._outstanding_bytes = 0
+        self._room_bytes = 0
         self._turn = 0
 
-    def follow(self, names: Mapping[NodeId, str]) -> None:
+    def update_names(self, names: Mapping[NodeId, str]) -> None:
         """Record nodes that were added or renamed. Names of removed nodes are kept, because a view may still contain
         them.
         """
@@ -111,24 +111,24 @@ class GroupLayer:
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         match event:
-            case FromEngine(event=told):
-                self._from_engine(told)
+            case FromEngine(event=engine_event):
+                self._on_engine_event(engine_event)
             case ManagerRequest(request=request):
-                self._from_manager(request)
+                self._on_manager_request(request)
             case ManagerGone(cause=cause):
-                self._out(cause)
+                self._end_memberships(cause)
             case ClientAsked():
-                self._asked(event)
+                self._on_client_request(event)
             case ClientGone(client=client):
-                self._forget(client)
+                self._remove_client(client)
             case _:
                 assert_never(event)
         self._reconcile()
-        self._pump()
+        self._submit_waiting_messages()
         effects, self._effects = self._effects, []
         return effects
 
-    def _from_manager(self, request: group.EngineRequest) -> None:
+    def _on_manager_request(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.Submit):
             if request.token < 0:  # negative tokens are reserved for this layer
                 self._effects.append(ToManager(group.SubmissionLost(token=request.token, cause="token")))
@@ -138,65 +138,65 @@ class GroupLayer:
                 request = group.Submit(token=request.token, payload=wrapped, bulk=request.bulk)
         self._effects.append(ToEngine(request))
         if isinstance(request, group.Leave):
-            self._out("the manager of this node has left the cluster")
+            self._end_memberships("the manager of this node has left the cluster")
 
-    def _from_engine(self, event: group.EngineEvent) -> None:
+    def _on_engine_event(self, event: group.EngineEvent) -> None:
         match event:
             case group.Delivered(payload=payload) if payload.startswith(applications.ENVELOPE):
-                self._delivered(event)
+                self._on_delivered(event)
             case group.SubmissionLost(token=token) if token < 0:
-                self._lost(token, event.cause)
+                self._on_submission_lost(token, event.cause)
             case group.ViewChanged(view=view):
                 self._effects.append(ToManager(event))
-                self._view_changed(view)
+                self._on_view_changed(view)
             case group.EngineGone(cause=cause):
                 self._effects.append(ToManager(event))
-                self._out(cause)
+                self._end_memberships(cause)
             case group.FlowControl(room_bytes=room):
-                self._room = room
+                self._room_bytes = room
                 self._effects.append(ToManager(event))
             case _:
                 self._effects.append(ToManager(event))
 
-    def _view_changed(self, view: group.View) -> None:
-        came_along = set(view.transitional)
-        self._together = (self._together & came_along) | {self._me}
+    def _on_view_changed(self, view: group.View) -> None:
+        transitional = set(view.transitional)
+        self._together = (self._together & transitional) | {self._me}
         self._view = view
         self._changes = 0
-        for node in [node for node in self._rosters if node not in came_along]:
+        for node in [node for node in self._rosters if node not in transitional]:
             del self._rosters[node]
-        if self._settlement is not None and set(view.members) == came_along:
-            self._together = came_along
-            self._tell_views()
+        if self._settlement is not None and set(view.members) == transitional:
+            self._together = transitional
+            self._send_group_views()
             return
         self._settlement = None
         self._awaited = set(view.members)
-        self._tell_roster()
+        self._submit_roster()
 
-    def _tell_roster(self) -> None:
+    def _submit_roster(self) -> None:
         assert self._view is not None
         members = tuple(sorted((client.name, client.member) for client in self._clients.values()))
-        self._submit(_Sent(applications.Roster(_settlement_of(self._view.id), members)))
+        self._submit(_Submission(applications.Roster(_settlement_of(self._view.id), members)))
 
-    def _delivered(self, event: group.Delivered) -> None:
-        sent = self._take(event.token)
+    def _on_delivered(self, event: group.Delivered) -> None:
+        submission = self._pop_submission(event.token)
         try:
-            what = applications.unseal(event.payload)
+            message = applications.unseal(event.payload)
         except ValueError:
             return  # sent by a newer version, in a form that this one does not understand
-        match what:
+        match message:
             case applications.Wrapped(payload=payload):
                 inner = group.Delivered(view=event.view, sender=event.sender, payload=payload, token=event.token)
                 self._effects.append(ToManager(inner))
             case applications.Roster():
-                self._on_roster(event.sender, what)
-            case applications.Joined() | applications.Left() | applications.Said():
-                if what.settlement == self._settlement:
-                    self._on_current(event.sender, what, sent)
-                elif sent is not None and sent.client is not None:
-                    self._again(sent)
+                self._on_roster(event.sender, message)
+            case applications.Joined() | applications.Left() | applications.MemberMessage():
+                if message.settlement == self._settlement:
+                    self._on_group_message(event.sender, message, submission)
+                elif submission is not None and submission.client is not None:
+                    self._requeue(submission)
             case _:
-                assert_never(what)
+                assert_never(message)
 
     def _on_roster(self, sender: NodeId, roster: applications.Roster) -> None:
         view = self._view
@@ -206,77 +206,79 @@ class GroupLayer:
         self._awaited.remove(sender)
         if not self._awaited:
             self._settlement = roster.settlement
-            self._tell_views()
+            self._send_group_views()
             self._together = set(view.members)
 
-    def _on_current(
+    def _on_group_message(
         self,
         sender: NodeId,
-        what: applications.Joined | applications.Left | applications.Said,
-        sent: _Sent | None,
+        message: applications.Joined | applications.Left | applications.MemberMessage,
+        submission: _Submission | None,
     ) -> None:
         """Apply a join, a leave or an application message that belongs to the current settlement."""
         roster = self._rosters.setdefault(sender, {})
-        is_member = roster.get(what.group) == what.member
-        match what:
+        is_member = roster.get(message.group) == message.member
+        match message:
             case applications.Joined():
-                roster[what.group] = what.member
+                roster[message.group] = message.member
                 self._changes += 1
-                self._tell_view(what.group)
+                self._send_group_view(message.group)
             case applications.Left():
                 if is_member:
-                    del roster[what.group]
+                    del roster[message.group]
                     self._changes += 1
-                    self._tell_view(what.group)
-            case applications.Said():
+                    self._send_group_view(message.group)
+            case applications.MemberMessage():
                 if not is_member:
                     return  # the sender has left the group meanwhile
-                token = sent.send.token if sent is not None and sent.send is not None else None
-                client = self._by_name.get(what.group)
-                if client is not None and client.told is not None:
-                    told = applications.GroupMessage(sender=self._names[sender], payload=what.payload, token=token)
-                    self._effects.append(ToClient(client.number, told))
+                token = submission.send.token if submission is not None and submission.send is not None else None
+                client = self._by_name.get(message.group)
+                if client is not None and client.last_members is not None:
+                    group_message = applications.GroupMessage(
+                        sender=self._names[sender], payload=message.payload, token=token
+                    )
+                    self._effects.append(ToClient(client.number, group_message))
 
-    def _tell_views(self) -> None:
+    def _send_group_views(self) -> None:
         for name in sorted(self._by_name):
-            self._tell_view(name)
+            self._send_group_view(name)
 
-    def _tell_view(self, name: str) -> None:
+    def _send_group_view(self, name: str) -> None:
         """Send a group's view to its local member, if there is one and the view has changed for it."""
         client = self._by_name.get(name)
         view = self._view
         if client is None or view is None or self._rosters.get(self._me, {}).get(name) != client.member:
             return
         members = {node: self._rosters[node][name] for node in view.members if name in self._rosters.get(node, {})}
-        former = client.told
-        came_along = self._together if former is not None else {self._me}
+        former = client.last_members
+        transitional = self._together if former is not None else {self._me}
         same = [
             node
             for node, member in members.items()
-            if node == self._me or (node in came_along and former is not None and former.get(node) == member)
+            if node == self._me or (node in transitional and former is not None and former.get(node) == member)
         ]
         if former == members and len(same) == len(members):
             return
-        client.told = members
-        told = applications.GroupView(
+        client.last_members = members
+        group_view = applications.GroupView(
             id=(*_settlement_of(view.id), self._changes),
             node=self._names[self._me],
             members=tuple(sorted(self._names[node] for node in members)),
             together=tuple(sorted(self._names[node] for node in same)),
         )
-        self._effects.append(ToClient(client.number, told))
+        self._effects.append(ToClient(client.number, group_view))
 
-    def _asked(self, event: ClientAsked) -> None:
+    def _on_client_request(self, event: ClientAsked) -> None:
         client = self._clients.get(event.client)
         request = event.request
         if isinstance(request, applications.GroupJoin):
-            cause = self._why_not(request.name, client)
+            cause = self._join_refusal(request.name, client)
             if cause:
-                self._forget(event.client)
+                self._remove_client(event.client)
                 self._effects.append(EndClient(event.client, cause))
                 return
-            made = _Client(event.client, event.member, request.name)
-            self._clients[event.client] = self._by_name[request.name] = made
+            new_client = _Client(event.client, event.member, request.name)
+            self._clients[event.client] = self._by_name[request.name] = new_client
         elif client is None:
             self._effects.append(EndClient(event.client, "this program has not joined a group: GroupJoin comes first"))
         elif len(request.payload) > applications.MESSAGE_BYTES_MAX:
@@ -287,7 +289,7 @@ class GroupLayer:
             client.waiting.append((client.last_number, request))
             client.waiting_bytes += len(request.payload)
 
-    def _why_not(self, name: str, client: _Client | None) -> str:
+    def _join_refusal(self, name: str, client: _Client | None) -> str:
         """Return the reason why a client may not join the group `name`, or "" if it may."""
         if client is not None:
             return f"this connection is in group {client.name} already: make one for each group"
@@ -300,107 +302,114 @@ class GroupLayer:
             return f"another program on this node is in group {name}: each node has one member"
         return ""
 
-    def _forget(self, number: int) -> None:
+    def _remove_client(self, number: int) -> None:
         client = self._clients.pop(number, None)
         if client is not None:
             del self._by_name[client.name]
 
-    def _out(self, cause: str) -> None:
+    def _end_memberships(self, cause: str) -> None:
         """End all memberships, because this node is no longer in a view. Clients that are waiting to join keep waiting."""
         self._view = self._settlement = None
         self._awaited = set()
         self._together = set()
         self._rosters = {}
         self._sent = {}
-        self._outstanding = self._room = 0
+        self._outstanding_bytes = self._room_bytes = 0
         for client in list(self._clients.values()):
-            if client.told is not None:
-                self._forget(client.number)
+            if client.last_members is not None:
+                self._remove_client(client.number)
                 self._effects.append(EndClient(client.number, cause))
 
     def _reconcile(self) -> None:
         """Submit this node's roster, or the next local join or leave that the cluster does not know of, one at a time."""
-        if self._view is None or not self._room:
+        if self._view is None or not self._room_bytes:
             return
-        under_way = [type(sent.what) for sent in self._sent.values() if sent.client is None]
+        in_flight = [type(submission.message) for submission in self._sent.values() if submission.client is None]
         if self._settlement is None:
-            if self._me in self._awaited and applications.Roster not in under_way:
-                self._tell_roster()
+            if self._me in self._awaited and applications.Roster not in in_flight:
+                self._submit_roster()
             return
-        if applications.Joined in under_way or applications.Left in under_way:
+        if applications.Joined in in_flight or applications.Left in in_flight:
             return
         agreed = self._rosters.get(self._me, {})
         for name, member in sorted(agreed.items()):
             client = self._by_name.get(name)
             if client is None or client.member != member:
-                self._submit(_Sent(applications.Left(self._settlement, name, member)))
+                self._submit(_Submission(applications.Left(self._settlement, name, member)))
                 return
         for name in sorted(self._by_name):
             if name not in agreed:
-                self._submit(_Sent(applications.Joined(self._settlement, name, self._by_name[name].member)))
+                self._submit(_Submission(applications.Joined(self._settlement, name, self._by_name[name].member)))
                 return
 
-    def _pump(self) -> None:
+    def _submit_waiting_messages(self) -> None:
         """Submit the clients' queued messages round-robin while there is room, then pause or resume reading from each
         client.
         """
         if self._settlement is not None:
             while True:
-                ready = [client for client in self._clients.values() if client.waiting and client.told is not None]
+                ready = [
+                    client for client in self._clients.values() if client.waiting and client.last_members is not None
+                ]
                 if not ready:
                     break
                 client = ready[self._turn % len(ready)]
                 number, send = client.waiting[0]
                 size = len(send.payload) + ENVELOPE_BYTES
-                budget = min(OUTSTANDING_BYTES_MAX, self._room // 4)
-                if self._outstanding + size > budget and (self._outstanding or size > self._room):
+                budget = min(OUTSTANDING_BYTES_MAX, self._room_bytes // 4)
+                if self._outstanding_bytes + size > budget and (self._outstanding_bytes or size > self._room_bytes):
                     break
                 self._turn += 1
                 client.waiting.popleft()
                 client.waiting_bytes -= len(send.payload)
-                said = applications.Said(self._settlement, client.name, client.member, send.payload)
-                self._submit(_Sent(said, client.number, number, send, size))
+                message = applications.MemberMessage(self._settlement, client.name, client.member, send.payload)
+                self._submit(_Submission(message, client.number, number, send, size))
         for client in self._clients.values():
             full = len(client.waiting) >= WAITING_MESSAGES_MAX or client.waiting_bytes >= WAITING_BYTES_MAX
             if full != client.held:
                 client.held = full
                 self._effects.append(HoldClient(client.number, full))
 
-    def _submit(self, sent: _Sent) -> None:
+    def _submit(self, submission: _Submission) -> None:
         self._last_token -= 1
-        self._sent[self._last_token] = sent
-        self._outstanding += sent.size
-        payload = applications.seal(sent.what)
+        self._sent[self._last_token] = submission
+        self._outstanding_bytes += submission.size
+        payload = applications.seal(submission.message)
         self._effects.append(
-            ToEngine(group.Submit(token=self._last_token, payload=payload, bulk=sent.client is not None))
+            ToEngine(group.Submit(token=self._last_token, payload=payload, bulk=submission.client is not None))
         )
 
-    def _take(self, token: int | None) -> _Sent | None:
-        sent = self._sent.pop(token, None) if token is not None else None
-        if sent is not None:
-            self._outstanding -= sent.size
-        return sent
+    def _pop_submission(self, token: int | None) -> _Submission | None:
+        submission = self._sent.pop(token, None) if token is not None else None
+        if submission is not None:
+            self._outstanding_bytes -= submission.size
+        return submission
 
-    def _again(self, sent: _Sent) -> None:
+    def _requeue(self, submission: _Submission) -> None:
         """Put a message that every node discarded back into its client's queue, at its original position.
 
         A sender's messages keep their order, so all discarded messages come back before this node's roster does. No
         later message has been sent yet.
         """
-        client = self._clients.get(sent.client) if sent.client is not None else None
-        if client is None or sent.send is None:
+        client = self._clients.get(submission.client) if submission.client is not None else None
+        if client is None or submission.send is None:
             return
-        place = sum(1 for number, _ in client.waiting if number < sent.number)
-        client.waiting.insert(place, (sent.number, sent.send))
-        client.waiting_bytes += len(sent.send.payload)
+        position = sum(1 for number, _ in client.waiting if number < submission.number)
+        client.waiting.insert(position, (submission.number, submission.send))
+        client.waiting_bytes += len(submission.send.payload)
 
-    def _lost(self, token: int, cause: str) -> None:
-        sent = self._take(token)
+    def _on_submission_lost(self, token: int, cause: str) -> None:
+        submission = self._pop_submission(token)
         if cause == "overflow":
-            self._room = 0  # until the engine reports free room again
-        if sent is not None and sent.client is not None and sent.send is not None and sent.client in self._clients:
-            lost = applications.GroupLost(token=sent.send.token, cause=cause)
-            self._effects.append(ToClient(sent.client, lost))
+            self._room_bytes = 0  # until the engine reports free room again
+        if (
+            submission is not None
+            and submission.client is not None
+            and submission.send is not None
+            and submission.client in self._clients
+        ):
+            lost = applications.GroupLost(token=submission.send.token, cause=cause)
+            self._effects.append(ToClient(submission.client, lost))
 
 
 def _settlement_of(id: ViewId) -> applications.Settlement:

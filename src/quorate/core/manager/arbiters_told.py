@@ -1,7 +1,7 @@
 """Builds the status output about arbiters, for the cluster status and for `quorate arbiters`.
 
 An arbiter is something other than a node that helps to decide which partition may continue. Depending on its kind, it
-grants a vote for the time of a lease, objects to a node, or postpones a failover. `Arbitration.lines` holds this node's
+grants a vote for the time of a lease, objects to a node, or postpones a failover. `Arbitration.states` holds this node's
 state for each arbiter that is polled: `heard` is the answer in effect, and `last` is the result of the latest poll.
 """
 
@@ -25,16 +25,18 @@ def banners(arbitration: Arbitration) -> list[Sentence]:
 
     Only the node that polls an arbiter knows that it does not answer.
     """
-    found = []
-    for line in arbitration.lines:
-        against = {name: word for name, word in sorted(line.words.items()) if word.verdict is Verdict.OBJECTS}
-        if against:
-            detail = next(iter(against.values())).detail
-            found.append(say("manager.arbiter-objects", name=line.arbiter.name, nodes=tuple(against), detail=detail))
+    messages = []
+    for line in arbitration.states:
+        objections = {name: answer for name, answer in sorted(line.words.items()) if answer.verdict is Verdict.OBJECTS}
+        if objections:
+            detail = next(iter(objections.values())).detail
+            messages.append(
+                say("manager.arbiter-objects", name=line.arbiter.name, nodes=tuple(objections), detail=detail)
+            )
         elif line.last is not None and line.last.verdict is Verdict.SILENT:
-            trouble = line.last.detail or say("manager.no-answer")
-            found.append(say("manager.arbiter-silent", name=line.arbiter.name, detail=trouble))
-    return found
+            problem = line.last.detail or say("manager.no-answer")
+            messages.append(say("manager.arbiter-silent", name=line.arbiter.name, detail=problem))
+    return messages
 
 
 def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> Iterator[ArbiterState]:
@@ -43,28 +45,28 @@ def states(arbitration: Arbitration, postponed: Collection[str], now: int) -> It
     `postponed` names the lost nodes whose failover is postponed.
     """
     for arbiter in arbitration.arbiters:
-        line = next((line for line in arbitration.lines if line.arbiter is arbiter), None)
+        line = next((line for line in arbitration.states if line.arbiter is arbiter), None)
         if line is None:  # this arbiter is not polled: it only postpones failovers
-            said = say("manager.postpones", nodes=tuple(postponed)) if postponed else None
-            detail = in_words(said) if said is not None else ""
-            yield ArbiterState(name=arbiter.name, kind=arbiter.kind, granted=not postponed, detail=detail, said=said)
+            message = say("manager.postpones", nodes=tuple(postponed)) if postponed else None
+            detail = in_words(message) if message is not None else ""
+            yield ArbiterState(name=arbiter.name, kind=arbiter.kind, granted=not postponed, detail=detail, said=message)
         else:
             yield ArbiterState(
                 name=arbiter.name,
                 kind=arbiter.kind,
-                granted=line.heard is not None and line.heard.counts(now),
+                granted=line.heard is not None and line.heard.is_in_force(now),
                 last=line.last.verdict.value if line.last is not None else "",
                 detail=line.last.detail if line.last is not None else "",
             )
 
 
-def describe(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[str, Any]:
+def arbiters_report(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[str, Any]:
     """Return the data that `quorate arbiters` shows, as plain values that can be serialized."""
-    standing = arbitration.standing(now)
+    arbiter_status = arbitration.status(now)
     rows = []
     for arbiter in arbitration.arbiters:
-        line = next((line for line in arbitration.lines if line.arbiter is arbiter), None)
-        heard = line.heard if line is not None else None
+        line = next((line for line in arbitration.states if line.arbiter is arbiter), None)
+        answer = line.heard if line is not None else None
         last = line.last if line is not None else None
         rows.append(
             {
@@ -74,14 +76,14 @@ def describe(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[
                 "votes": arbiter.weight,
                 "hold": arbiter.hold,
                 "lease_ms": arbitration.lease_ms(arbiter),
-                "word": heard.verdict.value if heard is not None else "",
-                "counts": heard is not None and heard.counts(now),
-                "left_ms": max(0, heard.until - now) // MILLISECOND if heard is not None else 0,
-                "holder": (heard.holder if heard is not None else "") or (last.holder if last is not None else ""),
-                "token": heard.token if heard is not None else 0,
+                "word": answer.verdict.value if answer is not None else "",
+                "counts": answer is not None and answer.is_in_force(now),
+                "left_ms": max(0, answer.until - now) // MILLISECOND if answer is not None else 0,
+                "holder": (answer.holder if answer is not None else "") or (last.holder if last is not None else ""),
+                "token": answer.token if answer is not None else 0,
                 "last": last.verdict.value if last is not None else "",
                 "last_ms": (now - line.last_at) // MILLISECOND if line is not None and last is not None else -1,
-                "detail": last.detail if last is not None else (heard.detail if heard is not None else ""),
+                "detail": last.detail if last is not None else (answer.detail if answer is not None else ""),
             }
         )
     electorate, situation = cluster.electorate, cluster.situation
@@ -89,17 +91,17 @@ def describe(cluster: KnownCluster, arbitration: Arbitration, now: int) -> dict[
         "node": cluster.node,
         "dc": situation.dc or "",
         "arbiters": rows,
-        "votes": arbitration.facts.votes + standing.granted,
+        "votes": arbitration.facts.votes + arbiter_status.granted,
         "needed": electorate.needed,
         "expected": electorate.expected + electorate.arbiter_votes,
         "voters": dict(electorate.votes),
         "tie_breaker": electorate.tie_breaker or "",
         "two_node": electorate.shares_quorum,
         "deliberating": situation.rights.deliberating,
-        "objections": list(standing.objections),
+        "objections": list(arbiter_status.objections),
         "postponed": list(situation.postponed),
         "words": {lost.name: lost.word for lost in arbitration.facts.lost if lost.word},
         "lapses": [[name, max(0, at - now) // MILLISECOND] for name, at in situation.lapsed_at],
-        "missing": [list(each) for each in situation.rights.why],
+        "missing": [list(reason) for reason in situation.rights.why],
         "policy": situation.rights.policy,
     }

@@ -24,7 +24,7 @@ from quorate.core.fencing.race import weight
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import Presence, all_stops_ms, blocks_takeover, settled_by
 from quorate.core.quorum.last_man import change_of_voters, next_voters
-from quorate.core.quorum.rights import Standing, present_votes
+from quorate.core.quorum.rights import ArbiterAnswers, present_votes
 from quorate.core.replication.guard import CLIENT
 from quorate.model import entries
 from quorate.model.cib import option_name
@@ -51,7 +51,7 @@ class LastManStanding:
         self._cluster = cluster
         self._away_since: dict[str, int] = {}  # by node name, in ns
 
-    def move(self, now: int) -> list[Output]:
+    def advance(self, now: int) -> list[Output]:
         """Log the next change of the electorate once the previous one is committed.
 
         Only the DC of a quorate partition does this.
@@ -69,22 +69,22 @@ class LastManStanding:
             return []
         if not replica.is_stable():
             return [fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
-        away = {name: now - since for name, since in self._away_since.items()}
+        offline_ns = {name: now - since for name, since in self._away_since.items()}
         window = window_ms * MILLISECOND
-        step = next_voters(cluster.electorate, cluster.state.cib, present, away, window)
+        step = next_voters(cluster.electorate, cluster.state.cib, present, offline_ns, window)
         if step is None:
-            later = [since + window for since in self._away_since.values() if since + window > now]
-            return [fx.SetTimer(name=VOTERS_TIMER, at=min(later))] if later else []
+            deadlines = [since + window for since in self._away_since.values() if since + window > now]
+            return [fx.SetTimer(name=VOTERS_TIMER, at=min(deadlines))] if deadlines else []
         if step.former:
-            why = "nodes have stayed away" if len(step.names) < len(step.former) else "nodes are back"
-            fields = {"voters": " ".join(step.names), "why": why}
-            told: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
+            reason = "nodes have stayed away" if len(step.names) < len(step.former) else "nodes are back"
+            fields = {"voters": " ".join(step.names), "why": reason}
+            reports: list[Output] = [fx.Report(severity="notice", code="electorate-changes", fields=fields)]
         else:
-            told = []
+            reports = []
         entry = change_of_voters(
             step, node=cluster.node, incarnation=situation.incarnation, at=cluster.wall, client=CLIENT
         )
-        return [*told, fx.Log(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
+        return [*reports, fx.Log(entry=entry), fx.SetTimer(name=VOTERS_TIMER, at=now + VOTERS_RETRY_NS)]
 
 
 RETURN_TIMER = "arbitration-return"
@@ -123,10 +123,10 @@ class ArbitrationInputs(ManagerPart):
             arbiters=configuration.arbiters,
             token_ms=configuration.token_ms,
             electorate=cluster.electorate,
-            place=self._place,
-            serves=self._serves,
+            epoch_and_lineage=self._place,
+            is_active_member=self._serves,
             all_have=self._all_have,
-            wall=self._wall,
+            wall_clock=self._wall,
         )
 
     def reconfigure(self, now: int) -> None:
@@ -158,8 +158,8 @@ class ArbitrationInputs(ManagerPart):
         cluster = self._cluster
         state, node = cluster.state, cluster.node
         weights = {name: weight(state, (name,), with_won=True) for name in cluster.electorate.votes}
-        first = max(weights, key=lambda name: weights[name])
-        return first == node if any(weights[first][:-1]) else self.arbitration.facts.is_dc
+        heaviest = max(weights, key=lambda name: weights[name])
+        return heaviest == node if any(weights[heaviest][:-1]) else self.arbitration.facts.is_dc
 
     @property
     def version(self) -> int:
@@ -170,35 +170,35 @@ class ArbitrationInputs(ManagerPart):
         now = moment.now
         match event:
             case ev.Applied() | ev.EntryLost():
-                return self._of_the_log(event, now)
+                return self._on_log_event(event, now)
             case ev.ArbiterAnswered():
-                return self.arbitration.answered(event.answer, now)
+                return self.arbitration.on_answer(event.answer, now)
             case ev.SituationChanged():
-                return self._situation_changed(event.before, event.after, now)
+                return self._on_situation_changed(event.before, event.after, now)
             case ev.HeartbeatRefused():
-                return self._machine_lives(moment.name_of(event.peer), now)
+                return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.LinkChanged() if event.cause in group.ENGINE_ENDED:
-                return self._machine_lives(moment.name_of(event.peer), now)
+                return self._on_sign_of_life(moment.name_of(event.peer), now)
             case group.ViewChanged():
-                return self._view_changed(event.view, now)
+                return self._on_view_changed(event.view, now)
             case group.EngineGone():
-                return self.arbitration.view_changed(now)
+                return self.arbitration.on_view_changed(now)
             case ev.TimerFired():
-                return self._timer(event.name, now)
+                return self._on_timer(event.name, now)
         return ()
 
-    def pass_time(self, now: int) -> None:
-        self.arbitration.pass_time(now)
+    def advance_time(self, now: int) -> None:
+        self.arbitration.expire(now)
 
-    def _view_changed(self, view: group.View, now: int) -> list[fx.Effect]:
+    def _on_view_changed(self, view: group.View, now: int) -> list[fx.Effect]:
         if (view.id.counter, view.id.coordinator) != self.ring:
             self.ring = (view.id.counter, view.id.coordinator)
-            self._count_anew(view)
+            self._reset_loss_times(view)
         self._cluster.log.may_be_overtaken = self.arbitration.may_be_overtaken(now)
         self._cluster.log.continuity_ms = self.arbitration.continuity_ms(now)
-        return self.arbitration.view_changed(now)
+        return self.arbitration.on_view_changed(now)
 
-    def _count_anew(self, view: group.View) -> None:
+    def _reset_loss_times(self, view: group.View) -> None:
         """Forget the loss times that the new view invalidates, so that the waits for those nodes restart.
 
         A loss counts from the last moment at which any node of this partition saw the lost node. A node that joins now
@@ -207,31 +207,35 @@ class ArbitrationInputs(ManagerPart):
         loss time of a node that is back is always dropped.
         """
         name_of = self._cluster.configuration.name_of
-        here, together = ({name_of(i) for i in ids} for ids in (view.nodes, view.transitional))
-        is_news = here != together and not self._cluster.electorate.shuts_out(tuple(sorted(together)))
+        view_nodes, transitional_nodes = ({name_of(i) for i in ids} for ids in (view.nodes, view.transitional))
+        must_restart_waits = view_nodes != transitional_nodes and not self._cluster.electorate.denies_others_quorum(
+            tuple(sorted(transitional_nodes))
+        )
         lost_at = self.arbitration.lost_at
-        self.arbitration.lost_at = {} if is_news else {boot: at for boot, at in lost_at.items() if boot[0] not in here}
+        self.arbitration.lost_at = (
+            {} if must_restart_waits else {boot: at for boot, at in lost_at.items() if boot[0] not in view_nodes}
+        )
 
-    def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
+    def _on_log_event(self, event: ev.Applied | ev.EntryLost, now: int) -> list[fx.Effect]:
         """Handle an applied or lost entry that holds an arbiter's grant, or announces that a node's engine will be
         replaced.
         """
         if isinstance(event.entry, entries.AttributeUpdate):
             if isinstance(event, ev.Applied) and event.entry.name == ATTRIBUTE and event.entry.value is not None:
-                self.engine_restarts.expect(event.entry.node, now)
+                self.engine_restarts.expect_restart(event.entry.node, now)
             return []
         if not isinstance(event.entry, entries.ArbiterGrant):
             return []
         if isinstance(event, ev.Applied):
-            return self.arbitration.applied(event.entry, now, mine=event.mine, index=event.view_index)
-        return self.arbitration.lost(event.entry, now)
+            return self.arbitration.on_entry_applied(event.entry, now, mine=event.mine, index=event.view_index)
+        return self.arbitration.on_entry_lost(event.entry, now)
 
-    def _timer(self, name: str, now: int) -> list[Output]:
+    def _on_timer(self, name: str, now: int) -> list[Output]:
         if name == VOTERS_TIMER:
-            return self._last_man_standing.move(now)
+            return self._last_man_standing.advance(now)
         if name == RETURN_TIMER:
-            return self._look_for_returning(now)
-        return list(self.arbitration.timer(now))
+            return self._check_returning_nodes(now)
+        return list(self.arbitration.on_timer(now))
 
     def leave(self, now: int, *, is_serving: bool) -> list[fx.Effect]:
         """Release the arbiters' grants when this node leaves the cluster.
@@ -241,12 +245,12 @@ class ArbitrationInputs(ManagerPart):
         """
         return self.arbitration.leave(now, releases=not (is_serving and self.arbitration.needed_token))
 
-    def _machine_lives(self, name: str, now: int) -> list[Output]:
+    def _on_sign_of_life(self, name: str, now: int) -> list[Output]:
         """Record a sign that a peer's machine is alive although its engine (the membership process) is not."""
-        self.engine_restarts.sign(name, now)
-        return self._look_for_returning(now)
+        self.engine_restarts.record_sign(name, now)
+        return self._check_returning_nodes(now)
 
-    def _look_for_returning(self, now: int) -> list[Output]:
+    def _check_returning_nodes(self, now: int) -> list[Output]:
         """Update which lost nodes are expected back, report the new ones, and set the timer for the next check."""
         cluster = self._cluster
         lost = (name for name, presence in cluster.state.presences.items() if presence is Presence.LOST)
@@ -255,31 +259,31 @@ class ArbitrationInputs(ManagerPart):
             if cluster.options.stonith_enabled
             else max((all_stops_ms(cluster.state.cib, name) for name in lost), default=0)
         )
-        patience_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
-        until = self.engine_restarts.look(cluster.state.presences, patience_ms * MILLISECOND, now)
+        grace_ms = waits.engine_grace_ms(cluster.configuration.grace_ms, stops_ms)
+        until = self.engine_restarts.refresh(cluster.state.presences, grace_ms * MILLISECOND, now)
         self._awaited &= set(self.engine_restarts.names)
         known = self._awaited | cluster.state.being_fenced  # a node that is being fenced usually reboots
-        news = [name for name in self.engine_restarts.names if name not in known]
-        self._awaited |= set(news)
-        unfenced = (
+        newly_awaited = [name for name in self.engine_restarts.names if name not in known]
+        self._awaited |= set(newly_awaited)
+        option_field = (
             {}
             if cluster.options.stonith_enabled
             else {"option": f"{option_name(cluster.state.cib, 'stonith-enabled')}=false"}
         )
-        told: list[Output] = [
+        reports: list[Output] = [
             fx.Report(
                 severity="warning",
                 code="engine-awaited",
-                fields={"node": name, "grace_ms": str(patience_ms), **unfenced},
+                fields={"node": name, "grace_ms": str(grace_ms), **option_field},
             )
-            for name in news
+            for name in newly_awaited
         ]
-        return told if until is None else [*told, fx.SetTimer(name=RETURN_TIMER, at=until)]
+        return reports if until is None else [*reports, fx.SetTimer(name=RETURN_TIMER, at=until)]
 
-    def consider(self, now: int) -> list[Output]:
+    def update_facts(self, now: int) -> list[Output]:
         """Pass the current facts about membership and lost nodes to arbitration, and return the resulting outputs."""
         cluster = self._cluster
-        awaited = self._look_for_returning(now)
+        awaited = self._check_returning_nodes(now)
         replica, electorate = cluster.replica, cluster.electorate
         assert replica is not None
         presences = cluster.state.presences
@@ -306,7 +310,7 @@ class ArbitrationInputs(ManagerPart):
             largest=max((electorate.votes.get(name, 0) for name in sorted(counted)), default=0),
             complete=all(presences.get(name) is Presence.ONLINE for name in electorate.votes),
             members=tuple(sorted(counted)),
-            lost=tuple(self._lost(name) for name in lost),
+            lost=tuple(self._lost_node(name) for name in lost),
             leads=not lost
             or weight(cluster.state, sorted(counted), with_won=True) > weight(cluster.state, others, with_won=True),
             joining=tuple(sorted(replica.hellos.keys() - counted)),
@@ -315,44 +319,44 @@ class ArbitrationInputs(ManagerPart):
             ),
             holding=tuple(name for name in electorate.votes if presences.get(name) is Presence.HOLDING),
         )
-        return [*awaited, *self.arbitration.consider(facts, now)]
+        return [*awaited, *self.arbitration.update_facts(facts, now)]
 
-    def _lost(self, name: str) -> LostNode:
+    def _lost_node(self, name: str) -> LostNode:
         record = self._cluster.state.record(name)
         return LostNode(name=name, boot_id=record.boot_id, word=record.word, loss=record.losses)
 
-    def standing(self, now: int) -> Standing:
+    def arbiter_verdicts(self, now: int) -> ArbiterAnswers:
         """Return the arbiters' current verdicts on this partition: granted votes and objections."""
-        return self.arbitration.standing(now)
+        return self.arbitration.status(now)
 
-    def postponed(self, now: int) -> tuple[str, ...]:
+    def postponed_nodes(self, now: int) -> tuple[str, ...]:
         """Return the lost nodes that must not be fenced or presumed off yet."""
-        return waits.postponed(self.arbitration.postponed(now), self.engine_restarts.names)
+        return waits.postponed_nodes(self.arbitration.postponed_nodes(now), self.engine_restarts.names)
 
-    def _situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
+    def _on_situation_changed(self, before: ev.Situation, situation: ev.Situation, now: int) -> list[Output]:
         """Advance last man standing, and stop the services or reboot if this node has just lost the permission to keep
         them.
         """
         rights = situation.rights
-        self.arbitration.noted(now, quorate=situation.synced and rights.quorate)
-        out = self._last_man_standing.move(now)
-        had_right, self._may_keep = self._may_keep, rights.keep or self._is_demoted(situation, now)
+        self.arbitration.note_quorum(now, quorate=situation.synced and rights.quorate)
+        out = self._last_man_standing.advance(now)
+        could_keep, self._may_keep = self._may_keep, rights.keep or self._may_keep_demoted(situation, now)
         if self._may_keep or not (
-            had_right and before.synced and situation.synced and self._cluster.configuration.self_fences
+            could_keep and before.synced and situation.synced and self._cluster.configuration.self_fences
         ):
             return out
-        if objection := self.arbitration.ends_itself(self.standing(now)):
+        if objection := self.arbitration.self_fence_objection(self.arbiter_verdicts(now)):
             return [fx.StopNode(how="reboot", cause=f"an arbiter objects to this node ({objection})")]
         if rights.policy not in ("stop", "suicide"):
             # an arbiter objects; with this policy the scheduler would not stop them
             out += self._executor.stop_all(now)
         return out
 
-    def _is_demoted(self, situation: ev.Situation, now: int) -> bool:
+    def _may_keep_demoted(self, situation: ev.Situation, now: int) -> bool:
         """Return whether `no-quorum-policy=demote` lets this node keep its services.
 
         Without quorum, that policy keeps unpromoted resources running, and the scheduler handles the rest. An arbiter's
         objection overrides it.
         """
-        objected = self.arbitration.facts.lost and self.standing(now).objections
-        return situation.synced and situation.rights.policy == "demote" and not objected
+        has_objection = self.arbitration.facts.lost and self.arbiter_verdicts(now).objections
+        return situation.synced and situation.rights.policy == "demote" and not has_objection

@@ -43,7 +43,7 @@ class KnownCluster:
         self.configuration = configuration
         self.state = state  # the replicated state: the CIB, node records, pending actions, fencings
         # A summary for the other parts: the members, the DC, and the permissions (`rights`) of this partition.
-        self.situation = before_any_view(configuration.node, incarnation=0)
+        self.situation = initial_situation(configuration.node, incarnation=0)
         # this node's replica of the log; None until the manager has started
         self.replica: Replication | None = None
         self.boot_id = ""
@@ -95,7 +95,7 @@ class KnownCluster:
         return (changes, self.state.cib.configuration_changes, self.options)
 
 
-def before_any_view(node: str, *, incarnation: int) -> ev.Situation:
+def initial_situation(node: str, *, incarnation: int) -> ev.Situation:
     """Return the situation of a node that has no view (agreed membership) yet: no members are known, and nothing is
     permitted.
     """
@@ -122,11 +122,11 @@ class Outputs:
         # before it.
         self.inner: deque[Output] = deque()
 
-    def do(self, *effects: fx.Effect) -> None:
+    def emit(self, *effects: fx.Effect) -> None:
         """Add effects for the driver."""
         self.effects.extend(effects)
 
-    def pass_on(self, outputs: Iterable[Output]) -> None:
+    def enqueue(self, outputs: Iterable[Output]) -> None:
         """Append outputs to the inner queue."""
         self.inner.extend(outputs)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.promises.choice import Timing
-from quorate.core.quorum.agreement import arbiters_of, coming_arbiters, leaving_arbiters
+from quorate.core.quorum.agreement import arbiters_of, incoming_arbiters, leaving_arbiters
 from quorate.core.quorum.rights import Electorate
 from quorate.model.arbiters import Arbiter
 from quorate.model.promises import has_feeder
@@ -53,30 +53,32 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     between: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, chosen: Settings, version: str) -> ManagerConfiguration:
+    def from_settings(cls, settings: Settings, version: str) -> ManagerConfiguration:
         """Return the configuration for the node with these settings from quorate.toml."""
-        file = Agreed.of(chosen)
-        own = cls(
-            cluster=chosen.cluster,
-            node=chosen.node,
+        file = Agreed.from_settings(settings)
+        local = cls(
+            cluster=settings.cluster,
+            node=settings.node,
             nodes=(),
-            settings_digest=chosen.digest(),
-            grace_ms=chosen.manager_grace_ms,
-            stall_ms=chosen.manager_stall_ms,
+            settings_digest=settings.digest(),
+            grace_ms=settings.manager_grace_ms,
+            stall_ms=settings.manager_stall_ms,
             version=version,
             file=file,
         )
-        return own.under(file)
+        return local.with_agreed(file)
 
-    def under(self, agreed: Agreed) -> ManagerConfiguration:
+    def with_agreed(self, agreed: Agreed) -> ManagerConfiguration:
         """Return a copy in which the agreed settings replace those of the file.
 
         While a change is in progress, the longer value of each timeout counts. The arbiters are then the former ones,
         plus those that the next settings need.
         """
-        both = (agreed,) if agreed.former is None else (agreed, agreed.former)
+        versions = (agreed,) if agreed.former is None else (agreed, agreed.former)
         times = agreed.with_times_of(agreed.former or agreed)
-        windows = [each.quorum.last_man_standing_window_ms for each in both if each.quorum.last_man_standing]
+        windows = [
+            settings.quorum.last_man_standing_window_ms for settings in versions if settings.quorum.last_man_standing
+        ]
         return msgspec.structs.replace(
             self,
             cluster=agreed.cluster,
@@ -86,9 +88,9 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
             watchdog_ms=times.watchdog_ms,
             arbiters=arbiters_of(agreed),
             leaving_arbiters=leaving_arbiters(agreed),
-            coming_arbiters=coming_arbiters(agreed),
+            coming_arbiters=incoming_arbiters(agreed),
             tie_breakers=agreed.quorum.tie_breakers(agreed.nodes),
-            last_man_standing_ms=max(windows) if len(windows) == len(both) else -1,
+            last_man_standing_ms=max(windows) if len(windows) == len(versions) else -1,
             token_ms=times.token_ms,
             engine=agreed.engine,
         )
@@ -132,4 +134,4 @@ class ManagerConfiguration(msgspec.Struct, frozen=True, kw_only=True):
 
     def name_of(self, node_id: int) -> str:
         """Return the name of a node, or its id as text if it is not configured."""
-        return next((name for name, known, _ in self.nodes if known == node_id), str(node_id))
+        return next((name for name, known_id, _ in self.nodes if known_id == node_id), str(node_id))

@@ -21,7 +21,7 @@ from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.outbox import FULL
-from quorate.core.scheduler.outcome import left_alone
+from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND
@@ -72,58 +72,58 @@ class Departure(ManagerPart):
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.StopAsked():
-                self._asked(event, moment.now)
+                self._on_stop_asked(event, moment.now)
             case ev.Applied() | ev.EntryLost():
-                self._of_the_log(event, moment.now)
+                self._on_log_event(event, moment.now)
             case ev.LetGo():
                 self._goes_by = moment.now + RECORDING_NS
-                self._go_when_recorded(moment.now)
+                self._leave_when_recorded(moment.now)
                 return () if self.has_gone else [fx.SetTimer(name=RECORDING_TIMER, at=self._goes_by)]
             case ev.Drained() | ev.TimerFired() if self._goes_by is not None:
-                self._go_when_recorded(moment.now)
+                self._leave_when_recorded(moment.now)
             case ev.Drained() if self._awaits_release:
-                self._ask_to_go(moment.now)
+                self._request_shutdown(moment.now)
             case ev.TimerFired() if event.name == DEPARTURE_TIMER:
                 self._give_up()
         return ()
 
-    def _asked(self, event: ev.StopAsked, now: int) -> None:
+    def _on_stop_asked(self, event: ev.StopAsked, now: int) -> None:
         """Begin the shutdown, or exit immediately if the request says so."""
         if event.at_once:
             is_emptied = not self._executor.services()
-            self._out.do(self._restart_facts.of_the_end(is_expected=False))
-            self._out.do(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
+            self._out.emit(self._restart_facts.save_at_exit(is_expected=False))
+            self._out.emit(fx.StopNode(how="exit", cause="asked to stop at once", is_emptied=is_emptied))
             return
         self.is_wanted, self._signal = True, event.signal
-        self._out.pass_on(self._attributes.flush())
+        self._out.enqueue(self._attributes.flush())
         if self._cluster.log.view is None or self._is_without_a_dc():
             self._leave_alone(now)
             return
-        self._be_patient(now)
-        self._ask_to_go(now)
+        self._start_escalation_timer(now)
+        self._request_shutdown(now)
 
-    def _ask_to_go(self, now: int) -> None:
+    def _request_shutdown(self, now: int) -> None:
         """Log the shutdown request, unless the node must first be released from its promise."""
         self._awaits_release = self._request_release(now)
         if not self._awaits_release:
             request = entries.ShutdownAsked(
                 node=self._cluster.node, at=self._cluster.wall, signal=self._signal or msgspec.UNSET
             )
-            self._out.pass_on([fx.Log(entry=request)])
+            self._out.enqueue([fx.Log(entry=request)])
 
     def _request_release(self, now: int) -> bool:
         """Ask for release from the promise if services will keep running. Return whether the node has to wait for that
         release.
         """
-        is_needed = self._own_promise.is_bound(now) and bool(self.spared())
+        is_needed = self._own_promise.is_bound(now) and bool(self.unmanaged_services())
         self._own_promise.leaves_serving |= is_needed
         return is_needed
 
-    def spared(self) -> tuple[str, ...]:
+    def unmanaged_services(self) -> tuple[str, ...]:
         """Return the services on this node that are unmanaged or in maintenance. The shutdown does not stop them."""
         running = self._executor.services()
         return (
-            left_alone(self._cluster.state.cib.root, self._cluster.local, self._cluster.node, running)
+            filter_unmanaged(self._cluster.state.cib.root, self._cluster.local, self._cluster.node, running)
             if running
             else ()
         )
@@ -134,7 +134,7 @@ class Departure(ManagerPart):
         """
         return self._cluster.log.is_outcast or self._cluster.situation.rights.is_disputed
 
-    def takes_over(self, entry: entries.Entry, now: int) -> bool:
+    def intercept_shutdown(self, entry: entries.Entry, now: int) -> bool:
         """Execute this node's shutdown request locally if no DC could execute it.
 
         Return True if the entry was handled here and must not be logged.
@@ -146,29 +146,35 @@ class Departure(ManagerPart):
 
     def _leave_alone(self, now: int) -> None:
         """Stop the managed services and leave without the DC's permission."""
-        spared = self.spared()  # the other nodes do not know of these, so an armed watchdog fires
-        forgets = self._restart_facts.of_the_end(is_expected=True, spared=spared)
-        left = fx.StopNode(how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared)
-        stays = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
-        self._out.pass_on(self._executor.stop_all(now, then=(forgets, left), otherwise=(stays,), spared=spared))
+        spared = self.unmanaged_services()  # the other nodes do not know of these, so an armed watchdog fires
+        save_facts = self._restart_facts.save_at_exit(is_expected=True, spared=spared)
+        stop_after_success = fx.StopNode(
+            how="left", cause="asked to stop; nobody can let this node go", is_emptied=not spared
+        )
+        stop_after_failure = fx.StopNode(how="exit", cause="asked to stop; not all could be stopped")
+        self._out.enqueue(
+            self._executor.stop_all(
+                now, then=(save_facts, stop_after_success), otherwise=(stop_after_failure,), spared=spared
+            )
+        )
 
-    def _be_patient(self, now: int) -> None:
+    def _start_escalation_timer(self, now: int) -> None:
         """Start the `shutdown-escalation` timer, in case the cluster does not let this node go. It counts from the
         first request.
         """
         if self._is_awaited:
             return
         self._is_awaited = True
-        patience_ms = self._cluster.options.shutdown_escalation_ms
-        self._out.do(fx.SetTimer(name=DEPARTURE_TIMER, at=now + patience_ms * MILLISECOND))
+        escalation_ms = self._cluster.options.shutdown_escalation_ms
+        self._out.emit(fx.SetTimer(name=DEPARTURE_TIMER, at=now + escalation_ms * MILLISECOND))
 
     def _give_up(self) -> None:
         """Leave although the cluster has not let this node go in time."""
         self._out.report("critical", "departure-late")
-        self._out.do(self._restart_facts.of_the_end(is_expected=False))
-        self._out.do(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
+        self._out.emit(self._restart_facts.save_at_exit(is_expected=False))
+        self._out.emit(fx.StopNode(how="left", cause="the cluster did not let this node go in time"))
 
-    def _of_the_log(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
+    def _on_log_event(self, event: ev.Applied | ev.EntryLost, now: int) -> None:
         """Handle a request to shut this node down, which may come from the node itself or from a command on any node.
 
         An applied request starts the escalation timer. If the log has lost this node's own request, for example in a
@@ -178,14 +184,14 @@ class Departure(ManagerPart):
         if not isinstance(entry, entries.ShutdownAsked) or entry.node != self._cluster.node:
             return
         if isinstance(event, ev.Applied):
-            self._be_patient(now)
+            self._start_escalation_timer(now)
             self._request_release(now)
             if self._is_without_a_dc():
                 self._leave_alone(now)
         elif self.is_wanted and event.cause != FULL:
-            self._out.pass_on([fx.Log(entry=entry)])
+            self._out.enqueue([fx.Log(entry=entry)])
 
-    def _go_when_recorded(self, now: int) -> None:
+    def _leave_when_recorded(self, now: int) -> None:
         """Leave once the promises that this node waits for are recorded, or when `RECORDING_NS` have passed since it
         was let go.
         """
@@ -193,7 +199,7 @@ class Departure(ManagerPart):
             now >= self._goes_by or not (self._own_promise.awaits_others(now) or self._awaits_lineage(now))
         ):
             self._goes_by, self.has_gone = None, True
-            self._go(now)
+            self._leave(now)
 
     def _awaits_lineage(self, now: int) -> bool:
         """Return whether an assumed promise still binds this node, because a majority of the votes has not recorded its
@@ -211,23 +217,23 @@ class Departure(ManagerPart):
             now
         )
 
-    def _go(self, now: int) -> None:
+    def _leave(self, now: int) -> None:
         """Leave the cluster. Reboot instead if services still run and the other nodes may rely on this node's promise."""
         is_bound = self._is_still_bound(now)
-        self._out.do(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
-        self._out.do(self._restart_facts.of_the_end(is_expected=True), fx.ToEngine(request=group.Leave()))
+        self._out.emit(*self._arbitration_inputs.leave(now, is_serving=bool(self._executor.services())))
+        self._out.emit(self._restart_facts.save_at_exit(is_expected=True), fx.ToEngine(request=group.Leave()))
         # These services are left running, and the other nodes remember them. The watchdog must not reset the node for
         # them.
         running = " ".join(self._executor.services())
-        is_known = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
-        if running and is_bound and not is_known:
-            self._out.do(
+        majority_knows = self._cluster.electorate.has_majority(tuple(self._cluster.log.hellos))
+        if running and is_bound and not majority_knows:
+            self._out.emit(
                 fx.StopNode(
                     how="reboot", cause=f"this node leaves while {running} runs, and the others count on its promise"
                 )
             )
             return
         if running:
-            self._out.do(*self._own_promise.withdraw())
+            self._out.emit(*self._own_promise.withdraw())
         cause = f"let go by the DC; {running} runs on" if running else "emptied and let go by the DC"
-        self._out.do(fx.StopNode(how="left", cause=cause, is_emptied=True))
+        self._out.emit(fx.StopNode(how="left", cause=cause, is_emptied=True))

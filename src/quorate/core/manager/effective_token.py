@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 
-FOLLOWS_NS = 60 * SECOND  # by then each engine uses the agreed token, or has reported that it does not
+TRANSITION_NS = 60 * SECOND  # by then each engine uses the agreed token, or has reported that it does not
 
 
 class EffectiveToken:
@@ -22,19 +22,19 @@ class EffectiveToken:
         self.token_ms = self._agreed_ms = token_ms
         self._until = 0  # a former, longer token counts at least until this time, in ns
 
-    def agreed(self, token_ms: int, now: int) -> None:
+    def on_agreed(self, token_ms: int, now: int) -> None:
         """Record that the cluster has agreed on this token."""
         if token_ms < self._agreed_ms:
-            self._until = now + FOLLOWS_NS
+            self._until = now + TRANSITION_NS
         self._agreed_ms = token_ms
         self.token_ms = max(self.token_ms, token_ms)
 
-    def recall(self, token_ms: int, now: int) -> None:
+    def restore(self, token_ms: int, now: int) -> None:
         """Restore the token that was in effect for a previous manager in this boot."""
         if token_ms > self.token_ms:
-            self.token_ms, self._until = token_ms, now + FOLLOWS_NS
+            self.token_ms, self._until = token_ms, now + TRANSITION_NS
 
-    def pass_time(self, now: int, *, is_somebody_lost: bool) -> bool:
+    def advance_time(self, now: int, *, is_somebody_lost: bool) -> bool:
         """Switch to the agreed, shorter token if that is safe now. Return whether the effective token has changed."""
         if self.token_ms == self._agreed_ms or now < self._until or is_somebody_lost:
             return False

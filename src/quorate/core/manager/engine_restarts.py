@@ -48,12 +48,12 @@ class EngineRestarts:
         self.latest: dict[str, int] = {}  # until when each is spared if the signs keep coming, in ns
         self._engines: dict[str, _Engine] = {}
 
-    def sign(self, node: str, at: int) -> None:
+    def record_sign(self, node: str, at: int) -> None:
         """Record a sign that the node's machine is alive without its engine."""
         engine = self._engines.setdefault(node, _Engine())
         engine.sign_at = max(engine.sign_at or 0, at)
 
-    def expect(self, node: str, until: int) -> None:
+    def expect_restart(self, node: str, until: int) -> None:
         """Expect the loss of a member whose engine is about to be replaced.
 
         The loss is planned, so the node's earlier losses are forgotten. A deadline from `expect_engine_change` stays in
@@ -62,45 +62,45 @@ class EngineRestarts:
         former = self._engines.get(node, _Engine())
         self._engines[node] = _Engine(sign_at=until, changes_until=former.changes_until)
 
-    def changes(self, node: str, until: int) -> None:
+    def expect_engine_change(self, node: str, until: int) -> None:
         """Expect the loss of a node, as `expect_restart` does, because all nodes change to another engine.
 
         Until `until` the node may be without a membership and keep its services.
         """
         self._engines[node] = _Engine(changes_until=until)
 
-    def changing(self) -> tuple[tuple[str, int], ...]:
+    def engine_change_deadlines(self) -> tuple[tuple[str, int], ...]:
         """Return the deadlines given to `expect_engine_change`, by node, so that a restarted manager can restore them."""
         return tuple(
             (name, engine.changes_until) for name, engine in sorted(self._engines.items()) if engine.changes_until
         )
 
-    def look(self, presences: Mapping[str, Presence], patience_ns: int, now: int) -> int | None:
+    def refresh(self, presences: Mapping[str, Presence], grace_ns: int, now: int) -> int | None:
         """Update `names` and `latest`. Return the time of the next check, or None if no node is spared."""
         for name, engine in list(self._engines.items()):
             presence = presences.get(name, Presence.UNSEEN)
             if presence is Presence.LOST and engine.lost_at is None:
-                self._is_lost(engine, now)
+                self._record_loss(engine, now)
             elif is_present(presence) and engine.lost_at is not None:
                 engine.spent_ns += now - engine.lost_at if engine.lost_at >= engine.changes_until else 0
                 # a sign explains only one loss
                 engine.lost_at, engine.back_at, engine.sign_at = None, now, None
             elif settled_by(presence) is not None:
                 self._engines[name] = _Engine()  # the node is known to have stopped, so reset its history
-        ends = {
-            name: self._end(engine, patience_ns)
+        deadlines = {
+            name: self._current_deadline(engine, grace_ns)
             for name, engine in sorted(self._engines.items())
-            if presences.get(name) is Presence.LOST and engine.ends <= waits.ENDS_MAX
+            if presences.get(name) is Presence.LOST and engine.ends <= waits.LOSSES_MAX
         }
-        names = tuple(name for name, end in ends.items() if now < end)
-        self.latest = {name: self._latest(self._engines[name], patience_ns) for name in names}
+        names = tuple(name for name, end in deadlines.items() if now < end)
+        self.latest = {name: self._latest_deadline(self._engines[name], grace_ns) for name in names}
         if names != self.names:
             self.names = names
             self.version += 1
-        return min((ends[name] for name in names), default=None)
+        return min((deadlines[name] for name in names), default=None)
 
     @staticmethod
-    def _is_lost(engine: _Engine, now: int) -> None:
+    def _record_loss(engine: _Engine, now: int) -> None:
         """Record a new loss. Reset the counters first if the node has been stable for long enough."""
         if engine.back_at is None or now - engine.back_at >= waits.STEADY_NS:
             engine.spent_ns = engine.ends = 0
@@ -108,20 +108,20 @@ class EngineRestarts:
         engine.ends += 1
 
     @staticmethod
-    def _latest(engine: _Engine, patience_ns: int) -> int:
+    def _latest_deadline(engine: _Engine, grace_ns: int) -> int:
         """Return the time until which a node is spared if the signs keep coming."""
         if engine.lost_at is None or engine.sign_at is None:
             return engine.spared_by_change_until
         return max(
-            engine.spared_by_change_until, waits.engine_restart_latest(engine.lost_at, patience_ns, engine.spent_ns)
+            engine.spared_by_change_until, waits.engine_restart_latest(engine.lost_at, grace_ns, engine.spent_ns)
         )
 
     @staticmethod
-    def _end(engine: _Engine, patience_ns: int) -> int:
+    def _current_deadline(engine: _Engine, grace_ns: int) -> int:
         """Return the time until which a node is spared, given the signs so far."""
         if engine.lost_at is None or engine.sign_at is None:
             return engine.spared_by_change_until
         return max(
             engine.spared_by_change_until,
-            waits.engine_restart_until(engine.lost_at, patience_ns, engine.spent_ns, engine.sign_at),
+            waits.engine_restart_until(engine.lost_at, grace_ns, engine.spent_ns, engine.sign_at),
         )

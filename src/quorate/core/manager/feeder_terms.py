@@ -17,7 +17,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
-from quorate.core.executor.activity import GRANTING
+from quorate.core.executor.activity import ACTIVATING
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.coverage import covered_services, needs_quorum
 from quorate.core.promises.feeding import start_refusal
@@ -38,7 +38,7 @@ PING_NS = 500 * MILLISECOND
 
 def is_start(effect: fx.Effect) -> bool:
     """Return whether the effect starts or promotes a service that is covered by the promise."""
-    return isinstance(effect, fx.RunAgent) and effect.operation in GRANTING and needs_quorum(effect.meta)
+    return isinstance(effect, fx.RunAgent) and effect.operation in ACTIVATING and needs_quorum(effect.meta)
 
 
 def refusal_event(
@@ -102,9 +102,9 @@ class FeederLink(ManagerPart):
         the same event.
         """
         cluster, former = self._cluster, self._terms
-        if (seen := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
+        if (cache_key := (self._executor.activity_changes, cluster.policy_key())) != self._activity_seen:
             self._activity_seen, self._has_services = (
-                seen,
+                cache_key,
                 any(covered_services(cluster.state.cib, self._executor.activities())),
             )
         self.had_quorum = self.had_quorum or cluster.situation.rights.quorate
@@ -119,8 +119,8 @@ class FeederLink(ManagerPart):
         electorate, view = cluster.electorate, cluster.log.view
         before, after = self._arbitration.grant_times()
         rules = [
-            self._rule(electorate, after),
-            *([self._rule(electorate.former, before)] if electorate.former is not None else []),
+            self._vote_rule(electorate, after),
+            *([self._vote_rule(electorate.former, before)] if electorate.former is not None else []),
         ]
         self._terms = FeederTerms(
             node_id=cluster.log.identity.node_id,
@@ -131,12 +131,12 @@ class FeederLink(ManagerPart):
             is_serving=is_serving,
             found_at=self.found_at,
             rules=tuple(rules),
-            view=view.id if view is not None and not self._pings else None,
+            view=view.id if view is not None and not self._uses_pings else None,
             peers=self._peers,
         )
         return [] if self._terms == former else [fx.TellFeeder(terms=self._terms)]
 
-    def _rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
+    def _vote_rule(self, electorate: Electorate, grants: Sequence[tuple[int, int, str]]) -> VoteRule:
         """Return the rule by which the feeder counts the votes of one electorate, with node ids instead of names."""
         ids = {name: record.id for name, record in self._cluster.state.nodes.items() if record.id}
         ids |= {name: node_id for name, node_id, _ in self._cluster.configuration.nodes}
@@ -149,12 +149,12 @@ class FeederLink(ManagerPart):
         )
 
     @property
-    def _pings(self) -> bool:
+    def _uses_pings(self) -> bool:
         """Whether renewals come from pings through the log, which is the case with Corosync."""
         return self._settings.running_engine == "corosync"
 
     def _send_ping(self, now: int) -> list[Output]:
-        if not self._pings or self._ping is not None or now < self._next_ping_at:
+        if not self._uses_pings or self._ping is not None or now < self._next_ping_at:
             return []
         if not self._cluster.log.is_synced or not self._own_promise.requested.off_ms:
             return []

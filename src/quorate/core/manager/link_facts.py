@@ -66,12 +66,12 @@ class LinkFacts(ManagerPart):
 
     def _report_view(self, view: group.View) -> None:
         before, name = self._cluster.log.view, self._cluster.configuration.name_of
-        gone = sorted(set(before.members) - set(view.members)) if before is not None else []
+        departed = sorted(set(before.members) - set(view.members)) if before is not None else []
         self._out.report(
-            "warning" if gone else "notice",
+            "warning" if departed else "notice",
             "view-changed",
             view=str(view.id),
             nodes=" ".join(name(i) for i in view.nodes),
             members=" ".join(name(i) for i in view.members),
-            lost=" ".join(name(i) for i in gone),
+            lost=" ".join(name(i) for i in departed),
         )

@@ -45,14 +45,14 @@ class LogInput(ManagerPart):
                 | group.FlowControl()
                 | group.EngineGone()
             ):
-                return self._from_engine(event, moment.now)
+                return self._on_engine_event(event, moment.now)
             case ev.Saved():
                 return self._cluster.log.handle_saved(event)
             case ev.TimerFired():
                 return self._cluster.log.handle_timer(event.name, moment.now)
         return ()
 
-    def _from_engine(self, event: group.EngineEvent, now: int) -> Sequence[Output]:
+    def _on_engine_event(self, event: group.EngineEvent, now: int) -> Sequence[Output]:
         """Pass an engine event to the replica.
 
         If the node's state turns out to belong to another cluster (it becomes an "outcast"), the node stops its
@@ -63,11 +63,11 @@ class LogInput(ManagerPart):
         outputs = replica.handle_engine(event, now)
         if not replica.is_outcast or was_outcast:
             return outputs
-        self._restart_facts.keep()
+        self._restart_facts.save()
         incarnation = self._cluster.situation.incarnation
-        again = (fx.ToEngine(request=group.Leave()), fx.ToEngine(request=group.Join(incarnation=incarnation)))
-        then = again if self._executor.services() else ()
-        return [*outputs, *self._executor.stop_all(now, then=then, spared=self._departure.spared())]
+        rejoin = (fx.ToEngine(request=group.Leave()), fx.ToEngine(request=group.Join(incarnation=incarnation)))
+        after_stop = rejoin if self._executor.services() else ()
+        return [*outputs, *self._executor.stop_all(now, then=after_stop, spared=self._departure.unmanaged_services())]
 
 
 class OwnerNotes(ManagerPart):
@@ -85,9 +85,9 @@ class OwnerNotes(ManagerPart):
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.Handled():
-                self._note()
+                self._record_owners()
             case ev.Applied():
-                self._last_owners.applied(event.entry)
+                self._last_owners.on_entry_applied(event.entry)
             case group.ViewChanged():
                 self._last_owners.leave_view(self._cluster.log.all_have)
                 self._last_owners.enter_view(event.view.members)
@@ -95,7 +95,7 @@ class OwnerNotes(ManagerPart):
                 self._last_owners.leave_view(self._cluster.log.all_have)
         return ()
 
-    def _note(self) -> None:
+    def _record_owners(self) -> None:
         """Record the current owners. This is needed only where two partitions may both fence."""
         cluster, replica = self._cluster, self._cluster.replica
         if (
@@ -103,6 +103,8 @@ class OwnerNotes(ManagerPart):
             and replica.is_synced
             and (cluster.electorate.shares_quorum or cluster.options.policy == "ignore")
         ):
-            self._last_owners.note(replica.index, cluster.state, with_won=not replica.older_than(entries.WON_KEYS))
+            self._last_owners.record_loads(
+                replica.index, cluster.state, with_won=not replica.members_older_than(entries.WON_KEYS)
+            )
             if len(replica.hellos) > 1:
-                self._last_owners.has_earlier_release = bool(replica.older_than(entries.PROMISES))
+                self._last_owners.has_earlier_release = bool(replica.members_older_than(entries.PROMISES))

@@ -35,55 +35,53 @@ class Losses(ManagerPart):
         self._known: dict[tuple[str, str, int], Loss] = {}  # by (node, boot id, number of the loss)
 
     @property
-    def known(self) -> tuple[Loss, ...]:
+    def history(self) -> tuple[Loss, ...]:
         """The recorded losses, oldest first."""
         return tuple(self._known.values())
 
-    def recall(self, losses: Iterable[Loss]) -> None:
+    def restore(self, losses: Iterable[Loss]) -> None:
         """Restore the losses that a previous manager has recorded."""
-        self._known = {(each.node, each.boot_id, each.loss): each for each in losses}
+        self._known = {(loss.node, loss.boot_id, loss.loss): loss for loss in losses}
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.Applied():
-                self._applied(event, moment.now)
+                self._on_applied(event, moment.now)
             case ev.SituationChanged():
-                self._follow(moment.now)
+                self._on_situation_changed(moment.now)
         return ()
 
-    def _applied(self, event: ev.Applied, now: int) -> None:
+    def _on_applied(self, event: ev.Applied, now: int) -> None:
         """Record an operator's failover decision, or that a lost node is now presumed off."""
         entry = event.entry
         if event.rc or event.message:
             return
         if isinstance(entry, entries.TakeoverWord):
-            self._note(entry.node, now, word=entry.word, by=entry.user, said_at=entry.at)
+            self._record_loss(entry.node, now, word=entry.word, by=entry.user, said_at=entry.at)
         elif isinstance(entry, entries.PeerLapsed):
-            self._note(entry.node, now, lapsed_at=self._cluster.wall)
+            self._record_loss(entry.node, now, lapsed_at=self._cluster.wall)
 
-    def _follow(self, now: int) -> None:
+    def _on_situation_changed(self, now: int) -> None:
         """Record new losses, and the return of lost nodes."""
-        here = {*self._cluster.situation.online, *self._cluster.situation.graced}
+        present = {*self._cluster.situation.online, *self._cluster.situation.graced}
         for name, _ in self._arbitration.lost_at:
-            self._note(name, now)
+            self._record_loss(name, now)
         for key, loss in self._known.items():
-            if loss.node in here and not loss.back_at:
+            if loss.node in present and not loss.back_at:
                 self._known[key] = msgspec.structs.replace(loss, back_at=self._cluster.wall)
 
-    def _note(self, name: str, now: int, **news: str | int) -> None:
+    def _record_loss(self, name: str, now: int, **updates: str | int) -> None:
         """Create or update the record of a node's current loss. A node that has never been a member does not count as
         lost.
         """
         record, wall = self._cluster.state.record(name), self._cluster.wall
         key = name, record.boot_id, record.losses
         lost_at = self._arbitration.lost_at.get((name, record.boot_id))
-        known = self._known.get(key)
-        if known is None:
+        loss = self._known.get(key)
+        if loss is None:
             if lost_at is None or not record.losses:
                 return
-            known = Loss(
-                node=name, boot_id=record.boot_id, loss=record.losses, lost_at=wall + (lost_at - now) // SECOND
-            )
-        self._known[key] = msgspec.structs.replace(known, **news)
+            loss = Loss(node=name, boot_id=record.boot_id, loss=record.losses, lost_at=wall + (lost_at - now) // SECOND)
+        self._known[key] = msgspec.structs.replace(loss, **updates)
         while len(self._known) > KEPT_MAX:
             del self._known[next(iter(self._known))]

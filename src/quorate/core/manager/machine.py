@@ -25,13 +25,13 @@ from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.conditions import stop_ms
 from quorate.core.quorum.rights import Electorate
-from quorate.core.remotes import Absent, Hosts
-from quorate.core.remotes.rights import counts
+from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
+from quorate.core.remotes.rights import is_result_acceptable
 from quorate.core.replication.guard import refusal_element
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
 from quorate.core.replication.state import ReplicatedState
-from quorate.core.slowness import only_tells
+from quorate.core.slowness import is_report_only
 from quorate.model import entries
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.recovery import Recovery, predict_recovery
@@ -45,7 +45,7 @@ from quorate.model.zones import LocalTime
 from .arbitration_inputs import ArbitrationInputs
 from .clients import Requests
 from .clients.status_page import StatusPage
-from .cluster import InvariantError, KnownCluster, Outputs, before_any_view
+from .cluster import InvariantError, KnownCluster, Outputs, initial_situation
 from .configuration import ManagerConfiguration
 from .departure import Departure
 from .effective_token import EffectiveToken
@@ -61,9 +61,9 @@ from .restart_facts import RestartFacts, restore
 from .router import receivers
 from .settings import AgreedSettings
 from .signs import Signs
-from .situation import OptionDates, situation_now
+from .situation import OptionDates, current_situation
 from .updating import Updating
-from .upkeep import Members, Safety, rests_on_fencing
+from .upkeep import Members, Safety, relies_on_fencing
 from .waiting_for import WaitingFor
 from .watchdog_waits import WatchdogWaits
 
@@ -87,7 +87,7 @@ def first_cib(configuration: ManagerConfiguration) -> Cib:
         ),
     ):
         etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
-    if rests_on_fencing(configuration, "stop"):
+    if relies_on_fencing(configuration, "stop"):
         options.append(refusal_element()[0])
     nodes = cib.configuration.find("nodes")
     assert nodes is not None
@@ -101,11 +101,11 @@ INNER_MAX = 100_000  # the most steps for one event of the driver; more means an
 _DRAINED, _ANSWERS_DUE, _HANDLED = ev.Drained(), ev.AnswersDue(), ev.Handled()
 
 
-def until_the_end(effects: list[fx.Effect]) -> list[fx.Effect]:
+def truncate_at_stop(effects: list[fx.Effect]) -> list[fx.Effect]:
     """Drop the effects that follow a `StopNode`, except reports. A manager that exits must not begin anything."""
     for i, effect in enumerate(effects):
         if isinstance(effect, fx.StopNode):
-            return effects[: i + 1] + [rest for rest in effects[i + 1 :] if isinstance(rest, fx.Report)]
+            return effects[: i + 1] + [later for later in effects[i + 1 :] if isinstance(later, fx.Report)]
     return effects
 
 
@@ -121,12 +121,16 @@ class Manager:
         self.link_facts = LinkFacts(cluster, out)
         self.effective_token = EffectiveToken(token_ms)
         self.attributes = Attributes()
-        self.executor = Executor(node, self._stop_ms, self._outdated, self._only_tells, self._predict_recovery)
-        self.hosts = Hosts(node, self._epoch, self.executor.new_call, self.executor.activities, self._predict_recovery)
-        self.absent = Absent(node, self.hosts)
+        self.executor = Executor(
+            node, self._stop_ms, self._outdated_members, self._only_reports_slowness, self._predict_recovery
+        )
+        self.hosts = RemoteHosts(
+            node, self._epoch, self.executor.allocate_call_id, self.executor.activities, self._predict_recovery
+        )
+        self.absent = OfflineRemotePoller(node, self.hosts)
         self.fencer = Fencer(node, token_ms=token_ms)
         self.controller = Controller(node, grace_ms=configuration.grace_ms, token_ms=token_ms, fencer=self.fencer)
-        self.alerts = Alerts(node, _names(configuration))
+        self.alerts = Alerts(node, _node_ids(configuration))
         self.arbitration_inputs = ArbitrationInputs(cluster, self.executor, self.fencer.last_owners)
         arbitration, engine_restarts = self.arbitration_inputs.arbitration, self.arbitration_inputs.engine_restarts
         signs = Signs(cluster, arbitration)
@@ -232,10 +236,12 @@ class Manager:
         """Handle one event of the driver, and return the effects that the driver must execute, in order. `now` is
         BOOTTIME in ns.
         """
-        self.arbitration_inputs.pass_time(now)
-        if self.effective_token.pass_time(now, is_somebody_lost=bool(self.arbitration_inputs.arbitration.facts.lost)):
-            self._count_by_the_token()
-        self._take_in(event, now)
+        self.arbitration_inputs.advance_time(now)
+        if self.effective_token.advance_time(
+            now, is_somebody_lost=bool(self.arbitration_inputs.arbitration.facts.lost)
+        ):
+            self._apply_effective_token()
+        self._on_driver_event(event, now)
         self._drain(now)
         self._route(_HANDLED, now)
         parts = self._cluster.optional_parts
@@ -244,8 +250,8 @@ class Manager:
             effects = self._with_feeder_terms(effects, now)
         if not effects:
             return effects
-        alerts = parts.call("alerts", (), self._told_to_people, effects, now)
-        return until_the_end([*alerts, *effects, *parts.take_reports()])
+        alerts = parts.call("alerts", (), self._alerts_for_reports, effects, now)
+        return truncate_at_stop([*alerts, *effects, *parts.take_reports()])
 
     def _with_feeder_terms(self, effects: list[fx.Effect], now: int) -> list[fx.Effect]:
         """Prepend the effects that inform the feeder (the process that feeds the watchdog) and the next manager of this
@@ -261,19 +267,21 @@ class Manager:
             self.own_promise.requested.off_ms and any(map(is_start, effects))
         ):
             return [*terms, *effects]
-        facts = self.restart_facts.before_start()
+        facts = self.restart_facts.save_before_start()
         return [*facts, *terms, *(effect for effect in effects if not (facts and isinstance(effect, fx.SaveFacts)))]
 
-    def _told_to_people(self, effects: list[fx.Effect], now: int) -> Sequence[fx.Effect]:
+    def _alerts_for_reports(self, effects: list[fx.Effect], now: int) -> Sequence[fx.Effect]:
         """Return the alert effects for the reports among `effects`. The caller puts them first, so that the alerts are
         stored before the rest is executed.
         """
         cluster = self._cluster
         reports = [effect for effect in effects if isinstance(effect, fx.Report)]
-        told = [self.alerts.report(report, cluster.situation, now, cluster.wall, cluster.state) for report in reports]
-        return [effect for each in told for effect in each]
+        effect_lists = [
+            self.alerts.on_report(report, cluster.situation, now, cluster.wall, cluster.state) for report in reports
+        ]
+        return [effect for alert_effects in effect_lists for effect in alert_effects]
 
-    def _take_in(self, event: ev.Outer, now: int) -> None:
+    def _on_driver_event(self, event: ev.Outer, now: int) -> None:
         """Route an event of the driver, converted to the form in which the parts expect it."""
         cluster = self._cluster
         match event:
@@ -289,7 +297,7 @@ class Manager:
             case ev.ServiceNews():
                 cluster.optional_parts.call("events", None, self._route, event, now)
             case ev.RemoteHeard(message=remote.ActionOutcome(entry=result)):
-                if counts(cluster.state.cib, cluster.state.pending, event.node, result):
+                if is_result_acceptable(cluster.state.cib, cluster.state.pending, event.node, result):
                     self._route(event, now)
             case _:
                 self._route(event, now)
@@ -307,7 +315,7 @@ class Manager:
             else:
                 outputs = cluster.optional_parts.call(part.OPTIONAL, (), part.handle, event, moment)
             if outputs:
-                self._out.pass_on(outputs)
+                self._out.enqueue(outputs)
 
     def _start(self, event: ev.Started, now: int) -> None:
         """Restore the stored state, create the replica, and join the group."""
@@ -315,16 +323,16 @@ class Manager:
         cluster.wall, cluster.local = event.wall, LocalTime(event.wall, event.zone)
         cluster.boot_id = event.boot_id
         restore(cluster.state, stored, self._out)
-        cluster.replica = self._replica(event)
+        cluster.replica = self._create_replica(event)
         self.settings.start()
-        cluster.replica.recall(dirty=stored.dirty, forked=stored.forked)
-        self.restart_facts.recall(event, now)
+        cluster.replica.restore(dirty=stored.dirty, forked=stored.forked)
+        self.restart_facts.load(event, now)
         self._reconfigure(now)
-        cluster.situation = before_any_view(cluster.node, incarnation=event.incarnation)
+        cluster.situation = initial_situation(cluster.node, incarnation=event.incarnation)
         self._route(event, now)
-        self._out.do(fx.ToEngine(request=group.Join(incarnation=event.incarnation)))
+        self._out.emit(fx.ToEngine(request=group.Join(incarnation=event.incarnation)))
 
-    def _replica(self, event: ev.Started) -> Replication:
+    def _create_replica(self, event: ev.Started) -> Replication:
         configuration = self._cluster.configuration
         identity = Identity(
             node=configuration.node,
@@ -333,14 +341,14 @@ class Manager:
             incarnation=event.incarnation,
             feature_set=configuration.feature_set,
             settings_digest=configuration.settings_digest,
-            nodes=_names(configuration),
+            nodes=_node_ids(configuration),
         )
         replica = Replication(
-            identity, configuration.electorate, self._cluster.state, event.stored.promised, self._running
+            identity, configuration.electorate, self._cluster.state, event.stored.promised, self._running_keys
         )
         replica.file = configuration.file
-        replica.serves = self._serves
-        replica.active = self._active
+        replica.serves = self._has_services
+        replica.active = self._active_resources
         replica.agrees = configuration.file is not None
         replica.proposal = self._proposal
         return replica
@@ -350,38 +358,44 @@ class Manager:
     def _stop_ms(self, resource: str) -> int:
         return stop_ms(self._cluster.state.cib, resource)
 
-    def _only_tells(self, resource: str) -> bool:
+    def _only_reports_slowness(self, resource: str) -> bool:
         """Return whether the resource has `on-slow=tell`."""
-        return only_tells(self._cluster.state.cib, resource)
+        return is_report_only(self._cluster.state.cib, resource)
 
     def _predict_recovery(self, monitor: entries.ActionRequest) -> Recovery:
         return predict_recovery(self._cluster.state.cib, monitor)
 
-    def _outdated(self) -> tuple[str, ...]:
+    def _outdated_members(self) -> tuple[str, ...]:
         """Return the members whose release does not support remote nodes."""
-        return self._cluster.log.older_than(entries.REMOTE_NODES)
+        return self._cluster.log.members_older_than(entries.REMOTE_NODES)
 
     def _epoch(self) -> int:
         return self._cluster.log.epoch
 
-    def _serves(self) -> bool:
+    def _has_services(self) -> bool:
         return bool(self.executor.services())
 
-    def _active(self) -> tuple[str, ...]:
+    def _active_resources(self) -> tuple[str, ...]:
         """Return the resources that may be active on this node."""
-        return tuple(each.resource for each in self.executor.activities() if each.node == self._cluster.node)
+        return tuple(
+            activity.resource for activity in self.executor.activities() if activity.node == self._cluster.node
+        )
 
     def _proposal(self) -> Agreed | None:
         """Return the settings in this node's file if they differ from the agreed ones."""
         return self.settings.proposal
 
-    def _running(self) -> tuple[str, ...]:
+    def _running_keys(self) -> tuple[str, ...]:
         """Return the keys of the actions and fencing requests that this node has accepted, and whose result is not in
         the log yet.
         """
         return tuple(
             sorted(
-                (*self.executor.running(), *self.hosts.running(), *(f"fence:{key}" for key in self.fencer.running()))
+                (
+                    *self.executor.running(),
+                    *self.hosts.running(),
+                    *(f"fence:{key}" for key in self.fencer.unfinished_requests()),
+                )
             )
         )
 
@@ -390,21 +404,21 @@ class Manager:
         cluster, out = self._cluster, self._out
         for _ in range(INNER_MAX):
             if not out.inner:
-                if not self._situation_changed(now):
+                if not self._update_situation(now):
                     return
                 continue
             output = out.inner.popleft()
             match output:
                 case fx.Log(entry=entry):
-                    if self.departure.takes_over(entry, now):
+                    if self.departure.intercept_shutdown(entry, now):
                         continue
                     if isinstance(entry, entries.ActionResult):
-                        out.do(
+                        out.emit(
                             *cluster.optional_parts.call(
-                                "alerts", [], self.alerts.result, entry, now, cluster.wall, cluster.state
+                                "alerts", [], self.alerts.on_result, entry, now, cluster.wall, cluster.state
                             )
                         )
-                    out.pass_on(cluster.log.submit(entry))
+                    out.enqueue(cluster.log.submit(entry))
                 case ev.Committed(entry=entries.ShutdownDone(node=cluster.node)):
                     self._route(ev.LetGo(), now)
                     if self.departure.has_gone:
@@ -416,35 +430,35 @@ class Manager:
                 case ev.Situation():
                     self._route(output, now)
                 case fx.RunAgent() if is_connection(output):
-                    out.pass_on(self.hosts.run(output, now))
+                    out.enqueue(self.hosts.run(output, now))
                 case fx.RunScheduler() if bundles.has_nodes(output.cib) and (
-                    old := self._cluster.log.older_than(entries.BUNDLES)
+                    older_members := self._cluster.log.members_older_than(entries.BUNDLES)
                 ):
-                    out.do(fx.RunScheduler(key=output.key, cib=bundles.resting(output.cib, old)))
+                    out.emit(fx.RunScheduler(key=output.key, cib=bundles.marked_as_resting(output.cib, older_members)))
                 case fx.KillAgent() if (killed := self.hosts.kill(output.key)) is not None:
-                    out.pass_on(killed)
+                    out.enqueue(killed)
                 case _:
-                    out.do(output)
+                    out.emit(output)
         raise InvariantError("the machines of this node keep each other busy without end")
 
-    def _situation_changed(self, now: int) -> bool:
+    def _update_situation(self, now: int) -> bool:
         """Recompute the situation, and pass it to the parts if it has changed. Otherwise let the parts do their
         deferred work.
 
         Return whether `_drain` has to continue.
         """
-        cluster, pass_on = self._cluster, self._out.pass_on
+        cluster, enqueue = self._cluster, self._out.enqueue
         if cluster.replica is None:
             return False
         before = situation = cluster.situation
-        if self.settings.follow():
+        if self.settings.refresh():
             self._reconfigure(now)
         awaits_engine = self.settings.awaits_engine
         if self._situation_inputs(awaits_engine) != self._situation_seen:
             seeks_engine = self.settings.seeks_engine
-            pass_on(self.arbitration_inputs.consider(now))
+            enqueue(self.arbitration_inputs.update_facts(now))
             self._situation_seen = self._situation_inputs(awaits_engine)
-            situation = situation_now(
+            situation = current_situation(
                 cluster,
                 self.arbitration_inputs,
                 self.watchdog_waits,
@@ -453,22 +467,22 @@ class Manager:
                 awaits_engine=awaits_engine,
             )
         if situation == before:
-            kept = (self.settings.away_until, self.promise_records.served_in)
+            saved_values = (self.settings.away_until, self.promise_records.served_in)
             self._route(_DRAINED, now)
-            if (self.settings.away_until, self.promise_records.served_in) != kept:
+            if (self.settings.away_until, self.promise_records.served_in) != saved_values:
                 # A manager that restarts meanwhile must not consider the other nodes lost.
-                self.restart_facts.keep()
+                self.restart_facts.save()
             self._route(_ANSWERS_DUE, now)
             return bool(self._out.inner) or self.settings.awaits_engine != awaits_engine
         cluster.situation = situation
         if situation.synced and not before.synced:
             self.restart_facts.resume()
-        self._note_in_cib(situation)
-        self._tell_situation(before, situation)
-        pass_on([situation])
+        self._write_situation_to_cib(situation)
+        self._report_situation(before, situation)
+        enqueue([situation])
         self._route(ev.SituationChanged(before=before, after=situation), now)
         if situation.synced or before.synced:
-            self.restart_facts.keep()
+            self.restart_facts.save()
         return True
 
     def _situation_inputs(self, awaits_engine: bool) -> tuple[object, ...]:
@@ -482,17 +496,17 @@ class Manager:
             awaits_engine,
         )
 
-    def _note_in_cib(self, situation: ev.Situation) -> None:
+    def _write_situation_to_cib(self, situation: ev.Situation) -> None:
         """Write the quorum state and the DC into the CIB, where Pacemaker's tools expect them."""
         root = self._cluster.state.cib.root
-        is_kept = situation.rights.deliberating and not situation.rights.is_disputed
-        root.set("have-quorum", "1" if situation.rights.quorate or is_kept else "0")
+        is_undecided = situation.rights.deliberating and not situation.rights.is_disputed
+        root.set("have-quorum", "1" if situation.rights.quorate or is_undecided else "0")
         if situation.dc is not None:
             root.set("dc-uuid", str(self._cluster.state.record(situation.dc).id))
         elif "dc-uuid" in root.attrib:
             del root.attrib["dc-uuid"]
 
-    def _tell_situation(self, before: ev.Situation, situation: ev.Situation) -> None:
+    def _report_situation(self, before: ev.Situation, situation: ev.Situation) -> None:
         """Report a new DC, and the gain or loss of quorum."""
         if situation.dc != before.dc and situation.dc is not None:
             self._out.report("notice", "dc", node=situation.dc)
@@ -509,17 +523,17 @@ class Manager:
         """Update everything that is derived from the cluster settings after they have changed."""
         configuration = self._cluster.configuration
         self.arbitration_inputs.reconfigure(now)
-        self.effective_token.agreed(configuration.token_ms, now)
-        self._count_by_the_token()
-        self._cluster.optional_parts.call("alerts", None, self.alerts.know, _names(configuration))
+        self.effective_token.on_agreed(configuration.token_ms, now)
+        self._apply_effective_token()
+        self._cluster.optional_parts.call("alerts", None, self.alerts.set_nodes, _node_ids(configuration))
 
-    def _count_by_the_token(self) -> None:
+    def _apply_effective_token(self) -> None:
         """Pass the effective token timeout to the parts that compute waits from it."""
         token_ms = self.fencer.token_ms = self.controller.token_ms = self.effective_token.token_ms
-        self.arbitration_inputs.arbitration.count_by(token_ms)
+        self.arbitration_inputs.arbitration.set_token_timeout(token_ms)
         self._situation_seen = ()
 
 
-def _names(configuration: ManagerConfiguration) -> tuple[tuple[str, int], ...]:
+def _node_ids(configuration: ManagerConfiguration) -> tuple[tuple[str, int], ...]:
     """Return the name and id of each configured node."""
     return tuple((name, node_id) for name, node_id, _ in configuration.nodes)

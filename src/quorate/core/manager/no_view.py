@@ -54,7 +54,7 @@ class NoView(ManagerPart):
                 # either.
                 self._since = moment.now
             case ev.TimerFired():
-                return self._stop(moment.now)
+                return self._stop_services(moment.now)
         return ()
 
     def _set_timer(self) -> None:
@@ -64,13 +64,13 @@ class NoView(ManagerPart):
         at = None if self._since is None else max(self._since + NO_VIEW_STOP_NS, self._settings.away_until)
         if at != self._timer_at:
             self._timer_at = at
-            self._out.do(fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at))
+            self._out.emit(fx.CancelTimer(name=NO_VIEW_TIMER) if at is None else fx.SetTimer(name=NO_VIEW_TIMER, at=at))
 
-    def _stop(self, now: int) -> Sequence[Output]:
+    def _stop_services(self, now: int) -> Sequence[Output]:
         """Stop the managed services, unless there is a view again or `no-quorum-policy` lets them run."""
         replica, policy = self._cluster.log, self._cluster.options.policy
         if replica.is_synced or replica.view is not None or policy in ("ignore", "freeze"):
             return ()
         after_ns = NO_VIEW_STOP_NS if self._since is None else now - self._since
         self._out.report("critical", "no-view", after_s=str(after_ns // SECOND))
-        return self._executor.stop_all(now, spared=self._departure.spared())
+        return self._executor.stop_all(now, spared=self._departure.unmanaged_services())

@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.arbitration.lost_node_waits import CHANGE_AWAY_NS
+from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
@@ -27,7 +27,7 @@ from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import PROMISES
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.promises import COMPATIBLE, NOTHING, Promise, describe, strongest
+from quorate.model.promises import COMPATIBLE, NOTHING, Promise, describe_promise, strongest
 from quorate.model.words import in_words
 
 from .cluster import KnownCluster
@@ -95,7 +95,7 @@ class OwnPromise(ManagerPart):
         the votes will know of it.
         """
         cluster, table = self._cluster, self._cluster.promises
-        if not table.owed.off_ms or cluster.log.older_than(PROMISES):
+        if not table.owed.off_ms or cluster.log.members_older_than(PROMISES):
             return False
         if table.is_stated:
             return True
@@ -119,8 +119,8 @@ class OwnPromise(ManagerPart):
                 or not self._is_last_before_quorum_loss(name)
             ):
                 continue
-            wanted = promise_before_quorum_loss(cluster.state.cib, cluster.options, cluster.timing, name)
-            is_shorter = record.promise.off_ms > 0 and not 0 < wanted.off_ms <= record.promise.off_ms
+            needed_promise = promise_before_quorum_loss(cluster.state.cib, cluster.options, cluster.timing, name)
+            is_shorter = record.promise.off_ms > 0 and not 0 < needed_promise.off_ms <= record.promise.off_ms
             if is_shorter or self._records.is_unrecorded(name, now):
                 return True
         return False
@@ -132,8 +132,8 @@ class OwnPromise(ManagerPart):
         electorate = self._cluster.electorate
         if electorate.count((node,)) + electorate.arbiter_votes >= electorate.needed:
             return False
-        gone = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
-        return bool(gone) and electorate.shuts_out((node, *gone))
+        shut_down = [name for name in electorate.votes if name != node and self._records.is_shut_down(name)]
+        return bool(shut_down) and electorate.denies_others_quorum((node, *shut_down))
 
     def withdraw(self) -> list[fx.Effect]:
         """Drop this node's promise, because it leaves with running services. The other nodes infer that from its
@@ -175,16 +175,16 @@ class OwnPromise(ManagerPart):
         )
         if table.owed != before and (before.off_ms or table.owed.off_ms):
             fields = {
-                "promise": in_words(describe(table.owed)),
+                "promise": in_words(describe_promise(table.owed)),
                 "off_ms": str(table.owed.off_ms),
                 "reason": table.owed.reason,
             }
             outputs.append(fx.Report(severity="notice", code="promise-changed", fields=fields))
-        return [*self._records.save(), *outputs, *self._send(now)]
+        return [*self._records.save(), *outputs, *self._send_statement(now)]
 
     def _is_configuration_known(self, now: int) -> bool:
         """Return whether every later quorate partition will have the options from which this node's promise is assumed."""
-        return self._cluster.log.configuration_stands and self._records.is_known_to_majority(
+        return self._cluster.log.is_configuration_committed and self._records.is_known_to_majority(
             self._cluster.situation.online, now
         )
 
@@ -196,7 +196,7 @@ class OwnPromise(ManagerPart):
         if not table.is_stated and (is_compatible or not self._all_know_promises()):
             return []
         # a member could not read a statement, and waits only for the assumed time
-        if cluster.log.older_than(PROMISES):
+        if cluster.log.members_older_than(PROMISES):
             self._desired = assumed
             return []
         self._desired = assumed if is_compatible else desired
@@ -225,7 +225,7 @@ class OwnPromise(ManagerPart):
             return self._records.open_lineage(cluster.situation.online, now)
         return []
 
-    def _send(self, now: int) -> list[Output]:
+    def _send_statement(self, now: int) -> list[Output]:
         """Submit the pending statement to the log, once the promise table is on disk."""
         if self._statement is None or self._is_sent or not self._records.is_durable or now < self._retry_at:
             return []
@@ -247,13 +247,13 @@ class OwnPromise(ManagerPart):
         if key != self._chosen[0]:
             choose = promise_before_quorum_loss if key[-1] else desired_promise
             desired = choose(cluster.state.cib, cluster.options, cluster.timing, cluster.node)
-            self._chosen = (key, desired, self._records.assumed(cluster.node))
+            self._chosen = (key, desired, self._records.assumed_promise_of(cluster.node))
         _, desired, assumed = self._chosen
         if desired.off_ms and self.leaves_serving:
             desired = Promise(reason="left-serving")
         if desired.off_ms and now < self._settings.away_until:
             desired = msgspec.structs.replace(
-                desired, off_ms=desired.off_ms + CHANGE_AWAY_NS // MILLISECOND, reason="engine-change"
+                desired, off_ms=desired.off_ms + CHANGE_GRACE_NS // MILLISECOND, reason="engine-change"
             )
         return desired, assumed
 

@@ -23,7 +23,7 @@ from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import UNARMED, WATCHDOG, may_be_armed
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.promises.choice import assumed_promise, reason_for_nothing
+from quorate.core.promises.choice import assumed_promise, no_promise_reason
 from quorate.core.promises.coverage import covered_services
 from quorate.core.promises.table import PromiseTable, Term, decode_table
 from quorate.core.quorum.conditions import Presence
@@ -31,7 +31,7 @@ from quorate.core.quorum.rights import QuorumFacts, is_quorate
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.establish import SyncPlan
 from quorate.model import entries
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from quorate.model.cib.status import get_attribute
 from quorate.model.engine import group
 from quorate.model.entries import MAJORITY_STEP, PROMISES
@@ -94,7 +94,7 @@ class PromiseRecords(ManagerPart):
         """Whether the latest write of the table has reached the disk."""
         return self._durable_key == self._write_key
 
-    def assumed(self, node: str) -> Promise:
+    def assumed_promise_of(self, node: str) -> Promise:
         """Return the promise that the current options imply for a node that states none."""
         cluster = self._cluster
         cib = cluster.state.cib
@@ -106,7 +106,7 @@ class PromiseRecords(ManagerPart):
         A node that was never seen may run an earlier release, so its promise is assumed.
         """
         record = self._cluster.promises.records.get(node)
-        return self.assumed(node) if record is None else record.promise
+        return self.assumed_promise_of(node) if record is None else record.promise
 
     def is_recorded(self, node: str, now: int) -> bool:
         """Return whether the node has stated a promise in this view that every later quorate partition will know."""
@@ -145,7 +145,7 @@ class PromiseRecords(ManagerPart):
         if (
             self._is_opening
             or not replica.is_lineage_due
-            or replica.older_than(PROMISES)
+            or replica.members_older_than(PROMISES)
             or self._have_quorum(nodes, now, lineage=-1)
         ):
             return []
@@ -160,7 +160,7 @@ class PromiseRecords(ManagerPart):
             synced=True,
             writable=True,
             policy="stop",
-            standing=self._arbitration.standing(now, lineage=lineage),
+            standing=self._arbitration.status(now, lineage=lineage),
         )
         return is_quorate(self._cluster.electorate, facts)[0]
 
@@ -185,7 +185,7 @@ class PromiseRecords(ManagerPart):
             return [fx.Report(severity="error", code="promises-unreadable", fields={"error": str(error)}), *self.save()]
         return []
 
-    def recall_unpromised(self, node: str) -> None:
+    def restore_unpromised(self, node: str) -> None:
         """Record that the previous manager of this boot lost the node in maintenance mode. If that manager had a table,
         the table takes precedence.
         """
@@ -225,7 +225,7 @@ class PromiseRecords(ManagerPart):
                 cluster.promises.expire(entry.node, self._term())
             case entries.FenceResult(confirmed=True) if entry.device in (LAPSE, WATCHDOG):
                 cluster.promises.expire(entry.target, self._term())
-            case entries.ShutdownDone() if self.is_in_use and held(cluster.state.cib, entry.node):
+            case entries.ShutdownDone() if self.is_in_use and possibly_active(cluster.state.cib, entry.node):
                 self._assume(entry.node, Promise(reason="left-serving"))
 
     def _term(self) -> Term:
@@ -257,10 +257,10 @@ class PromiseRecords(ManagerPart):
         term = self._term() if cluster.situation.rights.quorate else None
         if self.served_in != term and (self.served_in is None or not any(self._services())):
             self.served_in = term
-        self._note_still_bound(now)
+        self._update_still_bound(now)
         outputs += self.save()
         lineage = cluster.state.position.lineage
-        outputs += self._arbitration.present_lineage(
+        outputs += self._arbitration.set_lineages(
             min(lineage, cluster.promises.trusted_lineage), cluster.log.durable_lineage, now
         )
         index = max(self._stated_at.values(), default=0)
@@ -269,7 +269,7 @@ class PromiseRecords(ManagerPart):
             outputs.append(fx.Log(entry=entries.PromisesStored(node=cluster.node, index=index)))
         return outputs
 
-    def _note_still_bound(self, now: int) -> None:
+    def _update_still_bound(self, now: int) -> None:
         """Update `KnownCluster.still_bound`, the members that should promise nothing but have not been released yet."""
         cluster, records = self._cluster, self._cluster.promises.records
         stated = (name for name in self._to_release if name in records and not records[name].is_assumed)
@@ -334,15 +334,15 @@ class PromiseRecords(ManagerPart):
             return
         self._assumed_for = key
         self._to_release = tuple(
-            name for name in online if reason_for_nothing(cluster.state.cib, cluster.options, cluster.timing, name)
+            name for name in online if no_promise_reason(cluster.state.cib, cluster.options, cluster.timing, name)
         )
-        older = cluster.log.older_than(PROMISES)
+        older = cluster.log.members_older_than(PROMISES)
         for name in online:
             if (name in older or name not in records or records[name].is_assumed) and not cluster.state.record(
                 name
             ).leaving:
-                self._assume(name, self.assumed(name))
-        if cluster.log.settings_stand:
+                self._assume(name, self.assumed_promise_of(name))
+        if cluster.log.are_settings_committed:
             for by_node in (records, cluster.promises.expired):
                 for name in by_node.keys() - names:
                     del by_node[name]
@@ -350,7 +350,7 @@ class PromiseRecords(ManagerPart):
     def _assume(self, node: str, promise: Promise) -> None:
         """Record an assumed promise for a node, unless the same one is already recorded for this epoch."""
         replica, records = self._cluster.log, self._cluster.promises.records
-        is_older = node in replica.older_than(PROMISES)
+        is_older = node in replica.members_older_than(PROMISES)
         record = PromiseRecord(
             promise=promise, version=(replica.epoch, replica.index, 1), is_assumed=True, is_older_release=is_older
         )
@@ -370,6 +370,6 @@ class PromiseRecords(ManagerPart):
         lineage = cluster.state.position.lineage
         if lineage <= table.trusted_lineage:
             return
-        is_majoritys = lineage == cluster.log.epoch and cluster.electorate.has_majority(cluster.situation.online)
-        if is_majoritys or self._have_quorum(cluster.situation.online, now, lineage):
+        opened_by_majority = lineage == cluster.log.epoch and cluster.electorate.has_majority(cluster.situation.online)
+        if opened_by_majority or self._have_quorum(cluster.situation.online, now, lineage):
             table.trusted_lineage = lineage

@@ -20,7 +20,7 @@ from quorate.core.quorum.agreement import Counts
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.core.replication.apply import write_node_state
 from quorate.core.replication.state import ReplicatedState
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.model import entries
 from quorate.model.cib import CibError
 from quorate.model.cib.handovers import active_on, is_replaced, last_call
@@ -90,18 +90,18 @@ def restore(state: ReplicatedState, stored: ev.StoredState, out: Outputs) -> Non
         return
     position = stored.position if not stored.journal else stored.base
     try:
-        found = replayed(stored.cib, stored.journal)
+        replay = replay_journal(stored.cib, stored.journal)
     except CibError as error:
         raise InvariantError(f"the stored configuration does not parse: {error}") from error
-    if found.problem:
-        out.report("error", "journal-record", text=found.problem)
+    if replay.problem:
+        out.report("error", "journal-record", text=replay.problem)
     else:
         position = max(position, stored.position)
     for name in ("have-quorum", "dc-uuid"):
-        if name in found.cib.root.attrib:
-            del found.cib.root.attrib[name]
-    state.cib, state.lineages = found.cib, found.lineages
-    state.position = max(position, found.reached or position)
+        if name in replay.cib.root.attrib:
+            del replay.cib.root.attrib[name]
+    state.cib, state.lineages = replay.cib, replay.lineages
+    state.position = max(position, replay.reached or position)
 
 
 class RestartFacts(ManagerPart):
@@ -144,18 +144,18 @@ class RestartFacts(ManagerPart):
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.Handled():
-                self._note_activities(moment.now)
+                self._schedule_save(moment.now)
             case ev.Applied(entry=entries.TakeoverWord()) | ev.EntryLost(entry=entries.TakeoverWord()):
-                self.keep()  # a "no" does not change the situation, so nothing else would save it
+                self.save()  # a "no" does not change the situation, so nothing else would save it
             case ev.Applied(entry=entries.ArbiterGrant()) if self._arbitration_inputs.arbitration.needed_token:
-                self.keep()
+                self.save()
             case ev.TimerFired():
                 self._is_due = False
                 self._activities = self._executor.activities()
-                self.keep()
+                self.save()
         return ()
 
-    def recall(self, event: ev.Started, now: int) -> None:
+    def load(self, event: ev.Started, now: int) -> None:
         """Restore the previous manager's facts: the state of the absent nodes, whether all nodes were seen, and what
         runs here.
 
@@ -176,22 +176,22 @@ class RestartFacts(ManagerPart):
         replica.last_dc = facts.last_dc
         replica.counts = facts.counts
         replica.is_outcast = facts.is_outcast
-        self._effective_token.recall(facts.token_ms, now)
+        self._effective_token.restore(facts.token_ms, now)
         for name, absent in sorted(facts.absent.items()):
-            self._recall_absent(name, absent)
-        self._losses.recall(facts.losses)
+            self._restore_absent(name, absent)
+        self._losses.restore(facts.losses)
         for name, until in facts.changing:
-            self._arbitration_inputs.engine_restarts.changes(name, until)
+            self._arbitration_inputs.engine_restarts.expect_engine_change(name, until)
         self._arbitration_inputs.ring = facts.ring
         exclusive_until = facts.exclusive_until if facts.exclusive_until != -1 else now if facts.quorate else None
-        self._arbitration_inputs.arbitration.recall(quorate=facts.quorate, exclusive_until=exclusive_until)
-        self._executor.recall(facts.activities)
+        self._arbitration_inputs.arbitration.restore(quorate=facts.quorate, exclusive_until=exclusive_until)
+        self._executor.restore_activities(facts.activities)
         self._activities = facts.activities
         self._feeder_link.found_at, self._feeder_link.had_quorum = facts.found_at, facts.had_quorum
         self._records.served_in = facts.served_in
         self._watchdog_waits.view, self._watchdog_waits.left_at = facts.view, dict(facts.left_at)
 
-    def _recall_absent(self, name: str, absent: _Absent) -> None:
+    def _restore_absent(self, name: str, absent: _Absent) -> None:
         state = self._cluster.state
         record = state.record(name)
         record.presence, record.boot_id = absent.presence, absent.boot_id
@@ -202,7 +202,7 @@ class RestartFacts(ManagerPart):
         if absent.lost_at is not None:
             self._arbitration_inputs.arbitration.lost_at[name, absent.boot_id] = absent.lost_at
         if absent.unmoved:
-            self._records.recall_unpromised(name)
+            self._records.restore_unpromised(name)
 
     def resume(self) -> None:
         """Tell the executor which services still run from a previous manager. This is done once, when this manager
@@ -214,11 +214,11 @@ class RestartFacts(ManagerPart):
         cib, node = self._cluster.state.cib, self._cluster.node
         self._executor.resume(active_on(cib, node) if is_replaced(cib, node) else {}, last_call(cib))
 
-    def keep(self) -> None:
+    def save(self) -> None:
         """Save the facts if they have changed."""
-        self._out.do(*self._changed_facts())
+        self._out.emit(*self._changed_facts())
 
-    def before_start(self) -> list[fx.Effect]:
+    def save_before_start(self) -> list[fx.Effect]:
         """Return the effect that saves the facts immediately, before a service starts.
 
         The next manager must be able to tell the feeder (the process that feeds the watchdog) about a service that this
@@ -229,11 +229,11 @@ class RestartFacts(ManagerPart):
 
     def _changed_facts(self) -> list[fx.Effect]:
         """Return the effect that saves the facts, or nothing if they are unchanged."""
-        facts, kept = self._facts(self._activities), self._kept
+        facts, previous = self._encode_facts(self._activities), self._kept
         self._kept = facts
-        return [] if facts == kept else [fx.SaveFacts(data=facts)]
+        return [] if facts == previous else [fx.SaveFacts(data=facts)]
 
-    def of_the_end(self, *, is_expected: bool, spared: Collection[str] | None = None) -> fx.SaveFacts:
+    def save_at_exit(self, *, is_expected: bool, spared: Collection[str] | None = None) -> fx.SaveFacts:
         """Return the effect that saves the facts when the cluster software stops on this node.
 
         The node will not hear what happens to the other nodes, so after its next start it has to find out again which
@@ -243,11 +243,13 @@ class RestartFacts(ManagerPart):
         `spared` names the services that keep running, when all others will have been stopped. If it is None, all keep
         running.
         """
-        stays = tuple(each for each in self._executor.activities() if spared is None or each.resource in spared)
-        return fx.SaveFacts(data=self._facts(stays, ends=True, is_expected=is_expected))
+        remaining = tuple(
+            activity for activity in self._executor.activities() if spared is None or activity.resource in spared
+        )
+        return fx.SaveFacts(data=self._encode_facts(remaining, is_exiting=True, is_expected=is_expected))
 
-    def _facts(
-        self, activities: tuple[entries.ActionRequest, ...], *, ends: bool = False, is_expected: bool = False
+    def _encode_facts(
+        self, activities: tuple[entries.ActionRequest, ...], *, is_exiting: bool = False, is_expected: bool = False
     ) -> bytes:
         """Return the encoded facts. `is_exiting` leaves out those that become stale when the cluster software stops."""
         cluster, replica, arbitration_inputs = self._cluster, self._cluster.log, self._arbitration_inputs
@@ -257,37 +259,39 @@ class RestartFacts(ManagerPart):
         )
         unpromised = {name for name, record in cluster.promises.records.items() if not record.promise.off_ms}
         absent = {
-            name: _Absent(each.presence, each.boot_id, each.losses, each.word, lost_at.get(boot), name in unpromised)
-            for name, each in sorted(cluster.state.nodes.items())
-            if not is_present(each.presence) and each.presence is not Presence.UNSEEN
-            for boot in [(name, each.boot_id)]
+            name: _Absent(
+                record.presence, record.boot_id, record.losses, record.word, lost_at.get(boot), name in unpromised
+            )
+            for name, record in sorted(cluster.state.nodes.items())
+            if not is_present(record.presence) and record.presence is not Presence.UNSEEN
+            for boot in [(name, record.boot_id)]
         }
         return msgspec.msgpack.encode(
             _Facts(
                 boot_id=cluster.boot_id,
-                seen_all=replica.seen_all and not ends,
-                absent={} if ends else absent,
+                seen_all=replica.seen_all and not is_exiting,
+                absent={} if is_exiting else absent,
                 ring=arbitration_inputs.ring,
                 quorate=cluster.situation.rights.quorate,
                 last_dc=cluster.situation.dc or replica.last_dc,
                 activities=activities,
-                counts=() if ends else replica.counts,
-                is_outcast=replica.is_outcast and not ends,
+                counts=() if is_exiting else replica.counts,
+                is_outcast=replica.is_outcast and not is_exiting,
                 token_ms=self._effective_token.token_ms,
-                losses=self._losses.known,
-                changing=() if ends else arbitration_inputs.engine_restarts.changing(),
+                losses=self._losses.history,
+                changing=() if is_exiting else arbitration_inputs.engine_restarts.engine_change_deadlines(),
                 found_at=None if is_expected else self._feeder_link.found_at,
                 had_quorum=self._feeder_link.had_quorum and not is_expected,
                 served_in=None if is_expected else self._records.served_in,
                 exclusive_until=None
-                if ends or exclusive_until is None
+                if is_exiting or exclusive_until is None
                 else exclusive_until - exclusive_until % LEASE_STEP_NS,
                 view=self._watchdog_waits.view,
                 left_at=self._watchdog_waits.left_at,
             )
         )
 
-    def _note_activities(self, now: int) -> None:
+    def _schedule_save(self, now: int) -> None:
         """Schedule a save if the running services have changed. A restarted manager must know them even if it finds no
         cluster to join.
         """
@@ -297,4 +301,4 @@ class RestartFacts(ManagerPart):
         if self._executor.activities() == self._activities:
             return
         self._is_due = True
-        self._out.do(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))
+        self._out.emit(fx.SetTimer(name=FACTS_TIMER, at=now + FACTS_DELAY_NS))

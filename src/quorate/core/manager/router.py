@@ -17,7 +17,7 @@ from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ManagerPart
-from quorate.core.remotes import Absent, Hosts
+from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
 
 from .arbitration_inputs import ArbitrationInputs
 from .clients import Requests
@@ -52,8 +52,8 @@ PARTS: Mapping[str, type[ManagerPart]] = {  # the keys are attribute names of `M
     "departure": Departure,
     "attributes": Attributes,
     "executor": Executor,
-    "hosts": Hosts,  # after the executor, which reports at the start what was connected
-    "absent": Absent,
+    "hosts": RemoteHosts,  # after the executor, which reports at the start what was connected
+    "absent": OfflineRemotePoller,
     "owner_notes": OwnerNotes,
     "fencer": Fencer,  # before the controller, which requests fencings from it in the same situation
     "controller": Controller,
@@ -72,9 +72,9 @@ _BY_TIMER = tuple((part.TIMERS, name) for name, part in PARTS.items() if part.TI
 
 def receivers(event: ev.Routed) -> tuple[str, ...]:
     """Return the names of the parts that receive the event, in order."""
-    return _of_timer(event.name) if type(event) is ev.TimerFired else _BY_EVENT[type(event)]
+    return _timer_receivers(event.name) if type(event) is ev.TimerFired else _BY_EVENT[type(event)]
 
 
 @lru_cache(maxsize=1024)
-def _of_timer(timer: str) -> tuple[str, ...]:
+def _timer_receivers(timer: str) -> tuple[str, ...]:
     return tuple(name for prefixes, name in _BY_TIMER if timer.startswith(prefixes))

@@ -26,7 +26,7 @@ from .cluster import KnownCluster
 ATTRIBUTE = "#signs-of-life"
 # For each kind of sign, the message codes of its description and its remedy. The kinds that say most about the cause
 # come first.
-_WORDS = {
+_MESSAGE_CODES = {
     "key": ("manager.life-key", "manager.mend-key"),
     "engine": ("manager.life-engine", "manager.mend-engine"),
     "packets": ("manager.life-packets", "manager.mend-packets"),
@@ -35,10 +35,10 @@ _WORDS = {
     "refuses": ("manager.life-refuses", "manager.mend-refuses"),
     "answers": ("manager.life-answers", "manager.mend-answers"),
 }
-KINDS = tuple(_WORDS)
+KINDS = tuple(_MESSAGE_CODES)
 # the kinds which show that the cluster software runs there but cannot join
-_SHUT_OUT = ("key", "engine", "packets")
-_KEYS = ("wrong-key", "key-epoch")  # the engine's diagnosis codes for a cluster key that does not match
+_CANNOT_JOIN = ("key", "engine", "packets")
+_KEY_DIAGNOSES = ("wrong-key", "key-epoch")  # the engine's diagnosis codes for a cluster key that does not match
 
 
 class Sign(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,35 +50,35 @@ class Sign(msgspec.Struct, frozen=True, kw_only=True):
     address: str = ""  # the node's address on that link
 
     @property
-    def said(self) -> Sentence:
+    def description(self) -> Sentence:
         """The localized description of the sign."""
-        return say(_WORDS[self.kind][0], link=self.link, address=self.address)
+        return say(_MESSAGE_CODES[self.kind][0], link=self.link, address=self.address)
 
     @property
     def remedy(self) -> Sentence:
         """The localized advice on how to let the node join."""
-        return say(_WORDS[self.kind][1], node=self.node)
+        return say(_MESSAGE_CODES[self.kind][1], node=self.node)
 
 
 def kind_of(code: str) -> str:
     """Return the kind of sign for packets that the engine could not use, given the code of its diagnosis."""
-    return "key" if code in _KEYS else "engine" if code == "other-engine" else "packets"
+    return "key" if code in _KEY_DIAGNOSES else "engine" if code == "other-engine" else "packets"
 
 
-def written(signs: Iterable[Sign]) -> str | None:
+def encode_signs(signs: Iterable[Sign]) -> str | None:
     """Return the signs as the value of the node attribute, or None if there are none. Only the first sign of each kind
     is kept for a node.
     """
-    found = {
-        (each.node, KINDS.index(each.kind)): each for each in sorted(signs, key=lambda each: each.link, reverse=True)
+    unique = {
+        (sign.node, KINDS.index(sign.kind)): sign for sign in sorted(signs, key=lambda sign: sign.link, reverse=True)
     }
-    return " ".join(f"{each.kind}|{each.node}|{each.link}|{each.address}" for _, each in sorted(found.items())) or None
+    return " ".join(f"{sign.kind}|{sign.node}|{sign.link}|{sign.address}" for _, sign in sorted(unique.items())) or None
 
 
-def read(text: str) -> Iterator[Sign]:
+def decode_signs(text: str) -> Iterator[Sign]:
     """Yield the signs in an attribute value. Items that a newer release may add are skipped."""
-    for word in text.split():
-        kind, *rest = word.split("|")
+    for item in text.split():
+        kind, *rest = item.split("|")
         if kind in KINDS and len(rest) == 3:
             yield Sign(kind=kind, node=rest[0], link=rest[1], address=rest[2])
 
@@ -90,7 +90,7 @@ class Signs:
         self._cluster = cluster
         self._arbitration = arbitration
 
-    def of(self, name: str) -> Sign | None:
+    def best_sign(self, name: str) -> Sign | None:
         """Return the sign that best explains why a node is not in the cluster, or None if it is a member or shows no
         sign of life.
 
@@ -100,24 +100,24 @@ class Signs:
         presence = self._cluster.state.presence(name)
         if name not in self._cluster.state.nodes or (is_present(presence) and presence is not Presence.GRACED):
             return None
-        kinds: Collection[str] = KINDS if settled_by(presence) is None else _SHUT_OUT
-        found = (each for each in self._seen() if each.node == name and each.kind in kinds)
-        return min(found, key=lambda each: KINDS.index(each.kind), default=None)
+        kinds: Collection[str] = KINDS if settled_by(presence) is None else _CANNOT_JOIN
+        candidates = (sign for sign in self._all_signs() if sign.node == name and sign.kind in kinds)
+        return min(candidates, key=lambda sign: KINDS.index(sign.kind), default=None)
 
-    def is_seen(self, name: str) -> bool:
+    def has_sign(self, name: str) -> bool:
         """Return whether a lost node shows any sign that its machine is running.
 
         This includes a node that is only presumed off (`LAPSED`), because it may still be running. It excludes nodes
         that a fence device, an operator or a clean shutdown has declared off.
         """
         presence = self._cluster.state.presence(name)
-        return presence in (Presence.LOST, Presence.LAPSED) and any(each.node == name for each in self._seen())
+        return presence in (Presence.LOST, Presence.LAPSED) and any(sign.node == name for sign in self._all_signs())
 
-    def _seen(self) -> Iterator[Sign]:
+    def _all_signs(self) -> Iterator[Sign]:
         """Yield the signs that this node and the online members have published, and those from arbiters' grants."""
         situation, cib = self._cluster.situation, self._cluster.state.cib
         for member in dict.fromkeys((self._cluster.node, *situation.online)):
-            yield from read(known_attribute(cib, member, ATTRIBUTE) or "")
-        for line in self._arbitration.lines:
-            if line.votes and line.heard is not None and line.heard.verdict is Verdict.HELD and line.heard.holder:
+            yield from decode_signs(known_attribute(cib, member, ATTRIBUTE) or "")
+        for line in self._arbitration.states:
+            if line.is_voter and line.heard is not None and line.heard.verdict is Verdict.HELD and line.heard.holder:
                 yield Sign(kind="holds", node=line.heard.holder, link=line.arbiter.name)

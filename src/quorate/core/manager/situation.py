@@ -20,14 +20,14 @@ from quorate.model.cib import reading_at
 from quorate.model.ids import SECOND
 
 from .arbitration_inputs import ArbitrationInputs
-from .cluster import KnownCluster, Outputs, before_any_view
+from .cluster import KnownCluster, Outputs, initial_situation
 from .waiting_for import is_accounted_for
 from .watchdog_waits import WatchdogWaits
 
-TURN_TIMER = "node-options"
+OPTION_CHANGE_TIMER = "node-options"
 
 
-def situation_now(
+def current_situation(
     cluster: KnownCluster,
     arbitration_inputs: ArbitrationInputs,
     watchdog_waits: WatchdogWaits,
@@ -47,13 +47,13 @@ def situation_now(
     # finishes its disk write.
     synced = replica.is_synced and replica.dc is not None
     if not synced or replica.view is None:
-        nobody = rights(
+        no_rights = rights(
             electorate, QuorumFacts(presences={}, seen_all=False, synced=False, writable=False, policy=policy)
         )
         return msgspec.structs.replace(
-            before_any_view(cluster.node, incarnation=cluster.situation.incarnation),
+            initial_situation(cluster.node, incarnation=cluster.situation.incarnation),
             view=replica.view,
-            rights=nobody,
+            rights=no_rights,
         )
     accounted_for = is_accounted_for(electorate, presences)
     granted = rights(
@@ -65,15 +65,15 @@ def situation_now(
             writable=replica.writable,
             policy=policy,
             vetoed=replica.view.vetoed,
-            standing=arbitration_inputs.standing(now),
-            disputed=bool(replica.differing),
+            standing=arbitration_inputs.arbiter_verdicts(now),
+            disputed=bool(replica.differing_counts),
             seeks_engine=seeks_engine and not accounted_for,
             # With self-fencing the node cannot wait for the engine change, because the others rely on its promise.
             awaits_engine=awaits_engine and not cluster.configuration.self_fences,
         ),
     )
     expiries = watchdog_waits.expiries(granted, now)
-    unproven = watchdog_waits.unproven(expiries)
+    unproven = watchdog_waits.unproven_nodes(expiries)
     return ev.Situation(
         view=replica.view,
         synced=True,
@@ -88,7 +88,7 @@ def situation_now(
         boot_ids=tuple(cluster.state.boot_ids.items()),
         incarnation=cluster.situation.incarnation,
         exclusive=granted.quorate and not electorate.shares_quorum and granted.policy != "ignore",
-        postponed=arbitration_inputs.postponed(now),
+        postponed=arbitration_inputs.postponed_nodes(now),
         lapses=tuple((expiry.node, expiry.wait_ms) for expiry in expiries),
         lapsed_at=tuple((expiry.node, expiry.at) for expiry in expiries),
         unproven=unproven,
@@ -104,7 +104,7 @@ class OptionDates(ManagerPart):
     """
 
     EVENTS = (ev.Handled,)
-    TIMERS = (TURN_TIMER,)
+    TIMERS = (OPTION_CHANGE_TIMER,)
 
     def __init__(self, cluster: KnownCluster, out: Outputs) -> None:
         self._cluster = cluster
@@ -115,9 +115,11 @@ class OptionDates(ManagerPart):
         if isinstance(event, ev.TimerFired):
             self._turn_at = None  # the wall clock may not have reached the date; then the timer is set again
             return ()
-        turn = reading_at(moment.state.cib, self._cluster.local).next_change
-        if turn != self._turn_at:
-            self._turn_at = turn
-            if turn is not None:
-                self._out.do(fx.SetTimer(name=TURN_TIMER, at=moment.now + max(1, turn - moment.wall) * SECOND))
+        next_change = reading_at(moment.state.cib, self._cluster.local).next_change
+        if next_change != self._turn_at:
+            self._turn_at = next_change
+            if next_change is not None:
+                self._out.emit(
+                    fx.SetTimer(name=OPTION_CHANGE_TIMER, at=moment.now + max(1, next_change - moment.wall) * SECOND)
+                )
         return ()

@@ -18,23 +18,23 @@ from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.guard import CLIENT
 from quorate.core.update import steps, telling, wishes
-from quorate.core.update.sight import UpdateFacts, sight_of, words_in
+from quorate.core.update.sight import UpdateFacts, collect_facts, updater_results
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.cib.update_marks import holder, updates_in
+from quorate.model.cib.update_marks import property_set_xml, updates_in
 from quorate.model.ids import SECOND
 from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.state.optional_parts import format_parts
-from quorate.model.update import AT_REST, STEP, WORD, UpdateRun, Updates, UpdateStep
+from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, STEP, UpdateRun, Updates, UpdateStep
 from quorate.model.words import in_words
 
 from .cluster import KnownCluster
 
 TIMER = "update-look"
-LOOK_NS = SECOND  # the interval between checks
-SLOW_LOOK_NS = 10 * SECOND  # the interval while the update waits for an operator or its time window
-AGAIN_NS = 5 * SECOND  # a step that the log has not applied after this time is written again
+CHECK_NS = SECOND  # the interval between checks
+SLOW_CHECK_NS = 10 * SECOND  # the interval while the update waits for an operator or its time window
+RETRY_NS = 5 * SECOND  # a step that the log has not applied after this time is written again
 _REPORTS = {
     UpdateStep.STOPPED: ("error", "update-stopped"),
     UpdateStep.HELD: ("notice", "update-held"),
@@ -68,10 +68,10 @@ class Updating(ManagerPart):
         return updates_in(self._cluster.state.cib)
 
     @property
-    def stands(self) -> bool:
+    def is_actionable(self) -> bool:
         """Whether the state of the updates is committed and usable by all members, so that a node may act on it."""
         cluster, updates = self._cluster, self.updates
-        if cluster.replica is None or updates is None or self._too_old():
+        if cluster.replica is None or updates is None or self._outdated_members():
             return False
         return (
             cluster.situation.rights.write
@@ -82,36 +82,36 @@ class Updating(ManagerPart):
     def banner(self) -> Sentence | None:
         """Return the status banner about the updates, or None."""
         updates = self.updates
-        if updates is not None and updates.run is not None and (old := self._too_old()):
-            return say("update.awaits-release", nodes=old)
-        return None if updates is None else telling.banner(updates)
+        if updates is not None and updates.run is not None and (older_members := self._outdated_members()):
+            return say("update.awaits-release", nodes=older_members)
+        return None if updates is None else telling.format_banner(updates)
 
-    def wished(self, wish: UpdateChange, user: str) -> entries.Change | Said:
+    def on_request(self, request: UpdateChange, user: str) -> entries.Change | Said:
         """Return the log entry for a user's update command, or the reason to refuse it.
 
         A run can be abandoned even while this part is disabled.
         """
-        answer = self._cluster.optional_parts.call("updates", None, self._grant, wish, user)
+        answer = self._cluster.optional_parts.call("updates", None, self._evaluate_request, request, user)
         if answer is not None:
             return answer
-        if wish.verb == "abandon":
-            return self._change(wish.request, None)
+        if request.verb == "abandon":
+            return self._change(request.request, None)
         return next(format_parts(self._cluster.node, ["updates"]))
 
-    def _grant(self, wish: UpdateChange, user: str) -> entries.Change | Said:
-        updates, old = self.updates, self._too_old()
-        if wish.verb == "abandon" and (updates is None or (old and updates.run is not None)):
-            return self._change(wish.request, None)
-        if updates is None or old:
-            return say("update.too-old", nodes=old or (self._cluster.node,))
-        after = wishes.granted(updates, wish, self._sight(is_idle=True), user)
-        return self._change(wish.request, after) if isinstance(after, Updates) else after
+    def _evaluate_request(self, request: UpdateChange, user: str) -> entries.Change | Said:
+        updates, older_members = self.updates, self._outdated_members()
+        if request.verb == "abandon" and (updates is None or (older_members and updates.run is not None)):
+            return self._change(request.request, None)
+        if updates is None or older_members:
+            return say("update.too-old", nodes=older_members or (self._cluster.node,))
+        after = wishes.apply_request(updates, request, self._facts(is_idle=True), user)
+        return self._change(request.request, after) if isinstance(after, Updates) else after
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         match event:
             case ev.Drained():
-                return self._look(moment.now)
-            case ev.Applied(entry=entries.AttributeUpdate(name=name)) if name == WORD:
+                return self._check(moment.now)
+            case ev.Applied(entry=entries.AttributeUpdate(name=name)) if name == RESULT_ATTRIBUTE:
                 self._is_due = True
             case ev.Committed(entry=entries.Change(request=request)) if request.startswith(STEP):
                 self._is_due = True
@@ -119,13 +119,13 @@ class Updating(ManagerPart):
                 self._is_due = True
         return ()
 
-    def _look(self, now: int) -> list[Output]:
+    def _check(self, now: int) -> list[Output]:
         """If anything relevant has changed, report a new step, and on the DC take the next one."""
         cluster, situation = self._cluster, self._cluster.situation
-        seen = (cluster.state.cib.configuration_changes, situation)
-        if seen == self._seen and not self._is_due:
+        inputs = (cluster.state.cib.configuration_changes, situation)
+        if inputs == self._seen and not self._is_due:
             return []
-        self._seen, self._is_due = seen, False
+        self._seen, self._is_due = inputs, False
         updates = self.updates
         if updates is None or not situation.synced:
             return []
@@ -133,17 +133,17 @@ class Updating(ManagerPart):
         if not updates.serial and not (is_dc and self._is_reboot_wanted()):
             self._told = ()
             return []
-        if self._too_old():
-            return self._forgotten(updates, now)
-        if not self.stands:
-            return [fx.SetTimer(name=TIMER, at=now + LOOK_NS)] if situation.rights.write else []
-        told = self._news(updates, is_dc=is_dc)
+        if self._outdated_members():
+            return self._drop_history(updates, now)
+        if not self.is_actionable:
+            return [fx.SetTimer(name=TIMER, at=now + CHECK_NS)] if situation.rights.write else []
+        reports = self._report_step(updates, is_dc=is_dc)
         if not is_dc:
             self._step = ()
-            return told
-        return [*told, *self._led(updates, now)]
+            return reports
+        return [*reports, *self._advance(updates, now)]
 
-    def _led(self, updates: Updates, now: int) -> list[Output]:
+    def _advance(self, updates: Updates, now: int) -> list[Output]:
         """On the DC, write the next step if one is due, and set the timer for the next check."""
         run = updates.run
         if run is None and updates.rebooting is None and not self._is_reboot_wanted():
@@ -153,19 +153,19 @@ class Updating(ManagerPart):
             self._step, self._step_since = step, now
         is_slow = (
             run is not None
-            and run.step in (*AT_REST, UpdateStep.PLANNED, UpdateStep.WAITING)
-            and now - self._step_since > SLOW_LOOK_NS
+            and run.step in (*PAUSED_STEPS, UpdateStep.PLANNED, UpdateStep.WAITING)
+            and now - self._step_since > SLOW_CHECK_NS
         )
-        out: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_LOOK_NS if is_slow else LOOK_NS))]
-        after = steps.following(
-            updates, self._sight(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND)
+        out: list[Output] = [fx.SetTimer(name=TIMER, at=now + (SLOW_CHECK_NS if is_slow else CHECK_NS))]
+        after = steps.next_state(
+            updates, self._facts(is_idle=self._controller.is_idle, waited_s=(now - self._step_since) // SECOND)
         )
         return out if after is None else [*out, *self._write(updates, after, now)]
 
     def _write(self, updates: Updates, after: Updates | None, now: int) -> list[Output]:
         """Submit the next state to the log, unless a successor of the same state was submitted within `RETRY_NS`."""
         serial, at = self._written
-        if serial == updates.serial and now < at + AGAIN_NS:
+        if serial == updates.serial and now < at + RETRY_NS:
             return []
         self._written = (updates.serial, now)
         self._number += 1
@@ -177,17 +177,17 @@ class Updating(ManagerPart):
             )
         ]
 
-    def _forgotten(self, updates: Updates, now: int) -> list[Output]:
+    def _drop_history(self, updates: Updates, now: int) -> list[Output]:
         """Delete the history of earlier runs while a member's release is too old for it. An active run waits instead.
 
         Such a member would lose the property set the next time the configuration is replaced, and the replicas would
         differ. The first online member with a new enough release writes the deletion.
         """
         cluster = self._cluster
-        first = next((name for name in cluster.situation.online if name not in self._too_old()), "")
+        first = next((name for name in cluster.situation.online if name not in self._outdated_members()), "")
         if updates.run is not None or not updates.serial or first != cluster.node or not cluster.situation.rights.write:
             return []
-        return [fx.SetTimer(name=TIMER, at=now + AGAIN_NS), *self._write(updates, None, now)]
+        return [fx.SetTimer(name=TIMER, at=now + RETRY_NS), *self._write(updates, None, now)]
 
     def _change(self, request: str, after: Updates | None) -> entries.Change:
         """Return the CIB change that stores `after` with the next serial. If `after` is None, the change deletes the
@@ -195,13 +195,13 @@ class Updating(ManagerPart):
         """
         cluster = self._cluster
         if after is None:
-            kind, xml = "delete", holder(None)
+            kind, xml = "delete", property_set_xml(None)
         else:
             present = self.updates
             numbered = msgspec.structs.replace(
                 after, serial=(present.serial if present is not None else 0) + 1, request=request
             )
-            kind, xml = "modify", b"<crm_config>" + holder(numbered) + b"</crm_config>"
+            kind, xml = "modify", b"<crm_config>" + property_set_xml(numbered) + b"</crm_config>"
         return entries.Change(
             request=request,
             origin=cluster.node,
@@ -214,23 +214,25 @@ class Updating(ManagerPart):
             at=cluster.wall,
         )
 
-    def _too_old(self) -> tuple[str, ...]:
+    def _outdated_members(self) -> tuple[str, ...]:
         """Return the members whose release does not support updates."""
         replica = self._cluster.replica
-        return replica.older_than(entries.UPDATES) if replica is not None else ()
+        return replica.members_older_than(entries.UPDATES) if replica is not None else ()
 
     def _is_reboot_wanted(self) -> bool:
         cluster = self._cluster
-        words = words_in(cluster.state, (*cluster.situation.online, *remote_nodes(cluster.state.cib)))
-        return any(word.wants_reboot for word in words.values())
+        results = updater_results(cluster.state, (*cluster.situation.online, *remote_nodes(cluster.state.cib)))
+        return any(result.wants_reboot for result in results.values())
 
-    def _sight(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:
+    def _facts(self, *, is_idle: bool, waited_s: int = 0) -> UpdateFacts:
         """Return the snapshot of the cluster from which `core/update` decides."""
         cluster, situation = self._cluster, self._cluster.situation
         members = [name for name, _, _ in cluster.configuration.nodes]
-        return sight_of(cluster.state, members, situation.online, cluster.local, is_idle=is_idle, waited_s=waited_s)
+        return collect_facts(
+            cluster.state, members, situation.online, cluster.local, is_idle=is_idle, waited_s=waited_s
+        )
 
-    def _news(self, updates: Updates, *, is_dc: bool) -> list[Output]:
+    def _report_step(self, updates: Updates, *, is_dc: bool) -> list[Output]:
         """Report each step once. A new DC reports a stopped update again, because the previous DC may have failed
         before it did.
         """
@@ -244,4 +246,4 @@ class Updating(ManagerPart):
         severity, code = _REPORTS.get(run.step, ("notice", "update-step"))
         if run.step is UpdateStep.FETCHING:
             code = "update-begun"
-        return [fx.Report(severity=severity, code=code, fields={"text": in_words(telling.standing(run))})]
+        return [fx.Report(severity=severity, code=code, fields={"text": in_words(telling.format_status(run))})]

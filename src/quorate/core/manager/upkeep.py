@@ -16,19 +16,19 @@ from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.quorum.conditions import is_present, settled_by
-from quorate.core.quorum.rights import one_may_take_over, sides_may_overlap
-from quorate.core.replication.guard import CLIENT, refusal, refusal_element
+from quorate.core.quorum.rights import can_any_partition_take_over, partitions_may_overlap
+from quorate.core.replication.guard import CLIENT, refusal_element, refusal_xml
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import refused_resources
 from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_names
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.settings.agreed import has_place
+from quorate.model.settings.agreed import is_configured_node
 
 from .cluster import KnownCluster
 from .configuration import ManagerConfiguration
-from .waiting_for import row
+from .waiting_for import format_with_commas
 
 
 class Upkeep(ManagerPart):
@@ -49,13 +49,13 @@ class Upkeep(ManagerPart):
         cluster, situation = self._cluster, self._cluster.situation
         if situation.dc != cluster.configuration.node or not situation.rights.write:
             return []
-        seen = (*cluster.policy_key(), situation.view, situation.online)
-        if seen == self._seen:
+        inputs = (*cluster.policy_key(), situation.view, situation.online)
+        if inputs == self._seen:
             return []
-        self._seen = seen
-        return self._look()
+        self._seen = inputs
+        return self._corrections()
 
-    def _look(self) -> list[Output]:
+    def _corrections(self) -> list[Output]:
         """Return the effects that log the changes that are needed now."""
         return []
 
@@ -85,7 +85,7 @@ class Upkeep(ManagerPart):
 # itself is not changed.
 
 
-def element_of(state: ReplicatedState, name: str) -> bytes | None:
+def node_element(state: ReplicatedState, name: str) -> bytes | None:
     """Return a minimal `node` element that identifies the node in the CIB, or None if it is not configured."""
     for node in state.cib.configuration.iterfind("nodes/node"):
         if node.get("uname") == name:
@@ -93,7 +93,7 @@ def element_of(state: ReplicatedState, name: str) -> bytes | None:
     return None
 
 
-def objection_to_removal(state: ReplicatedState, name: str) -> Said:
+def removal_refusal(state: ReplicatedState, name: str) -> Said:
     """Return why a node may not be removed, or "" if it may."""
     record = state.nodes.get(name)
     if name in remote_names(state.cib):
@@ -114,12 +114,12 @@ class Members(Upkeep):
 
     name = "members"
 
-    def _look(self) -> list[Output]:
+    def _corrections(self) -> list[Output]:
         state = self._cluster.state
         missing = [
             name
             for name in self._cluster.situation.online
-            if element_of(state, name) is None and has_place(state.cib, name)
+            if node_element(state, name) is None and is_configured_node(state.cib, name)
         ]
         new = b"".join(_element(str(state.record(name).id), name) for name in missing)
         return [self._change("modify", "nodes", b"<nodes>" + new + b"</nodes>")] if new else []
@@ -140,16 +140,16 @@ class Members(Upkeep):
 SHOWN_MAX = 5  # the most service names that the banner lists
 
 
-def rests_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
+def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
     """Return whether only fencing prevents two partitions that lose contact from running the same services.
 
     That is so if one partition may take over while the other continues, or, with two nodes, if the losing node need not
     have stopped by the time the other takes over.
     """
     electorate = configuration.electorate
-    if sides_may_overlap(electorate, policy):
+    if partitions_may_overlap(electorate, policy):
         return True
-    if len(configuration.nodes) != 2 or not one_may_take_over(electorate, policy):
+    if len(configuration.nodes) != 2 or not can_any_partition_take_over(electorate, policy):
         return False
     return not (configuration.self_fences and policy in ("stop", "suicide"))
 
@@ -163,30 +163,30 @@ class Safety(Upkeep):
         super().__init__(cluster)
         self._refused: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
 
-    def _look(self) -> list[Output]:
+    def _corrections(self) -> list[Output]:
         cluster = self._cluster
-        said = cluster.options.two_nodes_without_defence
-        if rests_on_fencing(cluster.configuration, cluster.options.policy):
-            return [] if said in (REFUSED, ACCEPTED) else [self._change("modify", "crm_config", refusal())]
-        return [self._change("delete", "crm_config", etree.tostring(refusal_element()[0]))] if said == REFUSED else []
+        value = cluster.options.two_nodes_without_defence
+        if relies_on_fencing(cluster.configuration, cluster.options.policy):
+            return [] if value in (REFUSED, ACCEPTED) else [self._change("modify", "crm_config", refusal_xml())]
+        return [self._change("delete", "crm_config", etree.tostring(refusal_element()[0]))] if value == REFUSED else []
 
     def banner(self, *, fencing: bool) -> Sentence | None:
         """Return the status banner about the missing protection against split brain, or None if there is nothing to
         report.
         """
         cluster = self._cluster
-        if fencing or not rests_on_fencing(cluster.configuration, cluster.options.policy):
+        if fencing or not relies_on_fencing(cluster.configuration, cluster.options.policy):
             return None
         count = len(cluster.configuration.nodes)
         if cluster.options.two_nodes_without_defence == ACCEPTED:
             return say("manager.two-accepted") if count == 2 else say("manager.nodes-accepted", count=count)
-        at = cluster.policy_key()
-        if self._refused[0] != at:
-            self._refused = (at, refused_resources(cluster.state.cib.root, cluster.wall))
+        cache_key = cluster.policy_key()
+        if self._refused[0] != cache_key:
+            self._refused = (cache_key, refused_resources(cluster.state.cib.root, cluster.wall))
         names = self._refused[1]
         if not names:
             return None
-        services = row(names, SHOWN_MAX)
+        services = format_with_commas(names, SHOWN_MAX)
         if count == 2:
             return say("manager.two-undefended", services=services)
         return say("manager.nodes-undefended", count=count, services=services)

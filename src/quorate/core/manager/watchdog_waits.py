@@ -26,7 +26,7 @@ from quorate.model.promises import Promise, wait_ms
 
 from .cluster import KnownCluster
 from .promise_records import PromiseRecords
-from .upkeep import rests_on_fencing
+from .upkeep import relies_on_fencing
 
 
 class Expiry(msgspec.Struct, frozen=True):
@@ -85,12 +85,12 @@ class WatchdogWaits(ManagerPart):
                     Expiry(
                         lost.name,
                         duration_ms,
-                        waits.lapse_until(renewed_until, self._arbitration.granted_at, duration_ms),
+                        waits.promise_expiry_until(renewed_until, self._arbitration.granted_at, duration_ms),
                     )
                 )
         return tuple(expiries)
 
-    def unproven(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
+    def unproven_nodes(self, expiries: Sequence[Expiry]) -> tuple[str, ...]:
         """Return the lost nodes that must not be presumed off although fencing is disabled.
 
         Where nothing keeps two partitions apart anyway, `stonith-enabled=false` is the operator's statement that a lost
@@ -99,7 +99,7 @@ class WatchdogWaits(ManagerPart):
         cluster, options = self._cluster, self._cluster.options
         if options.stonith_enabled or not cluster.configuration.self_fences or cluster.electorate.shares_quorum:
             return ()
-        is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(
+        is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(
             cluster.configuration, options.policy
         )
         expiring = {expiry.node for expiry in expiries}
@@ -138,7 +138,7 @@ class WatchdogWaits(ManagerPart):
         """
         cluster = self._cluster
         online = {name: presence for name, presence in cluster.state.presences.items() if presence is Presence.ONLINE}
-        standing = self._arbitration.standing(now)
+        standing = self._arbitration.status(now)
         facts = QuorumFacts(
             presences=online, seen_all=True, synced=True, writable=True, policy="stop", standing=standing
         )

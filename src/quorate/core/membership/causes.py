@@ -51,25 +51,25 @@ class LinkEvidence(msgspec.Struct, frozen=True, kw_only=True):
     others_answer: bool | None = None
 
 
-def cause_of(seen: LinkEvidence) -> LinkCause:
-    if seen.carrier is False:
+def cause_of(evidence: LinkEvidence) -> LinkCause:
+    if evidence.carrier is False:
         return LinkCause.OWN_PORT
-    if seen.own_macs:
+    if evidence.own_macs:
         return LinkCause.OWN_ADDRESS_TWICE
-    if seen.peer_macs is not None and len(seen.peer_macs) > seen.cards:
+    if evidence.peer_macs is not None and len(evidence.peer_macs) > evidence.cards:
         return LinkCause.PEER_ADDRESS_TWICE
-    if seen.is_heard:
+    if evidence.is_heard:
         return (
             LinkCause.ONE_WAY_BLOCKED
-            if seen.echo
+            if evidence.echo
             else LinkCause.ONE_WAY_LOSS
-            if seen.echo is False
+            if evidence.echo is False
             else LinkCause.UNKNOWN
         )
-    if seen.echo or seen.peer_macs:
+    if evidence.echo or evidence.peer_macs:
         return LinkCause.BLOCKED
-    if seen.echo is None and seen.peer_macs is None:
+    if evidence.echo is None and evidence.peer_macs is None:
         return LinkCause.UNKNOWN
-    if seen.others_answer is None:
+    if evidence.others_answer is None:
         return LinkCause.NO_ANSWER
-    return LinkCause.PEER_MISSING if seen.others_answer else LinkCause.NETWORK_DEAD
+    return LinkCause.PEER_MISSING if evidence.others_answer else LinkCause.NETWORK_DEAD

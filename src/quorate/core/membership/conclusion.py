@@ -23,7 +23,7 @@ MARKS_PER_NODE = 4
 Marks = dict[tuple[int, int], tuple[int, int]]  # (node, run) -> (highest submission, view counter of the last change)
 
 
-def conclude(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
+def conclude_round(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
     """Return the `Install` packet that ends a round. `states` must contain the reply of every member."""
     by_view: dict[ViewKey, list[int]] = {}
     for node in sorted(states):
@@ -37,11 +37,11 @@ def conclude(round_key: ViewKey, states: Mapping[int, StatePacket]) -> Install:
         if view != NO_KEY:
             sections.append(_section(view, cut, group))
     members = tuple((node, states[node].run, states[node].manager) for node in sorted(states))
-    packed = packed_marks(marks, {(n, run) for n, run, _ in members})
-    return Install(round_key, members, tuple(sections), packed, version_of(states))
+    packed = pack_marks(marks, {(n, run) for n, run, _ in members})
+    return Install(round_key, members, tuple(sections), packed, common_version(states))
 
 
-def version_of(states: Mapping[int, StatePacket]) -> int:
+def common_version(states: Mapping[int, StatePacket]) -> int:
     """Return the newest protocol version that all members support.
 
     Such a version exists: any two nodes that hear each other share a version, and ranges that overlap pairwise have a
@@ -50,14 +50,14 @@ def version_of(states: Mapping[int, StatePacket]) -> int:
     return min(state.newest for state in states.values())
 
 
-def came_with_most(install: Install, views: Collection[ViewKey]) -> bool:
+def is_in_largest_section(install: Install, views: Collection[ViewKey]) -> bool:
     """Return whether the members that come from one of `views` form the core of the new view, which the others join.
 
     `views` are a node's own view and those that it agreed to but never saw installed. The core is the largest section
     or, in a tie, the one from the older view. Only its members keep their seniority (`since` in a `Beat`).
     """
-    stem = max(install.sections, key=lambda s: (len(s.sources), (-s.view[0], -s.view[1])), default=None)
-    return stem is not None and stem.view in views
+    largest = max(install.sections, key=lambda s: (len(s.sources), (-s.view[0], -s.view[1])), default=None)
+    return largest is not None and largest.view in views
 
 
 def cut_of(group: Mapping[int, StatePacket]) -> int:
@@ -72,30 +72,30 @@ def cut_of(group: Mapping[int, StatePacket]) -> int:
 def merge_marks(marks: Marks, group: Mapping[int, StatePacket], cut: int) -> None:
     """Raise `marks` to cover every submission that the members of `group` have ordered up to `cut`."""
     for state in group.values():
-        for node, run, mark, touched in state.marks:
-            _raise_mark(marks, node, run, mark, touched)
+        for node, run, mark, changed_in in state.marks:
+            _raise_mark(marks, node, run, mark, changed_in)
         for number, sender, run, submission in state.beyond:
             if number <= cut and submission:
                 _raise_mark(marks, sender, run, submission, state.view[0])
 
 
-def packed_marks(marks: Marks, alive: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
+def pack_marks(marks: Marks, alive: set[tuple[int, int]]) -> tuple[tuple[int, int, int, int], ...]:
     """Return the marks, sorted, with at most MARKS_PER_NODE runs per node. Live runs are preferred, then the most
     recently changed.
     """
     by_node: dict[int, list[tuple[bool, int, int, int]]] = {}
-    for (node, run), (mark, touched) in marks.items():
-        by_node.setdefault(node, []).append(((node, run) in alive, touched, run, mark))
+    for (node, run), (mark, changed_in) in marks.items():
+        by_node.setdefault(node, []).append(((node, run) in alive, changed_in, run, mark))
     return tuple(
-        (node, run, mark, touched)
+        (node, run, mark, changed_in)
         for node in sorted(by_node)
-        for _, touched, run, mark in sorted(by_node[node], reverse=True)[:MARKS_PER_NODE]
+        for _, changed_in, run, mark in sorted(by_node[node], reverse=True)[:MARKS_PER_NODE]
     )
 
 
-def _raise_mark(marks: Marks, node: int, run: int, mark: int, touched: int) -> None:
+def _raise_mark(marks: Marks, node: int, run: int, mark: int, changed_in: int) -> None:
     old_mark, old_touched = marks.get((node, run), (0, 0))
-    marks[node, run] = (max(mark, old_mark), max(touched, old_touched))
+    marks[node, run] = (max(mark, old_mark), max(changed_in, old_touched))
 
 
 def _section(view: ViewKey, cut: int, group: Mapping[int, StatePacket]) -> Section:

@@ -59,7 +59,7 @@ class LinkConfiguration(msgspec.Struct, frozen=True, kw_only=True):
     def is_slow(self) -> bool:
         return self.kind is LinkKind.SERIAL
 
-    def widened(self, peers: tuple[NodeId, ...], packet: wire.Packet) -> tuple[NodeId, ...]:
+    def recipients(self, peers: tuple[NodeId, ...], packet: wire.Packet) -> tuple[NodeId, ...]:
         """Return the nodes to which a packet meant for `peers` may be sent.
 
         If one datagram reaches all nodes on the link, packets that are harmless to the other nodes go to all of them.
@@ -191,7 +191,7 @@ class EngineConfiguration(msgspec.Struct, frozen=True, kw_only=True):
         return self.pace_ns // 40
 
     @property
-    def news_ns(self) -> int:
+    def extra_beat_gap_ns(self) -> int:
         """The minimum interval between unscheduled heartbeats that announce links going up or down."""
         return self.token_ns // 500
 
@@ -263,13 +263,15 @@ def configuration_of(agreed: Agreed, node: NodeId) -> EngineConfiguration:
     return EngineConfiguration(
         agreed=agreed,
         node=node,
-        nodes=tuple(NodeConfiguration(id=NodeId(each.id), name=each.name) for each in agreed.nodes),
-        links=tuple(_link(agreed, link, own_name) for link in agreed.links if _ends_at(link, own_name)),
+        nodes=tuple(NodeConfiguration(id=NodeId(member.id), name=member.name) for member in agreed.nodes),
+        links=tuple(
+            _link_configuration(agreed, link, own_name) for link in agreed.links if _is_attached(link, own_name)
+        ),
         fragment_large_bytes=0 if any(isinstance(link, settings.SerialLink) for link in agreed.links) else LARGE_BYTES,
     )
 
 
-def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
+def next_configuration(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration:
     """Return the configuration that follows `present` under the agreed settings, keeping the limits of `present`.
 
     Return `present` itself if nothing that matters to the engine differs. Raises as `configuration_of`.
@@ -279,31 +281,31 @@ def changed(present: EngineConfiguration, agreed: Agreed) -> EngineConfiguration
             f"the cluster is {present.cluster} to this node's engine and {agreed.cluster} in these settings; a cluster gets another "
             "name only while all its nodes are stopped"
         )
-    made = configuration_of(agreed, present.node)
-    here = msgspec.structs.replace(
+    derived = configuration_of(agreed, present.node)
+    updated = msgspec.structs.replace(
         present,
-        nodes=made.nodes,
-        links=made.links,
-        fragment_large_bytes=made.fragment_large_bytes,
+        nodes=derived.nodes,
+        links=derived.links,
+        fragment_large_bytes=derived.fragment_large_bytes,
         pace_ms=0,
         leaving=(),
     )
-    is_same = here == present and (made.epoch, made.essentials) == (present.epoch, present.essentials)
-    return present if is_same else msgspec.structs.replace(here, agreed=agreed)
+    is_same = updated == present and (derived.epoch, derived.essentials) == (present.epoch, present.essentials)
+    return present if is_same else msgspec.structs.replace(updated, agreed=agreed)
 
 
-def _ends_at(link: settings.Link, name: str) -> bool:
+def _is_attached(link: settings.Link, name: str) -> bool:
     """Return whether the node `name` is on the link. Every node is on a network link; a serial link has only the nodes
     with a device.
     """
     return not isinstance(link, settings.SerialLink) or name in link.devices
 
 
-def _link(agreed: Agreed, link: settings.Link, own_name: str) -> LinkConfiguration:
+def _link_configuration(agreed: Agreed, link: settings.Link, own_name: str) -> LinkConfiguration:
     is_serial = isinstance(link, settings.SerialLink)
     ends = link.devices if isinstance(link, settings.SerialLink) else link.addresses
-    here = msgspec.structs.astuple(link)[1:]  # all but the name: port, group, speed
-    own = " ".join([ends[own_name], *(str(each) for each in here if isinstance(each, int | str))])
+    link_fields = msgspec.structs.astuple(link)[1:]  # all but the name: port, group, speed
+    own = " ".join([ends[own_name], *(str(value) for value in link_fields if isinstance(value, int | str))])
     return LinkConfiguration(
         name=link.name,
         number=link.number,

@@ -37,17 +37,17 @@ from quorate.model.engine import wire
 from quorate.model.ids import MILLISECOND, NodeId
 
 from .path_mtu import PathMtu
-from .steadiness import CALM_AFTER_TROUBLE_NS, CALM_NS, Steadiness
+from .steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, Steadiness
 
 BEATS_TO_PROVE = 3
 SUSPECT_BEATS = 3
 STEADY_TOKENS = 60
-DARK_BEATS = 2
+NO_CARRIER_BEATS = 2
 REMOVED = "not in the settings any more"
 RENAMED = "it has another name"
 
 
-class LinkTurn(msgspec.Struct, frozen=True):
+class LinkChange(msgspec.Struct, frozen=True):
     """A link to a peer went up or down."""
 
     peer: NodeId
@@ -107,50 +107,52 @@ class FailureDetector:
         self.version = 0
         self.judge_after = 0
         self.awake_since = 0
-        self._dark_since: dict[str, int] = {}  # links whose local NIC has no carrier
+        self._no_carrier_since: dict[str, int] = {}  # links whose local NIC has no carrier
         self.adopt(configuration)
 
-    def adopt(self, configuration: EngineConfiguration) -> list[LinkTurn]:
+    def adopt(self, configuration: EngineConfiguration) -> list[LinkChange]:
         """Switch to a new configuration, and return the resulting link changes.
 
         A link is identified by its number, regardless of its name, address or kind. A peer that is heard must lose its
         links before a configuration may omit it.
         """
         self._configuration = configuration
-        turns: list[LinkTurn] = []
+        changes: list[LinkChange] = []
         peers: dict[NodeId, Peer] = {}
-        for node in sorted(each.id for each in configuration.nodes if each.id != configuration.node):
+        for node in sorted(member.id for member in configuration.nodes if member.id != configuration.node):
             peer = peers[node] = self.peers.get(node) or Peer(node, {})
-            ways = [(link, address) for link in configuration.links for other, address in link.peers if other == node]
-            turns += self._rewire(peer, ways)
+            links = [(link, address) for link in configuration.links for other, address in link.peers if other == node]
+            changes += self._replace_links(peer, links)
         self.peers = peers
         for peer in peers.values():
-            self._refresh(peer)
+            self._update_heard(peer)
             for link in peer.links.values():
                 if link.up:
-                    self._measure(link, link.heard_at)
+                    self._update_steadiness_tracking(link, link.heard_at)
         self.heard_peers = tuple(node for node, peer in peers.items() if peer.heard)
         self.version += 1
-        return turns
+        return changes
 
     @staticmethod
-    def _rewire(peer: Peer, ways: list[tuple[LinkConfiguration, str]]) -> list[LinkTurn]:
-        turns: list[LinkTurn] = []
-        former = {way.link.number: way for way in peer.links.values()}
+    def _replace_links(peer: Peer, links: list[tuple[LinkConfiguration, str]]) -> list[LinkChange]:
+        changes: list[LinkChange] = []
+        former = {peer_link.link.number: peer_link for peer_link in peer.links.values()}
         peer.links = {}
-        for link, address in ways:
-            way = former.pop(link.number, None)
-            if way is None:
-                way = PeerLink(link, address, proving_since=-1)
-            elif way.up and way.link.name != link.name:
-                turns.append(LinkTurn(peer.node, way.link.name, False, RENAMED))
-                turns.append(LinkTurn(peer.node, link.name, True, RENAMED))
-            way.link, way.address = link, address
-            peer.links[link.name] = way
-        turns += [LinkTurn(peer.node, way.link.name, False, REMOVED) for way in former.values() if way.up]
-        return turns
+        for link, address in links:
+            peer_link = former.pop(link.number, None)
+            if peer_link is None:
+                peer_link = PeerLink(link, address, proving_since=-1)
+            elif peer_link.up and peer_link.link.name != link.name:
+                changes.append(LinkChange(peer.node, peer_link.link.name, False, RENAMED))
+                changes.append(LinkChange(peer.node, link.name, True, RENAMED))
+            peer_link.link, peer_link.address = link, address
+            peer.links[link.name] = peer_link
+        changes += [
+            LinkChange(peer.node, peer_link.link.name, False, REMOVED) for peer_link in former.values() if peer_link.up
+        ]
+        return changes
 
-    def heard(self, node: NodeId, link_name: str, run: int, is_beat: bool, now: int) -> list[LinkTurn] | None:
+    def on_packet(self, node: NodeId, link_name: str, run: int, is_beat: bool, now: int) -> list[LinkChange] | None:
         """Record an authenticated packet, and return the resulting link changes.
 
         Return None if the packet must be ignored, because its run has sent a good-bye or its link is not configured.
@@ -158,9 +160,9 @@ class FailureDetector:
         peer = self.peers.get(node)
         if peer is None or link_name not in peer.links or run == peer.farewell:
             return None
-        turns: list[LinkTurn] = []
+        changes: list[LinkChange] = []
         if run != peer.run:
-            turns += self._down_all(peer, "the peer restarted", now)
+            changes += self._take_all_links_down(peer, "the peer restarted", now)
             peer.run, peer.speaks, peer.epoch, peer.token_ms = run, None, 0, 0
             for other in peer.links.values():
                 other.beats, other.beat_number, other.stamp = 0, 0, 0
@@ -170,20 +172,20 @@ class FailureDetector:
         link.received += 1
         link.flaps_before = link.flaps
         if link.steadiness is not None:
-            link.steadiness.heard(
+            link.steadiness.on_packet(
                 now - link.heard_at, self._configuration.token_min_ns, self._configuration.token_ns, now
             )
         if not link.up:
-            if is_beat and self._proves(link, now):
+            if is_beat and self._count_probation_beat(link, now):
                 link.up, link.up_since = True, now
-                self._measure(link, now)
-                turns.append(LinkTurn(node, link_name, True, "beats heard"))
-                self._refresh(peer)
+                self._update_steadiness_tracking(link, now)
+                changes.append(LinkChange(node, link_name, True, "beats heard"))
+                self._update_heard(peer)
         link.heard_at = now
         link.is_suspect = False
-        return turns
+        return changes
 
-    def _proves(self, link: PeerLink, now: int) -> bool:
+    def _count_probation_beat(self, link: PeerLink, now: int) -> bool:
         """Count a beat on a link that is down, and return whether the link has passed its probation."""
         if link.beats and now - link.heard_at > self._configuration.token_ns // 2:
             link.beats = 0
@@ -201,7 +203,7 @@ class FailureDetector:
         doubled = self._configuration.proving_ns << min(max(link.flaps - 1, 0), 10)
         return min(doubled, self._configuration.proving_ns_max)
 
-    def waits_ns(self, link: PeerLink, now: int) -> int:
+    def remaining_probation_ns(self, link: PeerLink, now: int) -> int:
         """Return how much longer a link that is heard again must stay steady. Return 0 if it is up, silent, or needs no
         probation.
         """
@@ -210,52 +212,52 @@ class FailureDetector:
             return 0
         return max(0, link.proving_since + self.proving_ns(link) - now)
 
-    def farewell(self, node: NodeId, now: int) -> list[LinkTurn]:
+    def on_goodbye(self, node: NodeId, now: int) -> list[LinkChange]:
         peer = self.peers[node]
         peer.farewell = peer.run
-        return self._down_all(peer, "the peer said good-bye", now)
+        return self._take_all_links_down(peer, "the peer said good-bye", now)
 
-    def judge(self, now: int) -> list[LinkTurn]:
+    def check_timeouts(self, now: int) -> list[LinkChange]:
         """Take down the links that have been silent for too long, and return the changes."""
         if now < self.judge_after:
             return []
-        turns: list[LinkTurn] = []
+        changes: list[LinkChange] = []
         wait = self.wait_ns
         for peer in self.peers.values():
             for link in peer.links.values():
                 link.is_suspect = now - link.heard_at > SUSPECT_BEATS * self._configuration.token_ns // 10
                 if link.up and now - link.heard_at >= self._configuration.token_ns:
-                    turns.append(self._lose(peer, link, "no heartbeat within the token time-out", now))
+                    changes.append(self._record_loss(peer, link, "no heartbeat within the token time-out", now))
             if self._is_silent(peer, wait, now):
                 silence = min(
                     wait, now - max(link.heard_at for link in peer.links.values())
                 )  # shorter than `wait` if a cable has no carrier
                 cause = f"silent for {silence // MILLISECOND} ms, as are all links to the peer"
-                turns += [self._lose(peer, link, cause, now) for link in peer.links.values() if link.up]
-            self._refresh(peer)
+                changes += [self._record_loss(peer, link, cause, now) for link in peer.links.values() if link.up]
+            self._update_heard(peer)
             if peer.token_ms and not peer.heard and not self._was_heard_lately(peer, now):
                 peer.token_ms = 0
-        return turns
+        return changes
 
-    def give_up(self, node: NodeId, now: int) -> list[LinkTurn]:
+    def give_up(self, node: NodeId, now: int) -> list[LinkChange]:
         """Take down all links to a peer that is heard but receives no messages. The links go on probation, as after a
         loss.
         """
         peer = self.peers[node]
-        turns = [
-            self._lose(peer, link, "heard, but messages do not get through", now)
+        changes = [
+            self._record_loss(peer, link, "heard, but messages do not get through", now)
             for link in peer.links.values()
             if link.up
         ]
-        self._refresh(peer)
-        return turns
+        self._update_heard(peer)
+        return changes
 
-    def _lose(self, peer: Peer, link: PeerLink, cause: str, now: int) -> LinkTurn:
+    def _record_loss(self, peer: Peer, link: PeerLink, cause: str, now: int) -> LinkChange:
         steady = now - link.up_since >= STEADY_TOKENS * self._configuration.token_ns
         link.flaps_before = 0 if steady else link.flaps
         link.flaps = link.flaps_before + 1
         self._take_down(link, now)
-        return LinkTurn(peer.node, link.link.name, False, cause)
+        return LinkChange(peer.node, link.link.name, False, cause)
 
     @property
     def own_wait_ns(self) -> int:
@@ -274,14 +276,14 @@ class FailureDetector:
         token = self._configuration.token_ns
         if not self._configuration.token_min_ms:
             return token
-        said = [peer.token_ms * MILLISECOND or token for peer in self.peers.values() if peer.heard]
-        return min(token, max([self.own_wait_ns, *said]))
+        announced = [peer.token_ms * MILLISECOND or token for peer in self.peers.values() if peer.heard]
+        return min(token, max([self.own_wait_ns, *announced]))
 
-    def _measure(self, link: PeerLink, now: int) -> None:
+    def _update_steadiness_tracking(self, link: PeerLink, now: int) -> None:
         if not self._configuration.token_min_ms:
             link.steadiness = None
         elif link.steadiness is None:
-            calm = CALM_AFTER_TROUBLE_NS if link.flaps else CALM_NS
+            calm = CALM_AFTER_INSTABILITY_NS if link.flaps else CALM_NS
             link.steadiness = Steadiness(self._configuration.token_ns, now, calm)
 
     def _is_silent(self, peer: Peer, wait: int, now: int) -> bool:
@@ -293,38 +295,40 @@ class FailureDetector:
 
     def _silent_at(self, peer: Peer, wait: int) -> int | None:
         """Return the time at which the peer is lost if nothing more is heard, or None if it is not heard at all."""
-        ways = [link for link in peer.links.values() if link.up]
-        darkness = [self._dark_at(link) if wait < self._configuration.token_ns else None for link in ways]
-        dark = [at for at in darkness if at is not None]
-        lit = [link.heard_at for link, at in zip(ways, darkness, strict=True) if at is None]
-        if not lit:
-            return max(dark, default=None)
-        if dark:
-            return max(*dark, max(self.awake_since, *lit) + wait // 2)
-        return max(self.awake_since, *lit) + wait
+        up_links = [link for link in peer.links.values() if link.up]
+        carrier_deadlines = [
+            self._carrier_deadline(link) if wait < self._configuration.token_ns else None for link in up_links
+        ]
+        without_carrier = [at for at in carrier_deadlines if at is not None]
+        last_heard = [link.heard_at for link, at in zip(up_links, carrier_deadlines, strict=True) if at is None]
+        if not last_heard:
+            return max(without_carrier, default=None)
+        if without_carrier:
+            return max(*without_carrier, max(self.awake_since, *last_heard) + wait // 2)
+        return max(self.awake_since, *last_heard) + wait
 
-    def _dark_at(self, link: PeerLink) -> int | None:
+    def _carrier_deadline(self, link: PeerLink) -> int | None:
         """Return the time from which the link's missing carrier counts as silence, or None."""
-        since = self._dark_since.get(link.link.name)
+        since = self._no_carrier_since.get(link.link.name)
         if since is None or len(self.peers) > 1 or link.heard_at > since:
             return None
-        return since + DARK_BEATS * self._configuration.beat_ns
+        return since + NO_CARRIER_BEATS * self._configuration.beat_ns
 
-    def carrier_turned(self, link_name: str, has_carrier: bool, now: int) -> None:
+    def on_carrier_changed(self, link_name: str, has_carrier: bool, now: int) -> None:
         if has_carrier:
-            self._dark_since.pop(link_name, None)
+            self._no_carrier_since.pop(link_name, None)
         else:
-            self._dark_since.setdefault(link_name, now)
+            self._no_carrier_since.setdefault(link_name, now)
 
     def _was_heard_lately(self, peer: Peer, now: int) -> bool:
         return any(now - link.heard_at < self._configuration.token_ns for link in peer.links.values())
 
     def deadline(self) -> int | None:
         """Return the earliest time at which `check_timeouts` may take a link down, or None if no link is up."""
-        heard = [link.heard_at for peer in self.peers.values() for link in peer.links.values() if link.up]
-        if not heard:
+        last_heard_times = [link.heard_at for peer in self.peers.values() for link in peer.links.values() if link.up]
+        if not last_heard_times:
             return None
-        due = min(heard) + self._configuration.token_ns
+        due = min(last_heard_times) + self._configuration.token_ns
         if self._configuration.token_min_ms:
             due = min(due, self._next_silent())
         return max(due, self.judge_after)
@@ -334,7 +338,7 @@ class FailureDetector:
         wait = self.wait_ns
         return min(due for peer in self.peers.values() if (due := self._silent_at(peer, wait)) is not None)
 
-    def excuse_all(self, now: int) -> None:
+    def restart_timeouts(self, now: int) -> None:
         """Restart the timeouts of all links after this node was paused, because the pause may have caused the silence."""
         for peer in self.peers.values():
             for link in peer.links.values():
@@ -368,7 +372,7 @@ class FailureDetector:
             return 0
         return path.mtu.datagram_bytes
 
-    def ways(self, node: NodeId) -> tuple[str, ...]:
+    def send_links(self, node: NodeId) -> tuple[str, ...]:
         """Return the names of the links on which to send to a peer.
 
         This is the best link that works in both directions. If there is none, links that are silent here are added,
@@ -389,22 +393,22 @@ class FailureDetector:
 
     def is_slow(self, node: NodeId) -> bool:
         """Return whether packets for the peer may have to use a slow link."""
-        return any(self.peers[node].links[name].link.is_slow for name in self.ways(node))
+        return any(self.peers[node].links[name].link.is_slow for name in self.send_links(node))
 
     def heard_on(self, link_name: str) -> tuple[NodeId, ...]:
         return tuple(n for n, p in self.peers.items() if link_name in p.links and p.links[link_name].up)
 
-    def _down_all(self, peer: Peer, cause: str, now: int) -> list[LinkTurn]:
+    def _take_all_links_down(self, peer: Peer, cause: str, now: int) -> list[LinkChange]:
         """Take down all links to a peer for a reason that lies with the peer. This does not count as a flap of the
         links.
         """
-        turns = []
+        changes = []
         for name, link in peer.links.items():
             if link.up:
                 self._take_down(link, now)
-                turns.append(LinkTurn(peer.node, name, False, cause))
-        self._refresh(peer)
-        return turns
+                changes.append(LinkChange(peer.node, name, False, cause))
+        self._update_heard(peer)
+        return changes
 
     @staticmethod
     def _take_down(link: PeerLink, now: int) -> None:
@@ -414,10 +418,10 @@ class FailureDetector:
         link.beats = 0
         link.proving_since = now
 
-    def _refresh(self, peer: Peer) -> None:
-        heard = any(link.up for link in peer.links.values())
-        if heard != peer.heard:
-            peer.heard = heard
+    def _update_heard(self, peer: Peer) -> None:
+        is_heard = any(link.up for link in peer.links.values())
+        if is_heard != peer.heard:
+            peer.heard = is_heard
             self.version += 1
             self.heard_peers = tuple(node for node, other in self.peers.items() if other.heard)
 

@@ -21,7 +21,7 @@ from quorate.model.engine.wire import FLAG_REFORM, FLAGS_OF_NODE, NO_KEY, Beat, 
 from quorate.model.ids import NodeId
 
 
-class _Word(msgspec.Struct):
+class _PeerReport(msgspec.Struct):
     """A peer's last beat, the peer's own connectivity taken from it, and its arrival time."""
 
     hearing: Hearing
@@ -38,53 +38,55 @@ class Neighbourhood:
         self._me = me
         self._detector = detector
         self._token_ns = token_ns
-        self._own: dict[int, _Word] = {}
+        self._direct: dict[int, _PeerReport] = {}
         # like `_direct`, but also with the peers that were lost less than a token ago
-        self._reporters: dict[int, _Word] = {}
+        self._reporters: dict[int, _PeerReport] = {}
         self._shunned: dict[int, int] = {}  # by node: the time until which it is shunned
         self._set_aside: set[int] = set()  # a subset of the shunned nodes; used only for membership tests
-        self._wanted_for: object = None
-        self._wanted: tuple[int, ...] = (me,)
+        self._cache_key: object = None
+        self._cached_members: tuple[int, ...] = (me,)
         self.version = 0
 
     def adopt(self, token_ns: int) -> None:
         """Adjust to new settings. The failure detector must already have adopted them."""
         self._token_ns = token_ns
-        for peer in [peer for peer in self._own if peer not in self._detector.peers]:
-            del self._own[NodeId(peer)]
+        for peer in [peer for peer in self._direct if peer not in self._detector.peers]:
+            del self._direct[NodeId(peer)]
         self.version += 1
 
     @property
-    def _configured(self) -> int:
+    def _node_count(self) -> int:
         return len(self._detector.peers) + 1
 
     def on_beat(self, peer: NodeId, beat: Beat, now: int) -> bool:
         """Record a peer's beat, and return whether the peer's report about itself has changed."""
-        known = self._reporters.get(peer)
-        if known is None or not _says_the_same_of_itself(known.beat, beat):
+        previous = self._reporters.get(peer)
+        if previous is None or not _has_same_own_state(previous.beat, beat):
             hearing = Hearing(frozenset(beat.hears), beat.view, bool(beat.flags & FLAG_REFORM), beat.since)
         else:
-            hearing = known.hearing
-        own = self._own.get(peer)
-        changed = own is None or own.hearing is not hearing or (own.beat.flags ^ beat.flags) & FLAGS_OF_NODE != 0
+            hearing = previous.hearing
+        direct = self._direct.get(peer)
+        changed = (
+            direct is None or direct.hearing is not hearing or (direct.beat.flags ^ beat.flags) & FLAGS_OF_NODE != 0
+        )
         # then relayed reports do not matter
-        hears_all = len(self._detector.heard_peers) + 1 >= self._configured
-        if changed or not (hears_all or (known is not None and _reports_the_same(known.beat, beat))):
+        hears_all = len(self._detector.heard_peers) + 1 >= self._node_count
+        if changed or not (hears_all or (previous is not None and _has_same_relayed_reports(previous.beat, beat))):
             self.version += 1
-        self._own[peer] = self._reporters[peer] = _Word(hearing, beat, now)
+        self._direct[peer] = self._reporters[peer] = _PeerReport(hearing, beat, now)
         return changed
 
     def forget(self, peer: NodeId) -> None:
-        if self._own.pop(peer, None) is not None:
+        if self._direct.pop(peer, None) is not None:
             self.version += 1
 
     def view_of(self, peer: NodeId) -> ViewKey:
-        word = self._own.get(peer)
-        return word.hearing.view if word else NO_KEY
+        report = self._direct.get(peer)
+        return report.hearing.view if report else NO_KEY
 
     def flags_of(self, peer: NodeId) -> int:
-        word = self._own.get(peer)
-        return word.beat.flags if word else 0
+        report = self._direct.get(peer)
+        return report.beat.flags if report else 0
 
     def shun(self, peer: int, until: int) -> None:
         """Leave a peer out of the choice of members until the time `until`."""
@@ -97,7 +99,7 @@ class Neighbourhood:
         self.shun(peer, until)
         self._set_aside.add(peer)
 
-    def take_back(self, peers: Iterable[int]) -> bool:
+    def readmit(self, peers: Iterable[int]) -> bool:
         """Stop shunning those of `peers` that were set aside, and return whether there were any.
 
         `peers` are the nodes that another resumed node is waiting for, so two nodes that wait for each other return
@@ -113,35 +115,35 @@ class Neighbourhood:
         self._set_aside.discard(peer)
         self.version += 1
 
-    def forgive(self, now: int) -> None:
+    def expire_entries(self, now: int) -> None:
         """End the shunning that has expired, and drop the reports that are older than a token."""
         for node in [node for node, until in self._shunned.items() if until <= now]:
             self._unshun(node)
-        for node in [node for node, word in self._reporters.items() if word.at + self._token_ns <= now]:
+        for node in [node for node, report in self._reporters.items() if report.at + self._token_ns <= now]:
             del self._reporters[node]
             self.version += 1
 
-    def wanted(self, my_view: ViewKey, is_rejoining: bool, my_since: int) -> tuple[int, ...]:
+    def choose_members(self, my_view: ViewKey, is_rejoining: bool, my_since: int) -> tuple[int, ...]:
         """Return the sorted members of the view that this node should be in."""
         state = (self.version, self._detector.version, my_view, is_rejoining)
-        if state != self._wanted_for:
-            self._wanted_for = state
+        if state != self._cache_key:
+            self._cache_key = state
             hearings = self._hearings(Hearing(frozenset(self._detector.heard_peers), my_view, is_rejoining, my_since))
-            self._wanted = wanted_members(self._me, hearings, self._configured)
-        return self._wanted
+            self._cached_members = wanted_members(self._me, hearings, self._node_count)
+        return self._cached_members
 
     def _hearings(self, mine: Hearing) -> dict[int, Hearing]:
-        heard = self._detector.heard_peers
+        heard_peers = self._detector.heard_peers
         hearings = {int(self._me): mine}
-        if len(heard) + 1 < self._configured:
-            hearings.update(self._reported(frozenset(heard) | {self._me}))
-        for peer in heard:
-            word_here = self._own.get(peer)
-            if word_here is not None and peer not in self._shunned:
-                hearings[peer] = word_here.hearing
+        if len(heard_peers) + 1 < self._node_count:
+            hearings.update(self._relayed_hearings(frozenset(heard_peers) | {self._me}))
+        for peer in heard_peers:
+            report = self._direct.get(peer)
+            if report is not None and peer not in self._shunned:
+                hearings[peer] = report.hearing
         return hearings
 
-    def _reported(self, known: frozenset[int]) -> dict[int, Hearing]:
+    def _relayed_hearings(self, known: frozenset[int]) -> dict[int, Hearing]:
         """Return the latest relayed report about each node that is not in `known`."""
         reported: dict[int, Hearing] = {}
         for peer, reporter in sorted(self._reporters.items(), key=lambda item: (item[1].at, item[0])):
@@ -164,12 +166,12 @@ class Neighbourhood:
         if frozenset(self._detector.heard_peers) | {self._me} != everyone:
             return False
         return all(
-            node in self._own and self._own[node].hearing.hears | {node} == everyone
+            node in self._direct and self._direct[node].hearing.hears | {node} == everyone
             for node in members
             if node != self._me
         )
 
-    def reports(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
+    def reports_to_relay(self, my_view: ViewKey) -> tuple[tuple[tuple[int, int], ...], tuple[RelayedRow, ...]]:
         """Return what this node relays about the peers that it hears.
 
         The first item has (peer, `since`) for each peer whose view and connectivity equal this node's. The second has a
@@ -179,18 +181,20 @@ class Neighbourhood:
         alike = []
         rows = []
         for peer in self._detector.heard_peers:
-            word = self._own.get(peer)
-            if word is None:
+            report = self._direct.get(peer)
+            if report is None:
                 continue
-            said = word.hearing
-            if said.view == my_view and said.hears | {peer} == everyone and not said.is_rejoining:
-                alike.append((int(peer), said.since))
+            hearing = report.hearing
+            if hearing.view == my_view and hearing.hears | {peer} == everyone and not hearing.is_rejoining:
+                alike.append((int(peer), hearing.since))
             else:
-                rows.append(RelayedRow(peer, said.view, tuple(sorted(said.hears)), said.since, said.is_rejoining))
+                rows.append(
+                    RelayedRow(peer, hearing.view, tuple(sorted(hearing.hears)), hearing.since, hearing.is_rejoining)
+                )
         return tuple(alike), tuple(rows)
 
 
-def _says_the_same_of_itself(former: Beat, beat: Beat) -> bool:
+def _has_same_own_state(former: Beat, beat: Beat) -> bool:
     return (former.hears, former.view, former.flags & FLAG_REFORM, former.since) == (
         beat.hears,
         beat.view,
@@ -199,7 +203,7 @@ def _says_the_same_of_itself(former: Beat, beat: Beat) -> bool:
     )
 
 
-def _reports_the_same(former: Beat, beat: Beat) -> bool:
+def _has_same_relayed_reports(former: Beat, beat: Beat) -> bool:
     return (former.alike, former.rows, former.alike_since) == (beat.alike, beat.rows, beat.alike_since)
 
 
@@ -235,31 +239,31 @@ def wanted_members(me: int, hearings: Mapping[int, Hearing], configured: int) ->
     `hearings` must include `me`. `configured` is the total number of configured nodes.
     """
     nodes = tuple(sorted(hearings))
-    crowd = _Crowd(nodes, hearings, configured)
+    search = _CliqueSearch(nodes, hearings, configured)
     remaining = (1 << len(nodes)) - 1
     mine = 1 << nodes.index(me)
     while True:
-        best = crowd.best_clique(remaining)
+        best = search.best_clique(remaining)
         if best & mine:
-            return crowd.members(best)
+            return search.members(best)
         remaining &= ~best
 
 
-class _Crowd:
+class _CliqueSearch:
     """Searches for the best clique. A set of nodes is an integer bit mask, with the lowest node ID in the lowest bit."""
 
     def __init__(self, nodes: tuple[int, ...], hearings: Mapping[int, Hearing], configured: int) -> None:
         self._nodes = nodes
         self._configured = configured
         bits = {node: 1 << index for index, node in enumerate(nodes)}
-        heard = dict.fromkeys(nodes, 0)
+        hears = dict.fromkeys(nodes, 0)
         heard_by = dict.fromkeys(nodes, 0)
         for node in nodes:
             for other in hearings[node].hears:
                 if other in bits and other != node:
-                    heard[node] |= bits[other]
+                    hears[node] |= bits[other]
                     heard_by[other] |= bits[node]
-        self._neighbours = [heard[node] & heard_by[node] for node in nodes]
+        self._neighbours = [hears[node] & heard_by[node] for node in nodes]
         self._rejoining = sum(bits[node] for node in nodes if hearings[node].is_rejoining)
         self._views: dict[ViewKey, int] = {}
         for node in nodes:
@@ -267,18 +271,18 @@ class _Crowd:
                 self._views[view] = self._views.get(view, 0) | bits[node]
         self._ages = [hearings[node].since or NEWCOMER for node in nodes]
         self._best = self._steps = 0
-        self._best_outline = -1
+        self._best_score = -1
         self._best_rank: _Rank | None = None
 
     def members(self, clique: int) -> tuple[int, ...]:
         return tuple(node for index, node in enumerate(self._nodes) if clique >> index & 1)
 
-    def best_clique(self, among: int) -> int:
-        self._best, self._best_outline, self._steps = among & -among, -1, 0
-        self._search(0, among, 0)
+    def best_clique(self, candidates: int) -> int:
+        self._best, self._best_score, self._steps = candidates & -candidates, -1, 0
+        self._search(0, candidates, 0)
         return self._best
 
-    def _outline(self, clique: int) -> int:
+    def _score(self, clique: int) -> int:
         """Return the primary score, which nearly always decides: the number of incumbents if they are a majority, then
         the size.
         """
@@ -295,35 +299,35 @@ class _Crowd:
     def _incumbents(self, clique: int) -> int:
         return max([(clique & view).bit_count() for view in self._views.values()], default=0)
 
-    def _search(self, chosen: int, open_: int, closed: int) -> None:
+    def _search(self, clique: int, open_: int, closed: int) -> None:
         """Run the Bron-Kerbosch algorithm with a pivot, in an order that depends only on the node IDs.
 
         Branches that cannot beat the best clique so far are pruned.
         """
         self._steps += 1
-        if self._steps > STEPS_MAX or self._outline(chosen | open_) < self._best_outline:
+        if self._steps > STEPS_MAX or self._score(clique | open_) < self._best_score:
             return
         if not open_:
             if not closed:
-                self._compare(chosen)
+                self._keep_if_best(clique)
             return
         count = -1
         pivot = 0
-        for index in _indices(open_ | closed):
+        for index in _bit_indices(open_ | closed):
             near = (self._neighbours[index] & open_).bit_count()
             if near > count:
                 count, pivot = near, index
-        for index in _indices(open_ & ~self._neighbours[pivot]):
+        for index in _bit_indices(open_ & ~self._neighbours[pivot]):
             near = self._neighbours[index]
-            self._search(chosen | 1 << index, open_ & near, closed & near)
+            self._search(clique | 1 << index, open_ & near, closed & near)
             open_ &= ~(1 << index)
             closed |= 1 << index
 
-    def _compare(self, clique: int) -> None:
-        outline = self._outline(clique)
-        if outline > self._best_outline:
-            self._best, self._best_outline, self._best_rank = clique, outline, None
-        elif outline == self._best_outline:
+    def _keep_if_best(self, clique: int) -> None:
+        score = self._score(clique)
+        if score > self._best_score:
+            self._best, self._best_score, self._best_rank = clique, score, None
+        elif score == self._best_score:
             rank = self._rank(clique)
             if self._best_rank is None:
                 self._best_rank = self._rank(self._best)
@@ -331,11 +335,11 @@ class _Crowd:
                 self._best, self._best_rank = clique, rank
 
 
-def _indices(some: int) -> list[int]:
+def _bit_indices(mask: int) -> list[int]:
     """Return the indices of the bits that are set, in ascending order."""
-    found = []
-    while some:
-        lowest = some & -some
-        found.append(lowest.bit_length() - 1)
-        some ^= lowest
-    return found
+    indices = []
+    while mask:
+        lowest = mask & -mask
+        indices.append(lowest.bit_length() - 1)
+        mask ^= lowest
+    return indices

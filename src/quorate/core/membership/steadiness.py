@@ -15,7 +15,7 @@ from quorate.model.ids import SECOND
 
 MARGIN = 4
 CALM_NS = 30 * SECOND
-CALM_AFTER_TROUBLE_NS = 600 * SECOND
+CALM_AFTER_INSTABILITY_NS = 600 * SECOND
 
 
 class Steadiness(msgspec.Struct):
@@ -25,16 +25,16 @@ class Steadiness(msgspec.Struct):
     calm_since: int
     calm_ns: int = CALM_NS  # how long the link must stay calm before the timeout is halved
 
-    def heard(self, gap: int, shortest: int, longest: int, now: int) -> None:
+    def on_packet(self, gap: int, shortest: int, longest: int, now: int) -> None:
         """Adapt the timeout to a packet that arrived `gap` ns after the previous one, keeping it between `shortest` and
         `longest`.
         """
-        need = MARGIN * gap
-        if need > self.wait_ns:
-            while need > self.wait_ns < longest:
+        required = MARGIN * gap
+        if required > self.wait_ns:
+            while required > self.wait_ns < longest:
                 self.wait_ns *= 2
-            self.calm_since, self.calm_ns = now, CALM_AFTER_TROUBLE_NS
-        elif 2 * need > self.wait_ns > shortest:
+            self.calm_since, self.calm_ns = now, CALM_AFTER_INSTABILITY_NS
+        elif 2 * required > self.wait_ns > shortest:
             self.calm_since = now
         elif now - self.calm_since >= self.calm_ns:
             self.wait_ns //= 2

@@ -37,10 +37,10 @@ class Changeover:
         self._former: EngineConfiguration | None = None
         # removed nodes, kept without links until no view contains them
         self._departing: tuple[NodeConfiguration, ...] = ()
-        self._heard_ms: tuple[int, ...] = ()
+        self._peer_tokens_ms: tuple[int, ...] = ()
         self._began_at = 0
         self._ready_since: int | None = None
-        self._told = False
+        self._is_delay_reported = False
 
     @property
     def is_over(self) -> bool:
@@ -60,16 +60,16 @@ class Changeover:
         self._departing = ()
         self._began_at = now
         self._ready_since = None
-        self._told = False
-        self._work_out()
+        self._is_delay_reported = False
+        self._recompute_present()
 
-    def keep_pace(self, tokens_ms: Iterable[int]) -> bool:
+    def update_pace(self, tokens_ms: Iterable[int]) -> bool:
         """Record the tokens that the peers use, and return whether `present` has changed."""
-        heard = tuple(sorted(set(tokens_ms)))
-        if heard == self._heard_ms:
+        peer_tokens = tuple(sorted(set(tokens_ms)))
+        if peer_tokens == self._peer_tokens_ms:
             return False
-        self._heard_ms = heard
-        return self._work_out()
+        self._peer_tokens_ms = peer_tokens
+        return self._recompute_present()
 
     def proceed(self, late: Collection[NodeId], in_use: Collection[int], now: int) -> bool:
         """Advance the changeover. Return True if a step has finished, in which case the caller must adopt `present`
@@ -88,40 +88,40 @@ class Changeover:
                 return False
             self._departing = tuple(node for node in self.present.nodes if node.id in self.present.leaving)
             self._former = None
-            self._work_out()
+            self._recompute_present()
             return True
         if self._departing and not any(node.id in in_use for node in self._departing):
             self._departing = ()
-            return self._work_out()
+            return self._recompute_present()
         return False
 
-    def is_late(self, now: int) -> bool:
+    def should_report_delay(self, now: int) -> bool:
         """Return True, once per change, when the change has taken long enough to be reported."""
-        if self._former is None or self._told or now - self._began_at < LATE_NS:
+        if self._former is None or self._is_delay_reported or now - self._began_at < LATE_NS:
             return False
-        self._told = True
+        self._is_delay_reported = True
         return True
 
-    def _work_out(self) -> bool:
+    def _recompute_present(self) -> bool:
         """Recompute `present`, and return whether it has changed."""
-        tokens = [self.target.shortest_ms, *self._heard_ms]
+        tokens = [self.target.shortest_ms, *self._peer_tokens_ms]
         if self._former is not None:
-            made = both(self._former, self.target)
+            configuration = merge_configurations(self._former, self.target)
             tokens.append(self._former.pace_ms or self._former.shortest_ms)
         else:
-            made = msgspec.structs.replace(
+            configuration = msgspec.structs.replace(
                 self.target,
                 nodes=self.target.nodes + self._departing,
                 leaving=tuple(node.id for node in self._departing),
             )
         pace = min(tokens)
-        made = msgspec.structs.replace(made, pace_ms=pace if pace < made.shortest_ms else 0)
-        is_other = made != self.present
-        self.present = made
-        return is_other
+        configuration = msgspec.structs.replace(configuration, pace_ms=pace if pace < configuration.shortest_ms else 0)
+        has_changed = configuration != self.present
+        self.present = configuration
+        return has_changed
 
 
-def both(former: EngineConfiguration, target: EngineConfiguration) -> EngineConfiguration:
+def merge_configurations(former: EngineConfiguration, target: EngineConfiguration) -> EngineConfiguration:
     """Return a configuration with the nodes and links of both arguments, and the longer token. Links are matched by
     number.
     """
@@ -136,7 +136,7 @@ def both(former: EngineConfiguration, target: EngineConfiguration) -> EngineConf
         leaving=tuple(node.id for node in leaving),
         links=(
             *(_with_peers_of(before.get(link.number), link) for link in target.links),
-            *(_leaving(link, names) for link in former.links if link.number not in numbers),
+            *(_as_leaving(link, names) for link in former.links if link.number not in numbers),
         ),
         agreed=target.agreed.with_times_of(former.agreed),
     )
@@ -148,12 +148,12 @@ def _ids(nodes: Iterable[NodeConfiguration]) -> frozenset[NodeId]:
 
 def _with_peers_of(former: LinkConfiguration | None, link: LinkConfiguration) -> LinkConfiguration:
     known = {peer for peer, _ in link.peers}
-    more = tuple(pair for pair in former.peers if pair[0] not in known) if former is not None else ()
-    return msgspec.structs.replace(link, peers=link.peers + more) if more else link
+    extra_peers = tuple(pair for pair in former.peers if pair[0] not in known) if former is not None else ()
+    return msgspec.structs.replace(link, peers=link.peers + extra_peers) if extra_peers else link
 
 
-def _leaving(link: LinkConfiguration, taken: Collection[str]) -> LinkConfiguration:
+def _as_leaving(link: LinkConfiguration, used_names: Collection[str]) -> LinkConfiguration:
     name = link.name
-    while name in taken:
+    while name in used_names:
         name += " (former)"
     return msgspec.structs.replace(link, name=name, is_leaving=True)

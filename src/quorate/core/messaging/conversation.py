@@ -23,7 +23,7 @@ from itertools import islice
 
 import msgspec
 
-from quorate.core.membership.conclusion import Marks, came_with_most, packed_marks
+from quorate.core.membership.conclusion import Marks, is_in_largest_section, pack_marks
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.messaging.interface import Priority
@@ -44,10 +44,10 @@ REPAIR_BLOCKS = 48  # the most blocks that are resent for one request
 BEYOND_MAX = 256
 AGREED_MAX = 16
 CLEAN_TOKENS = 10  # for this many tokens after a loss, large messages are split into small blocks
-DEAF_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
-DEAF_SLOW_TOKENS = 10  # the same if a slow line carries the messages
+UNRESPONSIVE_TOKENS = 2  # a member that acknowledges nothing for this long, despite retransmissions, is unreachable
+UNRESPONSIVE_SLOW_TOKENS = 10  # the same if a slow line carries the messages
 # a coordinator that may be waiting for another member gets longer, so that it gives that one up first
-DEAF_BUSY = 2
+BUSY_COORDINATOR_FACTOR = 2
 
 
 class GroupView(msgspec.Struct):
@@ -68,7 +68,7 @@ class GroupView(msgspec.Struct):
         return ViewId(self.key[0], self.key[1], self.minor)
 
 
-class Conversation:
+class OrderedDelivery:
     """One node's part of the total order protocol, across all its views."""
 
     def __init__(self, configuration: EngineConfiguration, detector: FailureDetector, outbox: Outbox) -> None:
@@ -85,7 +85,7 @@ class Conversation:
         self._marks: Marks = {}
         self._assembly: dict[int, tuple[int, list[bytes]]] = {}
         self.manager = 0
-        self._agreed: list[wire.ViewKey] = []  # rounds answered since the view began
+        self._answered_rounds: list[wire.ViewKey] = []  # rounds answered since the view began
         self.since = 0  # the counter of the view in which this node joined its current companions
         self.renewers: set[int] = (
             set()
@@ -101,8 +101,8 @@ class Conversation:
         self._lost_at: int | None = None  # when one of our blocks last had to be resent
         self._resend_gap = configuration.resend_ns
         self._resend_seen = (0, 0)
-        self._told_room: int | None = None
-        self._accepted_since_told = 0
+        self._reported_room: int | None = None
+        self._accepted_since_report = 0
         self._stuck: dict[
             int, tuple[tuple[int, bool], int]
         ] = {}  # by member: its progress, whether a slow line is in use, and since when both are unchanged
@@ -139,30 +139,30 @@ class Conversation:
         frames is.
         """
         is_clean = self._lost_at is None or now >= self._lost_at + CLEAN_TOKENS * self._configuration.token_ns
-        has_them = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
-        return self._configuration.fragment_large_bytes if has_them else 0
+        is_allowed = self.log.version >= wire.LARGE_BLOCKS_SINCE and is_clean and not self.is_narrow
+        return self._configuration.fragment_large_bytes if is_allowed else 0
 
     def join(self, incarnation: int) -> None:
         manager = (incarnation & wire.RUN_MASK) or 1
         if manager == self.manager:
             return
         if self.manager:
-            self.leave(tell=False)
+            self.leave(notify=False)
         self.manager = manager
-        self._told_room = None
+        self._reported_room = None
         if self.view is not None:
-            self._queue.control(wire.KIND_JOIN, manager)
+            self._queue.add_control(wire.KIND_JOIN, manager)
 
-    def leave(self, *, tell: bool) -> None:
+    def leave(self, *, notify: bool) -> None:
         """Remove the local manager from the group. With `notify`, report its pending submissions to it as lost."""
         if not self.manager:
             return
         tokens = self._queue.forget_manager()
-        if tell:
+        if notify:
             for token in tokens:
                 self._outbox.to_manager(group.SubmissionLost(token=token, cause="left"))
         if self.view is not None:
-            self._queue.control(wire.KIND_LEAVE, self.manager)
+            self._queue.add_control(wire.KIND_LEAVE, self.manager)
         self.manager = 0
 
     def submit(self, request: group.Submit) -> None:
@@ -177,24 +177,24 @@ class Conversation:
             self._outbox.to_manager(group.SubmissionLost(token=request.token, cause=cause))
             return
         self._queue.add(request.token, request.payload, request.bulk)
-        self._accepted_since_told += len(request.payload)
+        self._accepted_since_report += len(request.payload)
 
-    def _tell_room(self) -> None:
+    def _report_room(self) -> None:
         """Send the manager a `FlowControl` event if the free space in the queue has changed significantly."""
         if not self.manager:
             return
         configuration = self._configuration
         bound = configuration.queue_slow_bytes if self.is_narrow else configuration.queue_bytes
         room = max(0, bound - self._queue.queued_bytes)
-        told = self._told_room
+        reported = self._reported_room
         if (
-            told is None
-            or (room == 0) != (told == 0)
-            or abs(room - told) * 4 >= bound
-            or self._accepted_since_told * 8 >= bound
+            reported is None
+            or (room == 0) != (reported == 0)
+            or abs(room - reported) * 4 >= bound
+            or self._accepted_since_report * 8 >= bound
         ):
-            self._told_room = room
-            self._accepted_since_told = 0
+            self._reported_room = room
+            self._accepted_since_report = 0
             self._outbox.to_manager(group.FlowControl(room_bytes=room))
 
     def freeze(self) -> None:
@@ -202,11 +202,11 @@ class Conversation:
         self.frozen = True
         self.pending = None
 
-    def standing(self, round_key: wire.ViewKey) -> wire.StatePacket:
+    def state_packet(self, round_key: wire.ViewKey) -> wire.StatePacket:
         """Return this node's state as its reply to a proposal. Call it only while frozen, so that the state stays true."""
         log = self.log
-        if round_key not in self._agreed:
-            self._agreed = [*self._agreed[-AGREED_MAX:], round_key]
+        if round_key not in self._answered_rounds:
+            self._answered_rounds = [*self._answered_rounds[-AGREED_MAX:], round_key]
         marks = dict(self._marks)
         for number in range(log.delivered + 1, log.received + 1):
             block = log.blocks[number]
@@ -224,7 +224,7 @@ class Conversation:
         before = self.view.managers.get(self._me, 0) if self.view else 0
         alive = set(self.view.runs.items()) if self.view else set()
         newest = self._configuration.speaks[1]
-        own_marks = packed_marks(marks, alive)
+        own_marks = pack_marks(marks, alive)
         return wire.StatePacket(
             round_key, self._run, self.key, log.received, beyond, own_marks, self.manager, before, newest
         )
@@ -263,22 +263,22 @@ class Conversation:
         section = self._section
         if section is None or self.is_filled:
             return
-        wanted: dict[int, list[tuple[int, int]]] = {}
-        asked = 0
+        ranges_by_source: dict[int, list[tuple[int, int]]] = {}
+        requested_count = 0
         for low, high in self.log.missing(section.cut):
-            for number in range(low, min(high, low + REPAIR_BLOCKS - asked) + 1):
+            for number in range(low, min(high, low + REPAIR_BLOCKS - requested_count) + 1):
                 sources = [n for n, received, beyond in section.sources if received >= number or number in beyond]
                 source = sources[self._fetch_attempt % len(sources)]
-                ranges = wanted.setdefault(source, [])
+                ranges = ranges_by_source.setdefault(source, [])
                 if ranges and ranges[-1][1] == number - 1:
                     ranges[-1] = (ranges[-1][0], number)
                 else:
                     ranges.append((number, number))
-                asked += 1
-            if asked >= REPAIR_BLOCKS:
+                requested_count += 1
+            if requested_count >= REPAIR_BLOCKS:
                 break
-        for source, ranges in wanted.items():
-            self._outbox.control((NodeId(source),), wire.Fetch(section.view, tuple(ranges)))
+        for source, ranges in ranges_by_source.items():
+            self._outbox.send_control((NodeId(source),), wire.Fetch(section.view, tuple(ranges)))
         self._fetch_attempt += 1
 
     def complete(self, now: int) -> None:
@@ -292,10 +292,10 @@ class Conversation:
         transitional: tuple[int, ...] = ()
         if section is not None and self._me in section.transitional:
             transitional = section.transitional
-        if not (self.since and came_with_most(install, [self.key, *self._agreed])):
+        if not (self.since and is_in_largest_section(install, [self.key, *self._answered_rounds])):
             self.since = install.round[0]
         self.renewers &= {node for node, _, _ in section.sources} if section is not None else set()
-        self._agreed.clear()
+        self._answered_rounds.clear()
         self._previous, self.log = self.log, OrderLog(install.round, install.version)
         self._assembly.clear()
         self._acked = 0
@@ -323,7 +323,7 @@ class Conversation:
         for token in self._queue.begin_view(self._marks.get((self._me, self._run), (0, 0))[0]):
             self.counters["lost"] += 1
             self._outbox.to_manager(group.SubmissionLost(token=token, cause="view-change"))
-        self._tell_view(transitional)
+        self._report_view(transitional)
         self._reconcile_manager()
 
     def _reconcile_manager(self) -> None:
@@ -335,15 +335,15 @@ class Conversation:
         if agreed == self.manager:
             return
         if agreed:
-            self._queue.control(wire.KIND_LEAVE, agreed)
+            self._queue.add_control(wire.KIND_LEAVE, agreed)
         if self.manager:
-            self._queue.control(wire.KIND_JOIN, self.manager)
+            self._queue.add_control(wire.KIND_JOIN, self.manager)
 
     @property
     def is_member(self) -> bool:
         return self.manager != 0 and self.view is not None and self.view.managers.get(self._me) == self.manager
 
-    def _tell_view(self, transitional: Iterable[int]) -> None:
+    def _report_view(self, transitional: Iterable[int]) -> None:
         view = self.view
         if not self.is_member or view is None:
             return
@@ -439,20 +439,20 @@ class Conversation:
                     break
                 run.append(block)
             sent += len(run)
-            for first, blocks in self._packed(low, run):
+            for first, blocks in self._pack_blocks(low, run):
                 if live:
                     assert self.sequencer is not None
-                    again: wire.Ordered | wire.Filled = wire.Ordered(
+                    packet: wire.Ordered | wire.Filled = wire.Ordered(
                         log.view, first, self.sequencer.top, self.sequencer.stable, blocks
                     )
                 else:
-                    again = wire.Filled(log.view, first, blocks)
-                self._outbox.again(peer, again, version=log.version)
+                    packet = wire.Filled(log.view, first, blocks)
+                self._outbox.resend(peer, packet, version=log.version)
             if sent >= REPAIR_BLOCKS:
                 break
         self.counters["repaired"] += sent
 
-    def _packed(self, first: int, blocks: list[wire.Block]) -> list[tuple[int, tuple[wire.Block, ...]]]:
+    def _pack_blocks(self, first: int, blocks: list[wire.Block]) -> list[tuple[int, tuple[wire.Block, ...]]]:
         """Group consecutive blocks into packets of about one frame. Return the first number and the blocks of each
         packet.
         """
@@ -472,14 +472,14 @@ class Conversation:
     def flush(self, now: int) -> None:
         """Send, number and deliver everything that is ready, and arm the retransmission timer."""
         if self.view is not None and not self.frozen:
-            while self._submit(now) | self._order(now):
+            while self._submit_blocks(now) | self._order_blocks(now):
                 self._deliver()
             self._acknowledge(now)
-        self._tell_room()
+        self._report_room()
         if self._outbox.timer("resend") is None and self._may_need_repair():
             self._outbox.set_timer("resend", now + self._resend_gap)
 
-    def _submit(self, now: int) -> bool:
+    def _submit_blocks(self, now: int) -> bool:
         """Form blocks from the queue while the window allows, and pass them to the coordinator. Return whether any were
         formed.
         """
@@ -512,20 +512,20 @@ class Conversation:
             end = start
             while end < len(entries) and entries[end][2] == bulk:
                 end += 1
-            for first, blocks in self._packed(entries[start][0], [block for _, block, _ in entries[start:end]]):
+            for first, blocks in self._pack_blocks(entries[start][0], [block for _, block, _ in entries[start:end]]):
                 if packets_max is not None and sent >= packets_max:
                     break
                 packet = wire.Submitted(self.key, first, self.log.received, bulk, blocks)
                 priority = Priority.BULK if bulk else Priority.NORMAL
                 if packets_max is None:
-                    self._outbox.data((NodeId(self.key[1]),), packet, priority, self.version)
+                    self._outbox.send_data((NodeId(self.key[1]),), packet, priority, self.version)
                 else:
-                    self._outbox.again(NodeId(self.key[1]), packet, priority, self.version)
+                    self._outbox.resend(NodeId(self.key[1]), packet, priority, self.version)
                 self._acked = self.log.received
                 sent += 1
             start = end
 
-    def _order(self, now: int) -> bool:
+    def _order_blocks(self, now: int) -> bool:
         """On the coordinator, number the submitted blocks and multicast them. Return whether there were any."""
         if self.sequencer is None:
             return False
@@ -542,9 +542,9 @@ class Conversation:
         self.sequencer.acknowledge(self._me, self.log.received, now)
         others = self._others
         if others:
-            for number, blocks in self._packed(first, numbered):
+            for number, blocks in self._pack_blocks(first, numbered):
                 packet = wire.Ordered(self.key, number, number + len(blocks) - 1, self.sequencer.stable, blocks)
-                self._outbox.data(others, packet, version=self.version)
+                self._outbox.send_data(others, packet, version=self.version)
         return True
 
     def _deliver(self, up_to: int | None = None) -> None:
@@ -556,7 +556,7 @@ class Conversation:
     def _deliver_block(self, block: wire.Block) -> None:
         sender = block.sender
         if sender == self._me:
-            self._queue.seen()
+            self._queue.on_block_ordered()
         if block.kind == wire.KIND_MESSAGES:
             for number, payload in enumerate(block.items, block.start):
                 self._deliver_message(sender, number, payload)
@@ -577,7 +577,7 @@ class Conversation:
             self._marks[sender, self._run_of(sender)] = (last, self.key[0])
 
     def _deliver_message(self, sender: int, number: int, payload: bytes) -> None:
-        token = self._queue.delivered(number) if sender == self._me else None
+        token = self._queue.pop_delivered(number) if sender == self._me else None
         view = self.view
         assert view is not None
         if sender not in view.managers or not self.is_member:
@@ -597,7 +597,7 @@ class Conversation:
             return
         view.minor += 1
         together = [node for node, manager in view.managers.items() if before.get(node) == manager]
-        self._tell_view(together if self._me in together else ())
+        self._report_view(together if self._me in together else ())
 
     def _acknowledge(self, now: int) -> None:
         """On a member, send an acknowledgement every few blocks, on request, and at once when a gap appears."""
@@ -614,12 +614,14 @@ class Conversation:
     def _send_ack(self, missing: tuple[tuple[int, int], ...]) -> None:
         self._ack_wanted = False
         self._acked = self.log.received
-        self._outbox.data((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, missing), version=self.version)
+        self._outbox.send_data(
+            (NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, missing), version=self.version
+        )
 
     def confirm(self) -> None:
         """Confirm to the coordinator that its view is installed here."""
         if self.view is not None and not self.frozen and self.sequencer is None:
-            self._outbox.control((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, ()), self.version)
+            self._outbox.send_control((NodeId(self.key[1]),), wire.Ack(self.key, self.log.received, ()), self.version)
 
     def _may_need_repair(self) -> bool:
         if self.pending is not None:
@@ -650,11 +652,11 @@ class Conversation:
         sequencer = self.sequencer
         silent = tuple(
             NodeId(node)
-            for node in sequencer.behind()
+            for node in sequencer.lagging_members()
             if now - sequencer.acked_at[node] >= self._configuration.resend_ns
         )
         if silent:
-            self._outbox.data(silent, wire.Top(self.key, sequencer.top, sequencer.stable), version=self.version)
+            self._outbox.send_data(silent, wire.Top(self.key, sequencer.top, sequencer.stable), version=self.version)
         self._back_off((sequencer.stable, sequencer.top))
 
     def _repair_as_member(self, now: int) -> None:
@@ -671,37 +673,43 @@ class Conversation:
             entries = list(islice(self._queue.outstanding, RESEND_PACKETS * 4))
             self._send_submitted(entries, RESEND_PACKETS)
 
-    def deaf(self, now: int) -> tuple[NodeId, ...]:
+    def check_unresponsive(self, now: int) -> tuple[NodeId, ...]:
         """Return the members that do not receive this node's messages. This is called with each heartbeat.
 
         While such a member is in the view, no message becomes stable, and soon none is delivered. The timeout of a
         member that was waiting on a slow line restarts when a fast link comes back.
         """
-        open_at: dict[int, int] = {}
-        patience = (DEAF_SLOW_TOKENS if self.is_narrow else DEAF_TOKENS) * self._configuration.token_ns
+        progress: dict[int, int] = {}
+        timeout_ns = (
+            UNRESPONSIVE_SLOW_TOKENS if self.is_narrow else UNRESPONSIVE_TOKENS
+        ) * self._configuration.token_ns
         if self.view is None or self.frozen:
             pass
         elif self.sequencer is not None:
-            open_at = {member: self.sequencer.acked[member] for member in self.sequencer.behind() if member != self._me}
+            progress = {
+                member: self.sequencer.acked[member]
+                for member in self.sequencer.lagging_members()
+                if member != self._me
+            }
         elif self._queue.outstanding:
-            open_at = {self.key[1]: self._queue.outstanding[0][0]}
-            patience *= DEAF_BUSY if self.log.top > self.log.stable else 1
+            progress = {self.key[1]: self._queue.outstanding[0][0]}
+            timeout_ns *= BUSY_COORDINATOR_FACTOR if self.log.top > self.log.stable else 1
         former, self._stuck = self._stuck, {}
-        for member, number in open_at.items():
-            at = (number, self.is_narrow)
-            since = former[member][1] if member in former and former[member][0] == at else now
-            self._stuck[member] = (at, since)
-        return tuple(NodeId(member) for member, (_, since) in self._stuck.items() if now - since >= patience)
+        for member, number in progress.items():
+            position = (number, self.is_narrow)
+            since = former[member][1] if member in former and former[member][0] == position else now
+            self._stuck[member] = (position, since)
+        return tuple(NodeId(member) for member, (_, since) in self._stuck.items() if now - since >= timeout_ns)
 
-    def _back_off(self, seen: tuple[int, int]) -> None:
+    def _back_off(self, progress: tuple[int, int]) -> None:
         """Double the retransmission interval if `progress` is unchanged since the last call; otherwise reset it."""
         configuration = self._configuration
         least = configuration.beat_ns if self.is_narrow else configuration.resend_ns
         most = 5 * configuration.beat_ns if self.is_narrow else configuration.beat_ns
-        self._resend_gap = min(2 * self._resend_gap, most) if seen == self._resend_seen else least
-        self._resend_seen = seen
+        self._resend_gap = min(2 * self._resend_gap, most) if progress == self._resend_seen else least
+        self._resend_seen = progress
 
-    def facts(self) -> dict[str, int]:
+    def status_counters(self) -> dict[str, int]:
         """Return the counters for the engine's status."""
         return {
             **self.counters,

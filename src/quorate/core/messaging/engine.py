@@ -19,18 +19,18 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, changed
-from quorate.core.membership.links import FailureDetector, LinkTurn, Peer, PeerLink
+from quorate.core.membership.configuration import EngineConfiguration, LinkConfiguration, next_configuration
+from quorate.core.membership.links import FailureDetector, LinkChange, Peer, PeerLink
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging import mtu_probes
 from quorate.core.messaging.changeover import Changeover
-from quorate.core.messaging.conversation import Conversation
+from quorate.core.messaging.conversation import OrderedDelivery
 from quorate.core.messaging.interface import (
-    CarrierTurned,
+    CarrierChanged,
     Effect,
     Event,
     LinkFault,
-    LinkTrouble,
+    LinkProblem,
     ManagerBack,
     ManagerGone,
     ManagerRequest,
@@ -52,8 +52,8 @@ GOODBYE_COPIES = 3
 ECHOES_MAX = 4
 LARGE_LOST = 3  # this many large beats lost in a row are not ordinary packet loss
 FIELD_CHARACTERS_MAX = 200
-TEACH_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
-SETTINGS_NS = 10 * SECOND  # packets refused because of differing settings are reported only after this long
+SETTINGS_RESEND_NS = SECOND  # between two transmissions of the settings to a peer that has older ones
+SETTINGS_GRACE_NS = 10 * SECOND  # packets refused because of differing settings are reported only after this long
 DIFFERENT_SETTINGS = frozenset({"unknown-node", "address-mismatch"})
 
 
@@ -67,15 +67,15 @@ class HeartbeatEngine:
         self.configuration = configuration  # the configuration in use; changeover.py describes how it changes
         self._changeover = Changeover(configuration)
         self._agreed: Agreed | None = None  # the settings that the manager supplied last
-        self._settings_told: dict[NodeId, int] = {}  # by peer
+        self._settings_sent_at: dict[NodeId, int] = {}  # by peer
         self._me = configuration.node
         self.detector = FailureDetector(configuration)
         self._outbox = Outbox(configuration, self.detector)
         self._neighbourhood = Neighbourhood(configuration.node, self.detector, configuration.token_ns)
-        self._conversation = Conversation(configuration, self.detector, self._outbox)
-        self._changes = ViewChanges(configuration, self.detector, self._neighbourhood, self._conversation, self._outbox)
+        self._delivery = OrderedDelivery(configuration, self.detector, self._outbox)
+        self._changes = ViewChanges(configuration, self.detector, self._neighbourhood, self._delivery, self._outbox)
         self._probes = mtu_probes.MtuProbes(configuration, self.detector, self._outbox)
-        self.renewals = HeartbeatRenewals(self._conversation)
+        self.renewals = HeartbeatRenewals(self._delivery)
         self._started = False
         self._stopped = False
         self._last_now = 0
@@ -84,13 +84,13 @@ class HeartbeatEngine:
         self._beat_wanted = False
         self._beats_at = 0
         self._consider_wanted = False
-        self._view_told = wire.NO_KEY
-        self._wait_told = 0
+        self._announced_view = wire.NO_KEY
+        self._reported_wait_ns = 0
         self._diagnosed_at: dict[tuple[str, NodeId | None, str | None], int] = {}
         self._send_faults = 0
         self._unreadable_since: dict[NodeId, int] = {}
         # when each kind of refused packet was first and last seen
-        self._stranger_since: dict[tuple[str, NodeId | None, str | None], tuple[int, int]] = {}
+        self._refusal_times: dict[tuple[str, NodeId | None, str | None], tuple[int, int]] = {}
 
     @property
     def is_settled(self) -> bool:
@@ -100,7 +100,7 @@ class HeartbeatEngine:
     @property
     def protocol(self) -> int | None:
         """The protocol version of the current view."""
-        return self._conversation.version
+        return self._delivery.version
 
     def handle(self, event: Event, now: int) -> list[Effect]:
         return self.handle_all((event,), now)
@@ -111,30 +111,30 @@ class HeartbeatEngine:
             if self._stopped or not (self._started or isinstance(event, Started)):
                 continue
             if self._started:
-                self._notice_stall(now)
+                self._detect_stall(now)
             self._dispatch(event, now)
         if self._started and not self._stopped:
             if self._consider_wanted:
                 self._consider_wanted = False
-                self._changes.consider(now)
-            self._conversation.flush(now)
-            self._send_news(now)
+                self._changes.check_view_change(now)
+            self._delivery.flush(now)
+            self._send_extra_beats(now)
             for peer in self._outbox.take_lossy_peers():
                 self._probes.on_large_packet_lost(peer, now)
         return self._outbox.take(now)
 
-    def _send_news(self, now: int) -> None:
+    def _send_extra_beats(self, now: int) -> None:
         """Send unscheduled beats to announce a change.
 
         A new view is announced at once. Link changes are announced no sooner than `extra_beat_gap_ns` after the last
         beat, so that many simultaneous changes do not cost as many beats to each peer.
         """
-        if self._conversation.key != self._view_told:
-            self._view_told = self._conversation.key
+        if self._delivery.key != self._announced_view:
+            self._announced_view = self._delivery.key
         elif not self._beat_wanted:
             return
-        elif now < self._beats_at + self.configuration.news_ns:
-            self._outbox.set_timer("news", self._beats_at + self.configuration.news_ns)
+        elif now < self._beats_at + self.configuration.extra_beat_gap_ns:
+            self._outbox.set_timer("news", self._beats_at + self.configuration.extra_beat_gap_ns)
             return
         self._send_beats(now)
 
@@ -148,21 +148,21 @@ class HeartbeatEngine:
                 self._on_request(request, now)
             case ManagerGone(cause=cause):
                 self._outbox.report("manager-gone", cause=cause)
-                self._conversation.leave(tell=False)
+                self._delivery.leave(notify=False)
             case ManagerBack():
-                if not self._conversation.manager:
+                if not self._delivery.manager:
                     self._outbox.to_manager(group.EngineGone(cause="the manager stalled and was taken out; join again"))
             case LinkFault(link=link, cause=cause):
                 self._send_faults += 1
                 self._diagnose("send-error", None, link, {"cause": cause}, now)
-            case CarrierTurned(link=link, has_carrier=has_carrier):
-                self.detector.carrier_turned(link, has_carrier, now)
+            case CarrierChanged(link=link, has_carrier=has_carrier):
+                self.detector.on_carrier_changed(link, has_carrier, now)
                 self._arm_detection(now)
-            case LinkTrouble(code="version"):
+            case LinkProblem(code="version"):
                 self._on_unreadable(event, now)
-            case LinkTrouble() if _may_be_of_settings(event) and not self._is_lasting(event, now):
+            case LinkProblem() if _may_be_settings_mismatch(event) and not self._is_persistent(event, now):
                 pass  # one of the two nodes may have settings that the other is about to receive
-            case LinkTrouble(code=code, peer=peer, link=link, fields=fields):
+            case LinkProblem(code=code, peer=peer, link=link, fields=fields):
                 self._diagnose(code, peer, link, dict(fields), now)
             case Started():
                 self._on_started(event, now)
@@ -175,7 +175,7 @@ class HeartbeatEngine:
         self._started = True
         self._last_now = now
         run = event.incarnation & wire.RUN_MASK
-        self._conversation.start(run)
+        self._delivery.start(run)
         self._changes.start(run, event.counter_floor, now)
         self._outbox.report("started", token_ms=self.configuration.token_ms, run=run)
         self._tick(now)
@@ -183,11 +183,11 @@ class HeartbeatEngine:
     def _on_stop(self, cause: str) -> None:
         peers = tuple(self.detector.peers)
         for _ in range(GOODBYE_COPIES):
-            self._outbox.control(peers, wire.GoodBye(cause[:FIELD_CHARACTERS_MAX]))
+            self._outbox.send_control(peers, wire.GoodBye(cause[:FIELD_CHARACTERS_MAX]))
         self._outbox.report("stopping", cause=cause)
         self._stopped = True
 
-    def _notice_stall(self, now: int) -> None:
+    def _detect_stall(self, now: int) -> None:
         """Detect that this process did not run for a while, so that the resulting silence is not blamed on the peers."""
         gap = now - self._last_now
         self._last_now = now
@@ -200,53 +200,53 @@ class HeartbeatEngine:
             return
         self._changes.on_stall(gap, now)
         if gap > configuration.pace_ns:
-            self.detector.excuse_all(now)
+            self.detector.restart_timeouts(now)
             self._beat_wanted = True
             self._outbox.report("paused", gap_ms=gap // MILLISECOND)
-            self._tell_diagnosis("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
+            self._report_diagnosis("paused", None, None, {"gap_ms": str(gap // MILLISECOND)})
 
     def _on_timer(self, name: str, now: int) -> None:
         self._outbox.timer_fired(name)
         if name == "beat":
             self._tick(now)
         elif name == "detect":
-            self._judge(now)
+            self._check_timeouts(now)
             self._arm_detection(now)
         elif name == "round":
             self._changes.on_round_timer(now)
         elif name == "resend":
-            self._conversation.on_resend_timer(now)
+            self._delivery.on_resend_timer(now)
         elif name == mtu_probes.TIMER:
             self._probes.on_timer(now)
 
     @property
     def _beat_interval(self) -> int:
-        return self.configuration.beat_fast_ns if self._conversation.view is None else self.configuration.beat_ns
+        return self.configuration.beat_fast_ns if self._delivery.view is None else self.configuration.beat_ns
 
     def _tick(self, now: int) -> None:
-        self._change_over(now)
+        self._advance_changeover(now)
         self._send_beats(now)
         self._outbox.set_timer("beat", now + self._beat_interval)
-        self._judge(now)
+        self._check_timeouts(now)
         self._arm_detection(now)
         self._diagnose_links(now)
-        for peer in self._conversation.deaf(now):
-            self._on_turns(self.detector.give_up(peer, now), now)
-        self._tell_wait()
-        self._conversation.is_narrow = self._is_narrow()
-        self._changes.consider(now)
+        for peer in self._delivery.check_unresponsive(now):
+            self._on_link_changes(self.detector.give_up(peer, now), now)
+        self._report_timeout()
+        self._delivery.is_narrow = self._is_narrow()
+        self._changes.check_view_change(now)
 
-    def _judge(self, now: int) -> None:
-        turns = self.detector.judge(now)
-        if turns:
-            self._on_turns(turns, now)
+    def _check_timeouts(self, now: int) -> None:
+        changes = self.detector.check_timeouts(now)
+        if changes:
+            self._on_link_changes(changes, now)
 
-    def _tell_wait(self) -> None:
+    def _report_timeout(self) -> None:
         """Report the current failure detection timeout if it is adaptive and has changed."""
-        if self.configuration.token_min_ms and self.detector.wait_ns != self._wait_told:
-            self._wait_told = self.detector.wait_ns
+        if self.configuration.token_min_ms and self.detector.wait_ns != self._reported_wait_ns:
+            self._reported_wait_ns = self.detector.wait_ns
             self._outbox.report(
-                "silence-allowed", wait_ms=self._wait_told // MILLISECOND, token_ms=self.configuration.token_ms
+                "silence-allowed", wait_ms=self._reported_wait_ns // MILLISECOND, token_ms=self.configuration.token_ms
             )
 
     def _arm_detection(self, now: int) -> None:
@@ -257,10 +257,10 @@ class HeartbeatEngine:
 
     def _is_narrow(self) -> bool:
         """Return whether the view's messages to or from this node, or the coordinator's, have to use a slow link."""
-        view = self._conversation.view
+        view = self._delivery.view
         if view is None:
             return False
-        if self._conversation.is_coordinator:
+        if self._delivery.is_coordinator:
             return any(self.detector.is_slow(node) for node in view.nodes if node != self._me)
         coordinator = NodeId(view.key[1])
         narrow_there = bool(self._neighbourhood.flags_of(coordinator) & wire.FLAG_NARROW)
@@ -277,15 +277,15 @@ class HeartbeatEngine:
             return
         number = self._beat_numbers[link.number] = self._beat_numbers.get(link.number, 0) + 1
         self._beat_at[link.number] = now
-        conversation = self._conversation
-        alike, rows = self._neighbourhood.reports(conversation.key)
-        sequencer = conversation.sequencer
+        delivery = self._delivery
+        alike, rows = self._neighbourhood.reports_to_relay(delivery.key)
+        sequencer = delivery.sequencer
         hears, hears_here = self.detector.heard_peers, self.detector.heard_on(link.name)
-        ages = [since - conversation.since for _, since in alike]
+        ages = [since - delivery.since for _, since in alike]
         beat = wire.Beat(
             number=number,
             stamp=now // 1000,
-            view=conversation.key,
+            view=delivery.key,
             counter=self._changes.counter,
             flags=self._flags() | self._link_flags(link, hears_here),
             hears=hears,
@@ -293,10 +293,10 @@ class HeartbeatEngine:
             alike=None if len(alike) == len(hears) else tuple(node for node, _ in alike),
             rows=rows,
             echoes=self._echoes(link, now),
-            received=conversation.log.received,
+            received=delivery.log.received,
             top=sequencer.top if sequencer else 0,
             stable=sequencer.stable if sequencer else 0,
-            since=conversation.since,
+            since=delivery.since,
             alike_since=tuple(ages) if any(ages) else (),
             speaks=self.configuration.speaks,
             epoch=self._changeover.target.epoch,
@@ -308,19 +308,19 @@ class HeartbeatEngine:
             beat = msgspec.structs.replace(beat, padding=bytes(max(0, room)))
         self._outbox.send(link.name, peers, beat, Priority.BEAT)
 
-    def _link_flags(self, link: LinkConfiguration, heard: tuple[NodeId, ...]) -> int:
-        missed = max((self.detector.peers[peer].links[link.name].large_lost for peer in heard), default=0)
+    def _link_flags(self, link: LinkConfiguration, heard_peers: tuple[NodeId, ...]) -> int:
+        missed = max((self.detector.peers[peer].links[link.name].large_lost for peer in heard_peers), default=0)
         return link.method << wire.METHOD_SHIFT | (
             wire.FLAG_LARGE_LOST if missed >= mtu_probes.LARGE_BEATS_TO_SUSPECT else 0
         )
 
     def _flags(self) -> int:
-        conversation = self._conversation
+        delivery = self._delivery
         return (
-            (wire.FLAG_STARTING if conversation.view is None else 0)
+            (wire.FLAG_STARTING if delivery.view is None else 0)
             | (wire.FLAG_REFORM if self._changes.wants_reform else 0)
-            | (wire.FLAG_NARROW if conversation.is_narrow else 0)
-            | (wire.FLAG_FROZEN if conversation.frozen else 0)
+            | (wire.FLAG_NARROW if delivery.is_narrow else 0)
+            | (wire.FLAG_FROZEN if delivery.frozen else 0)
         )
 
     def _echoes(self, link: LinkConfiguration, now: int) -> tuple[tuple[int, int, int], ...]:
@@ -329,48 +329,52 @@ class HeartbeatEngine:
         Peers use echoes to measure round-trip times and to renew their self-fencing promises. A peer that is heard only
         on other links gets the echo from one of those, because each link may work in one direction only.
         """
-        fresh = now - self.configuration.token_ns // 5
+        fresh_since = now - self.configuration.token_ns // 5
         nodes = tuple(self.detector.peers)
         first = self._beat_numbers[link.number] * ECHOES_MAX
-        chosen = {nodes[(first + turn) % len(nodes)]: None for turn in range(ECHOES_MAX)}
+        selected = {nodes[(first + turn) % len(nodes)]: None for turn in range(ECHOES_MAX)}
         echoes = []
-        for node in chosen:
+        for node in selected:
             links = self.detector.peers[node].links
-            heard = links.get(link.name)
-            if heard is not None and heard.stamp_at < fresh:
-                heard = max(links.values(), key=lambda other: other.stamp_at)
-            if heard is not None and heard.stamp and heard.stamp_at >= now - self.configuration.token_ns:
-                echoes.append((int(node), heard.stamp, (now - heard.stamp_at) // 1000))
+            source_link = links.get(link.name)
+            if source_link is not None and source_link.stamp_at < fresh_since:
+                source_link = max(links.values(), key=lambda other: other.stamp_at)
+            if (
+                source_link is not None
+                and source_link.stamp
+                and source_link.stamp_at >= now - self.configuration.token_ns
+            ):
+                echoes.append((int(node), source_link.stamp, (now - source_link.stamp_at) // 1000))
         return tuple(echoes)
 
     def _on_packet(self, event: PacketReceived, now: int) -> None:
         peer, packet = event.peer, event.packet
-        known = self.detector.peers.get(peer)
-        if known is None:
+        peer_state = self.detector.peers.get(peer)
+        if peer_state is None:
             return
         self._unreadable_since.pop(peer, None)
         run = event.incarnation & wire.RUN_MASK
-        if known.run != run:
+        if peer_state.run != run:
             self._neighbourhood.forget(peer)
         is_beat = isinstance(packet, wire.Beat)
-        turns = self.detector.heard(peer, event.link, run, is_beat, now)
-        if turns is None:
+        changes = self.detector.on_packet(peer, event.link, run, is_beat, now)
+        if changes is None:
             return
         if isinstance(packet, wire.Beat):
-            self._on_beat(peer, event.link, packet, bool(turns), now)
-        if turns:
-            self._on_turns(turns, now)
+            self._on_beat(peer, event.link, packet, bool(changes), now)
+        if changes:
+            self._on_link_changes(changes, now)
         match packet:
             case wire.Ordered():
-                self._conversation.on_ordered(packet, now)
+                self._delivery.on_ordered(packet, now)
             case wire.Submitted():
                 self._changes.on_confirmed(peer, packet.view)
-                self._conversation.on_submitted(peer, packet, now)
+                self._delivery.on_submitted(peer, packet, now)
             case wire.Ack():
                 self._changes.on_confirmed(peer, packet.view)
-                self._conversation.on_ack(peer, packet, now)
+                self._delivery.on_ack(peer, packet, now)
             case wire.Top():
-                self._conversation.on_top_packet(packet)
+                self._delivery.on_top_packet(packet)
             case wire.Propose():
                 self._changes.on_propose(peer, packet, now)
             case wire.StatePacket():
@@ -380,35 +384,35 @@ class HeartbeatEngine:
             case wire.Refuse():
                 self._changes.on_refuse(peer, packet, now)
             case wire.Fetch():
-                self._conversation.on_fetch(peer, packet)
+                self._delivery.on_fetch(peer, packet)
             case wire.Filled():
                 self._changes.on_filled(packet, now)
             case wire.GoodBye():
-                self._on_turns(self.detector.farewell(peer, now), now)
+                self._on_link_changes(self.detector.on_goodbye(peer, now), now)
             case wire.SettingsPacket():
                 self._on_settings(packet)
             case wire.ChallengeAnswer():
-                self._on_probe_answer(peer, known.links[event.link], packet)
+                self._on_probe_answer(peer, peer_state.links[event.link], packet)
             case wire.Beat() | wire.Challenge():
                 pass
             case _:
                 assert_never(packet)
 
-    def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Beat, turned: bool, now: int) -> None:
+    def _on_beat(self, peer: NodeId, link_name: str, beat: wire.Beat, has_link_changed: bool, now: int) -> None:
         link = self.detector.peers[peer].links[link_name]
-        self._notice_size(peer, link, beat.number)
+        self._track_large_beat_loss(peer, link, beat.number)
         if link.beat_number and beat.number > link.beat_number + 1:
             link.lost += beat.number - link.beat_number - 1
         if beat.number <= link.beat_number:
             return  # overtaken by a later beat, so its content is out of date
         link.beat_number = beat.number
         link.stamp, link.stamp_at = beat.stamp, now
-        link.heard_there = beat.is_heard_here(self._me)
+        link.heard_there = beat.hears_on_this_link(self._me)
         link.loses_large_there = bool(beat.flags & wire.FLAG_LARGE_LOST)
-        known = self.detector.peers[peer]
-        known.speaks, known.epoch, known.token_ms = beat.speaks, beat.epoch, beat.token_ms
+        peer_state = self.detector.peers[peer]
+        peer_state.speaks, peer_state.epoch, peer_state.token_ms = beat.speaks, beat.epoch, beat.token_ms
         if beat.token_ms and beat.epoch < self._changeover.target.epoch:
-            self._tell_settings(peer, now)
+            self._send_settings(peer, now)
         method = beat.flags >> wire.METHOD_SHIFT & 7
         if method != link.link.method and 0 < method <= len(wire.METHODS) and self._changeover.is_over:
             fields = {"theirs": wire.METHODS[method - 1], "ours": link.link.kind.value}
@@ -417,18 +421,18 @@ class HeartbeatEngine:
             if node == self._me:
                 link.rtt_us = max(0, now // 1000 - stamp - held_us)
                 self.renewals.on_echo(peer, beat, stamp * 1000, now)
-        self._changes.saw_counter(beat.counter)
+        self._changes.observe_counter(beat.counter)
         self._changes.on_confirmed(peer, beat.view)
-        self._conversation.on_beat(peer, beat, now)
+        self._delivery.on_beat(peer, beat, now)
         changed = self._neighbourhood.on_beat(peer, beat, now)
         if (
             beat.flags & wire.FLAG_STARTING
             and now - self._beat_at.get(link.link.number, 0) >= self.configuration.beat_fast_ns // 2
         ):
             self._send_beat(link.link, (peer,), now)
-        self._consider_wanted |= changed and not turned
+        self._consider_wanted |= changed and not has_link_changed
 
-    def _notice_size(self, peer: NodeId, link: PeerLink, number: int) -> None:
+    def _track_large_beat_loss(self, peer: NodeId, link: PeerLink, number: int) -> None:
         """Count consecutive lost large beats, to detect a path that loses only large packets.
 
         A missing or late small beat resets the count, because it indicates ordinary packet loss.
@@ -447,32 +451,36 @@ class HeartbeatEngine:
         if was_confirmed and not link.mtu.is_confirmed:
             self._report_mtu_restored("small-mtu", peer, link)
 
-    def _report_mtu_restored(self, ended: str, peer: NodeId, link: PeerLink) -> None:
+    def _report_mtu_restored(self, code: str, peer: NodeId, link: PeerLink) -> None:
         """Report that the diagnosis `code` no longer applies to a path."""
-        if self._diagnosed_at.pop((ended, peer, link.link.name), None) is not None:
-            self._tell_diagnosis(group.MTU_RESTORED, peer, link.link.name, {"ended": ended})
+        if self._diagnosed_at.pop((code, peer, link.link.name), None) is not None:
+            self._report_diagnosis(group.MTU_RESTORED, peer, link.link.name, {"ended": code})
 
-    def _on_turns(self, turns: list[LinkTurn], now: int) -> None:
-        for turn in turns:
+    def _on_link_changes(self, changes: list[LinkChange], now: int) -> None:
+        for change in changes:
             # sending works again, so report the next send error at once: two nodes use it to decide who fences first
-            if turn.up:
-                self._diagnosed_at.pop(("send-error", None, turn.link), None)
-            self._outbox.report("link-up" if turn.up else "link-down", peer=turn.peer, link=turn.link, cause=turn.cause)
-            if self._conversation.manager:
-                self._outbox.to_manager(group.LinkChanged(peer=turn.peer, link=turn.link, up=turn.up, cause=turn.cause))
-            if not self.detector.hears(turn.peer):
-                self._neighbourhood.forget(turn.peer)
-                self._changes.on_peer_lost(turn.peer)
+            if change.up:
+                self._diagnosed_at.pop(("send-error", None, change.link), None)
+            self._outbox.report(
+                "link-up" if change.up else "link-down", peer=change.peer, link=change.link, cause=change.cause
+            )
+            if self._delivery.manager:
+                self._outbox.to_manager(
+                    group.LinkChanged(peer=change.peer, link=change.link, up=change.up, cause=change.cause)
+                )
+            if not self.detector.hears(change.peer):
+                self._neighbourhood.forget(change.peer)
+                self._changes.on_peer_lost(change.peer)
         self._beat_wanted = self._consider_wanted = True
 
     def _on_request(self, request: group.EngineRequest, now: int) -> None:
         match request:
             case group.Submit():
-                self._conversation.submit(request)
+                self._delivery.submit(request)
             case group.Join(incarnation=incarnation):
-                self._conversation.join(incarnation)
+                self._delivery.join(incarnation)
             case group.Leave():
-                self._conversation.leave(tell=True)
+                self._delivery.leave(notify=True)
             case group.StatusAsked():
                 self._outbox.to_manager(self._status())
             case group.Reconfigure(agreed=agreed):
@@ -481,20 +489,24 @@ class HeartbeatEngine:
                 assert_never(request)
 
     def _status(self) -> group.EngineStatus:
-        view = self._conversation.view
-        shown = None
+        view = self._delivery.view
+        reported_view = None
         if view is not None:
             members = tuple(NodeId(node) for node in sorted(view.managers))
-            shown = group.View(id=view.id, nodes=view.nodes, members=members, transitional=())
+            reported_view = group.View(id=view.id, nodes=view.nodes, members=members, transitional=())
         links = tuple(
             self._link_status(node, link) for node, peer in self.detector.peers.items() for link in peer.links.values()
         )
-        counters = {**self._conversation.facts(), "dropped": self._outbox.dropped, "send_faults": self._send_faults}
+        counters = {
+            **self._delivery.status_counters(),
+            "dropped": self._outbox.dropped,
+            "send_faults": self._send_faults,
+        }
         return group.EngineStatus(
             engine=ENGINE_NAME,
             node=self._me,
             token_ms=self.configuration.token_ms,
-            view=shown,
+            view=reported_view,
             links=links,
             counters=counters,
             epoch=self._changeover.target.epoch,
@@ -518,7 +530,7 @@ class HeartbeatEngine:
         former = self._changeover.target
         if agreed.epoch >= former.epoch:
             try:
-                target = changed(former, agreed)
+                target = next_configuration(former, agreed)
             except ValueError as error:
                 problem = str(error)
             else:
@@ -528,25 +540,25 @@ class HeartbeatEngine:
                     self._outbox.report(
                         "settings", epoch=target.epoch, token_ms=target.token_ms, nodes=len(target.nodes)
                     )
-                    self._adopt(now)
+                    self._adopt_configuration(now)
                     self._tick(now)
         self._outbox.to_manager(group.Reconfigured(epoch=self._changeover.target.epoch, problem=problem))
 
-    def _tell_settings(self, peer: NodeId, now: int) -> None:
+    def _send_settings(self, peer: NodeId, now: int) -> None:
         """Send the current settings to a peer that has returned with older ones. Members of the view get them from
         their managers.
         """
-        view = self._conversation.view
+        view = self._delivery.view
         if (
             self._agreed is None
             or (view is not None and peer in view.nodes)
-            or now < self._settings_told.get(peer, 0) + TEACH_NS
+            or now < self._settings_sent_at.get(peer, 0) + SETTINGS_RESEND_NS
         ):
             return
-        self._settings_told[peer] = now
+        self._settings_sent_at[peer] = now
         data = zlib.compress(self._agreed.text.encode())
         if len(data) < wire.PACKET_BYTES_MAX - 16:
-            self._outbox.control((peer,), wire.SettingsPacket(agreed=data))
+            self._outbox.send_control((peer,), wire.SettingsPacket(agreed=data))
 
     def _on_settings(self, packet: wire.SettingsPacket) -> None:
         """Pass newer settings from a peer to the manager, which checks whether they belong to this cluster."""
@@ -558,20 +570,20 @@ class HeartbeatEngine:
         if agreed.epoch > self._changeover.target.epoch:
             self._outbox.to_manager(group.SettingsHeard(agreed=agreed))
 
-    def _change_over(self, now: int) -> None:
+    def _advance_changeover(self, now: int) -> None:
         """Advance a change of settings. This is called with each beat."""
         changeover = self._changeover
         peers = self.detector.peers.values()
-        is_other = changeover.keep_pace(peer.token_ms for peer in peers if peer.token_ms)
-        late = () if changeover.is_over else tuple(peer.node for peer in peers if self._holds_up(peer))
-        if changeover.proceed(late, self._changes.in_use(), now) or is_other:
-            self._adopt(now)
-        if changeover.is_late(now):
+        has_pace_changed = changeover.update_pace(peer.token_ms for peer in peers if peer.token_ms)
+        late = () if changeover.is_over else tuple(peer.node for peer in peers if self._is_delaying_changeover(peer))
+        if changeover.proceed(late, self._changes.nodes_in_use(), now) or has_pace_changed:
+            self._adopt_configuration(now)
+        if changeover.should_report_delay(now):
             self._outbox.report(
                 "settings-late", epoch=changeover.target.epoch, nodes=" ".join(str(node) for node in late)
             )
 
-    def _holds_up(self, peer: Peer) -> bool:
+    def _is_delaying_changeover(self, peer: Peer) -> bool:
         """Return whether the peer is heard but would be lost if this node dropped the old settings now."""
         target = self._changeover.target
         if not peer.heard or peer.node in self.configuration.leaving:
@@ -579,16 +591,16 @@ class HeartbeatEngine:
         if peer.epoch < target.epoch:
             return True
         numbers = [link.number for link in target.links if any(node == peer.node for node, _ in link.peers)]
-        ways = [way for way in peer.links.values() if way.link.number in numbers]
-        return bool(ways) and not any(way.up and way.heard_there for way in ways)
+        peer_links = [peer_link for peer_link in peer.links.values() if peer_link.link.number in numbers]
+        return bool(peer_links) and not any(peer_link.up and peer_link.heard_there for peer_link in peer_links)
 
-    def _adopt(self, now: int) -> None:
+    def _adopt_configuration(self, now: int) -> None:
         """Switch all parts to the changeover's current configuration."""
         former, present = self.configuration, self._changeover.present
         self.configuration = present
-        turns = self.detector.adopt(present)
+        changes = self.detector.adopt(present)
         self._neighbourhood.adopt(present.token_ns)
-        self._conversation.adopt(present)
+        self._delivery.adopt(present)
         self._changes.adopt(present)
         self._outbox.adopt(present)
         self._probes.adopt(present)
@@ -598,15 +610,15 @@ class HeartbeatEngine:
             node.id for node in present.nodes
         } or former.leaving != present.leaving:
             self._changes.stay_together(now + present.token_ns)
-        if turns:
-            self._on_turns(turns, now)
+        if changes:
+            self._on_link_changes(changes, now)
 
     def _diagnose_links(self, now: int) -> None:
         limit = 2 * self.configuration.token_ns
         for node, peer in self.detector.peers.items():
             for name, link in peer.links.items():
-                if (waits := self.detector.waits_ns(link, now)) > limit:
-                    fields = {"times": str(link.flaps), "seconds": str(-(-waits // SECOND))}
+                if (remaining_ns := self.detector.remaining_probation_ns(link, now)) > limit:
+                    fields = {"times": str(link.flaps), "seconds": str(-(-remaining_ns // SECOND))}
                     self._diagnose("proving", node, name, fields, now)
                 if link.up and link.large_lost >= LARGE_LOST:
                     self._diagnose("large-lost", node, name, {"bytes": str(link.link.mtu_bytes)}, now)
@@ -620,7 +632,7 @@ class HeartbeatEngine:
                 elif now - link.one_way_since >= limit:
                     self._diagnose("one-way", node, name, {"direction": "we hear the peer, it does not hear us"}, now)
 
-    def _on_unreadable(self, event: LinkTrouble, now: int) -> None:
+    def _on_unreadable(self, event: LinkProblem, now: int) -> None:
         """Handle a packet in a protocol version that this node does not support.
 
         The peer may still hear us and switch to a common version. If it has not done so after one token, report that
@@ -630,8 +642,8 @@ class HeartbeatEngine:
             return
         if now - self._unreadable_since.setdefault(event.peer, now) < self.configuration.token_ns:
             return
-        told = dict(event.fields)
-        version, sender_oldest = int(told["version"]), int(told["oldest"])
+        header_fields = dict(event.fields)
+        version, sender_oldest = int(header_fields["version"]), int(header_fields["oldest"])
         oldest, newest = self.configuration.speaks
         fields = {
             "theirs": f"{sender_oldest} and later" if sender_oldest > newest else f"{version}",
@@ -640,16 +652,16 @@ class HeartbeatEngine:
         }
         self._diagnose("version", event.peer, event.link, fields, now)
 
-    def _is_lasting(self, event: LinkTrouble, now: int) -> bool:
+    def _is_persistent(self, event: LinkProblem, now: int) -> bool:
         """Record a refused packet, and return whether the problem has lasted longer than new settings need to reach
         every node.
         """
         key = (event.code, event.peer, event.link)
-        since, last = self._stranger_since.get(key, (now, now))
-        if now - last > SETTINGS_NS:
+        since, last = self._refusal_times.get(key, (now, now))
+        if now - last > SETTINGS_GRACE_NS:
             since = now
-        self._stranger_since[key] = (since, now)
-        return now - since >= SETTINGS_NS
+        self._refusal_times[key] = (since, now)
+        return now - since >= SETTINGS_GRACE_NS
 
     def _diagnose(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str], now: int) -> None:
         """Report a diagnosis, at most once in ten seconds for each code, peer and link."""
@@ -658,18 +670,18 @@ class HeartbeatEngine:
         if at is not None and now - at < group.DIAGNOSIS_GAP_NS:
             return
         self._diagnosed_at[key] = now
-        self._tell_diagnosis(code, peer, link, fields)
+        self._report_diagnosis(code, peer, link, fields)
 
-    def _tell_diagnosis(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str]) -> None:
-        short = {name: value[:FIELD_CHARACTERS_MAX] for name, value in fields.items()}
-        self._outbox.report("diagnosis", **{**short, "what": code, "node": peer, "by": link})
-        if self._conversation.manager:
-            self._outbox.to_manager(group.Diagnosis(code=code, peer=peer, link=link, fields=short))
+    def _report_diagnosis(self, code: str, peer: NodeId | None, link: str | None, fields: dict[str, str]) -> None:
+        truncated = {name: value[:FIELD_CHARACTERS_MAX] for name, value in fields.items()}
+        self._outbox.report("diagnosis", **{**truncated, "what": code, "node": peer, "by": link})
+        if self._delivery.manager:
+            self._outbox.to_manager(group.Diagnosis(code=code, peer=peer, link=link, fields=truncated))
 
 
-def _may_be_of_settings(trouble: LinkTrouble) -> bool:
+def _may_be_settings_mismatch(problem: LinkProblem) -> bool:
     """Return whether differing settings could explain a refused packet.
 
     "garbage" from a known peer may have come over a link that this node does not have yet.
     """
-    return trouble.code in DIFFERENT_SETTINGS or (trouble.code == "garbage" and trouble.peer is not None)
+    return problem.code in DIFFERENT_SETTINGS or (problem.code == "garbage" and problem.peer is not None)

@@ -59,14 +59,14 @@ class LinkFault(msgspec.Struct, frozen=True, kw_only=True):
     cause: str
 
 
-class CarrierTurned(msgspec.Struct, frozen=True, kw_only=True):
+class CarrierChanged(msgspec.Struct, frozen=True, kw_only=True):
     """The local NIC of a link has lost or regained its carrier. A `LinkFault` with a readable cause precedes a loss."""
 
     link: str
     has_carrier: bool
 
 
-class LinkTrouble(msgspec.Struct, frozen=True, kw_only=True):
+class LinkProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A packet was refused below the engine (bad seal, replay, foreign cluster, ...). The engine reports it as a
     rate-limited `Diagnosis`.
     """
@@ -93,8 +93,8 @@ Event = Union[
     ManagerGone,
     ManagerBack,
     LinkFault,
-    CarrierTurned,
-    LinkTrouble,
+    CarrierChanged,
+    LinkProblem,
     StopRequested,
 ]
 
@@ -140,32 +140,32 @@ Local = Union[SetTimer, CancelTimer, ToManager, StoreCounter, EngineReport]
 Effect = Union[SendPacket, Local]
 
 
-def in_runs(wanted: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
+def batch_effects(effects: Iterable[Effect]) -> Iterator[list[SendPacket] | Local]:
     """Yield the effects in order, grouping consecutive packets for the same link and peers into lists that can be sent
     together.
     """
-    run: list[SendPacket] = []
-    for effect in wanted:
-        if run and not (isinstance(effect, SendPacket) and _go_together(run[0], effect)):
-            yield run
-            run = []
+    batch: list[SendPacket] = []
+    for effect in effects:
+        if batch and not (isinstance(effect, SendPacket) and _can_batch(batch[0], effect)):
+            yield batch
+            batch = []
         if isinstance(effect, SendPacket):
-            run.append(effect)
+            batch.append(effect)
         else:
             yield effect
-    if run:
-        yield run
+    if batch:
+        yield batch
 
 
-def _go_together(one: SendPacket, other: SendPacket) -> bool:
-    if isinstance(one.packet, wire.MtuProbe):
+def _can_batch(first: SendPacket, second: SendPacket) -> bool:
+    if isinstance(first.packet, wire.MtuProbe):
         # virtual interfaces pass a batch of datagrams whatever their size, which would mislead a probe
         return False
-    same_way = (one.link, one.peers, one.priority, one.datagram_bytes) == (
-        other.link,
-        other.peers,
-        other.priority,
-        other.datagram_bytes,
+    is_same_route = (first.link, first.peers, first.priority, first.datagram_bytes) == (
+        second.link,
+        second.peers,
+        second.priority,
+        second.datagram_bytes,
     )
     # a shared link sends some packet types to all its nodes
-    return same_way and type(one.packet) is type(other.packet)
+    return is_same_route and type(first.packet) is type(second.packet)

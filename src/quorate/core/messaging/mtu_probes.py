@@ -67,7 +67,7 @@ class MtuProbes:
                     path.link.mtu_bytes,
                     *SMALLER_SIZES,
                 ):  # the largest first, because a full queue drops the last
-                    self._outbox.send(name, (node,), _probe(path.mtu.search, size), Priority.CONTROL)
+                    self._outbox.send(name, (node,), _build_probe(path.mtu.search, size), Priority.CONTROL)
                 self._outbox.set_timer(TIMER, now + self._configuration.retry_ns)
 
     @staticmethod
@@ -77,7 +77,7 @@ class MtuProbes:
             path.mtu.on_answer(size, path.link.mtu_bytes)
 
 
-def _probe(search: int, size: int) -> wire.MtuProbe:
+def _build_probe(search: int, size: int) -> wire.MtuProbe:
     """Return a probe whose sealed datagram has `size` bytes."""
     nonce = -(search * _SIZES + size)
     excess = wire.sealed_bytes(wire.MtuProbe(nonce, bytes(size))) - size

@@ -155,15 +155,15 @@ class Sequencer:
         """Record how far a member has received. `stable` advances when the slowest member does."""
         if member not in self.acked or not self.acked[member] < received <= self.top:
             return
-        was = self.acked[member]
+        previous = self.acked[member]
         self.acked[member] = received
         self.acked_at[member] = now
-        if was == self.stable:
+        if previous == self.stable:
             self.stable = min(self.acked.values())
             while len(self._sizes) > self.top - self.stable:
                 self._unstable_bytes -= self._sizes.popleft()
 
-    def behind(self) -> tuple[int, ...]:
+    def lagging_members(self) -> tuple[int, ...]:
         return tuple(member for member, received in self.acked.items() if received < self.top)
 
 
@@ -209,7 +209,7 @@ class SubmissionQueue:
         self._waiting.append(_Submission(self._last_number, token, payload, bulk))
         self.queued_bytes += len(payload)
 
-    def control(self, kind: int, incarnation: int) -> None:
+    def add_control(self, kind: int, incarnation: int) -> None:
         """Queue the manager's join or leave. It goes ahead of waiting submissions, and cuts off one that is partly
         sent.
         """
@@ -265,7 +265,7 @@ class SubmissionQueue:
         """
         if self._controls:
             kind, incarnation = self._controls.popleft()
-            return self._put(wire.Block(self._node, 0, kind, (str(incarnation).encode(),)), False)
+            return self._add_outstanding(wire.Block(self._node, 0, kind, (str(incarnation).encode(),)), False)
         if not self._waiting:
             return None
         first = self._waiting[0]
@@ -284,7 +284,7 @@ class SubmissionQueue:
             kind = wire.KIND_MIDDLE if self._offset else wire.KIND_FIRST
             offset, self._offset = self._offset, end
         assert offset or kind != wire.KIND_LAST, "a message of one part is a batch"
-        return self._put(wire.Block(self._node, submission.number, kind, (part,)), submission.bulk)
+        return self._add_outstanding(wire.Block(self._node, submission.number, kind, (part,)), submission.bulk)
 
     def _batch(self, fragment_bytes: int, must_be_full: bool) -> tuple[int, wire.Block, bool] | None:
         first = self._waiting[0]
@@ -299,24 +299,24 @@ class SubmissionQueue:
             count += 1
         if must_be_full and not full:
             return None
-        taken = [self._waiting.popleft() for _ in range(count)]
-        self._sent.extend(taken)
-        items = tuple(submission.payload for submission in taken)
-        return self._put(wire.Block(self._node, first.number, wire.KIND_MESSAGES, items), first.bulk)
+        batch = [self._waiting.popleft() for _ in range(count)]
+        self._sent.extend(batch)
+        items = tuple(submission.payload for submission in batch)
+        return self._add_outstanding(wire.Block(self._node, first.number, wire.KIND_MESSAGES, items), first.bulk)
 
-    def _put(self, block: wire.Block, bulk: bool) -> tuple[int, wire.Block, bool]:
+    def _add_outstanding(self, block: wire.Block, bulk: bool) -> tuple[int, wire.Block, bool]:
         self._stream += 1
         entry = (self._stream, block, bulk)
         self.outstanding.append(entry)
         self.outstanding_bytes += block.payload_bytes
         return entry
 
-    def seen(self) -> None:
+    def on_block_ordered(self) -> None:
         """Record that the oldest outstanding block has appeared in the order."""
         _, block, _ = self.outstanding.popleft()
         self.outstanding_bytes -= block.payload_bytes
 
-    def delivered(self, number: int) -> int | None:
+    def pop_delivered(self, number: int) -> int | None:
         """Remove a submission that this node is delivering. Return its token, or None if its manager has left."""
         submission = self._sent.popleft()
         assert submission.number == number, f"delivered submission {number}, expected {submission.number}"

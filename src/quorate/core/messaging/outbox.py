@@ -49,30 +49,30 @@ class _PacedLink:
         self.free_at = 0  # when all bytes sent so far will have left the line
         self.waiting: tuple[deque[SendPacket], ...] = tuple(deque() for _ in Priority)
 
-    def put(self, sending: SendPacket) -> bool:
+    def put(self, effect: SendPacket) -> bool:
         """Queue a packet. Return False if it is dropped because the queue is full or already contains it."""
-        queue = self.waiting[sending.priority]
-        if sending.priority is Priority.BEAT:
-            for older in [each for each in queue if each.peers == sending.peers]:
+        queue = self.waiting[effect.priority]
+        if effect.priority is Priority.BEAT:
+            for older in [queued for queued in queue if queued.peers == effect.peers]:
                 queue.remove(older)
-        if len(queue) >= PACED_PACKETS_MAX or sending in queue:
+        if len(queue) >= PACED_PACKETS_MAX or effect in queue:
             return False
-        queue.append(sending)
+        queue.append(effect)
         return True
 
     def take(self, now: int) -> list[SendPacket]:
         """Remove and return the packets that may be sent now."""
-        taken = []
+        ready = []
         burst_ns = BURST_BYTES * SECOND // self.link.bytes_per_second
         while self.free_at <= now + burst_ns:
             priority = next((p for p in Priority if self.waiting[p]), None)
             if priority is None:
                 break
-            sending = self.waiting[priority].popleft()
-            cost = wire.sealed_bytes(sending.packet) * len(sending.peers) * SECOND // self.link.bytes_per_second
+            effect = self.waiting[priority].popleft()
+            cost = wire.sealed_bytes(effect.packet) * len(effect.peers) * SECOND // self.link.bytes_per_second
             self.free_at = max(self.free_at, now) + cost
-            taken.append(sending)
-        return taken
+            ready.append(effect)
+        return ready
 
     @property
     def is_waiting(self) -> bool:
@@ -127,27 +127,27 @@ class Outbox:
         by_version: dict[int, list[NodeId]] = {}
         for peer in peers:
             by_version.setdefault(self._detector.version_for(peer), []).append(peer)
-        for written_in, readers in by_version.items():
-            self._send(SendPacket(link, tuple(readers), packet, priority, written_in))
+        for peer_version, recipients in by_version.items():
+            self._send(SendPacket(link, tuple(recipients), packet, priority, peer_version))
 
-    def _send(self, sending: SendPacket) -> None:
-        paced = self._paced.get(sending.link)
+    def _send(self, effect: SendPacket) -> None:
+        paced = self._paced.get(effect.link)
         if paced is None:
-            self._effects += self._fit_to_paths(sending)
-        elif not paced.put(sending):
+            self._effects += self._fit_to_paths(effect)
+        elif not paced.put(effect):
             self.dropped += 1
 
-    def _fit_to_paths(self, sending: SendPacket) -> list[SendPacket]:
+    def _fit_to_paths(self, effect: SendPacket) -> list[SendPacket]:
         """Give each peer behind a small MTU a separate copy of the effect, with the size of its parts."""
-        sizes = {peer: size for peer in sending.peers if (size := self._detector.datagram_bytes(peer, sending.link))}
-        if not sizes or wire.measures_mtu(sending.packet):
-            return [sending]
-        packet_bytes = wire.sealed_bytes(sending.packet)
+        sizes = {peer: size for peer in effect.peers if (size := self._detector.datagram_bytes(peer, effect.link))}
+        if not sizes or wire.measures_mtu(effect.packet):
+            return [effect]
+        packet_bytes = wire.sealed_bytes(effect.packet)
         copies = [
-            replace(sending, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes
+            replace(effect, peers=(peer,), datagram_bytes=size) for peer, size in sizes.items() if size < packet_bytes
         ]
-        others = tuple(peer for peer in sending.peers if sizes.get(peer, packet_bytes) >= packet_bytes)
-        return [replace(sending, peers=others), *copies] if others else copies
+        others = tuple(peer for peer in effect.peers if sizes.get(peer, packet_bytes) >= packet_bytes)
+        return [replace(effect, peers=others), *copies] if others else copies
 
     def _count_repeat(self, peer: NodeId, identity: Hashable) -> None:
         if len(self._repeats) >= REPEATS_KEPT_MAX:
@@ -161,7 +161,7 @@ class Outbox:
         peers, self._lossy_peers = self._lossy_peers, []
         return peers
 
-    def control(self, peers: tuple[NodeId, ...], packet: wire.Packet, version: int | None = None) -> None:
+    def send_control(self, peers: tuple[NodeId, ...], packet: wire.Packet, version: int | None = None) -> None:
         """Send a control packet on every link to each peer. A large packet uses a slow link only if there is no better
         one.
         """
@@ -170,14 +170,14 @@ class Outbox:
         for peer in peers:
             if packet_bytes > DATAGRAM_BYTES_MIN:
                 self._count_repeat(peer, zlib.crc32(wire.encode(packet)))
-            spare_slow = packet_bytes > SLOW_CONTROL_BYTES and not self._detector.is_slow(peer)
-            for name, way in self._detector.peers[peer].links.items():
-                if not (spare_slow and way.link.is_slow):
+            skip_slow = packet_bytes > SLOW_CONTROL_BYTES and not self._detector.is_slow(peer)
+            for name, peer_link in self._detector.peers[peer].links.items():
+                if not (skip_slow and peer_link.link.is_slow):
                     by_link.setdefault(name, []).append(peer)
-        for link, reached in by_link.items():
-            self.send(link, tuple(reached), packet, Priority.CONTROL, version)
+        for link, recipients in by_link.items():
+            self.send(link, tuple(recipients), packet, Priority.CONTROL, version)
 
-    def data(
+    def send_data(
         self,
         peers: tuple[NodeId, ...],
         packet: wire.Packet,
@@ -187,12 +187,12 @@ class Outbox:
         """Send a packet on the best link to each peer, or on several if none is known to work in both directions."""
         by_link: dict[str, list[NodeId]] = {}
         for peer in peers:
-            for link in self._detector.ways(peer):
+            for link in self._detector.send_links(peer):
                 by_link.setdefault(link, []).append(peer)
-        for link, reached in by_link.items():
-            self.send(link, tuple(reached), packet, priority, version)
+        for link, recipients in by_link.items():
+            self.send(link, tuple(recipients), packet, priority, version)
 
-    def again(
+    def resend(
         self,
         peer: NodeId,
         packet: wire.Submitted | wire.Ordered | wire.Filled,
@@ -206,10 +206,10 @@ class Outbox:
         if wire.sealed_bytes(packet) > DATAGRAM_BYTES_MIN:
             self._count_repeat(peer, (packet.view, packet.first))
         if self._detector.is_slow(peer):
-            self.data((peer,), packet, priority, version)
+            self.send_data((peer,), packet, priority, version)
             return
-        for name, way in self._detector.peers[peer].links.items():
-            if not way.link.is_slow:
+        for name, peer_link in self._detector.peers[peer].links.items():
+            if not peer_link.link.is_slow:
                 self.send(name, (peer,), packet, priority, version)
 
     def to_manager(self, event: group.EngineEvent) -> None:

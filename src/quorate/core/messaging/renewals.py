@@ -14,15 +14,15 @@ from quorate.model.engine import wire
 from quorate.model.ids import ViewId
 from quorate.model.promises import Renewals
 
-from .conversation import Conversation
+from .conversation import OrderedDelivery
 
 
 class HeartbeatRenewals:
     """Records, for each peer, when this node sent the latest heartbeat that the peer has echoed."""
 
-    def __init__(self, conversation: Conversation) -> None:
-        self._conversation = conversation
-        self._answered: dict[int, int] = {}
+    def __init__(self, delivery: OrderedDelivery) -> None:
+        self._delivery = delivery
+        self._echoed_at: dict[int, int] = {}
         self._manager_at = 0
 
     def on_echo(self, peer: int, beat: wire.Beat, sent_at: int, now: int) -> None:
@@ -31,19 +31,19 @@ class HeartbeatRenewals:
         While this node has no manager, only peers that have stayed with it since it last had one count. Any other peer
         may have declared it stopped, and only a manager would find that out.
         """
-        conversation = self._conversation
-        if conversation.view is None or beat.view != conversation.key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
+        delivery = self._delivery
+        if delivery.view is None or beat.view != delivery.key or beat.flags & wire.FLAG_FROZEN or sent_at > now:
             return
-        if conversation.is_member:
+        if delivery.is_member:
             self._manager_at = now
-            conversation.renewers.add(peer)
-        if peer in conversation.renewers:
-            self._answered[peer] = max(sent_at, self._answered.get(peer, 0))
+            delivery.renewers.add(peer)
+        if peer in delivery.renewers:
+            self._echoed_at[peer] = max(sent_at, self._echoed_at.get(peer, 0))
 
     @property
     def view(self) -> ViewId | None:
-        view = self._conversation.view
+        view = self._delivery.view
         return None if view is None else view.id
 
     def snapshot(self) -> Renewals:
-        return Renewals(view=self.view, peers=tuple(self._answered.items()), manager_at=self._manager_at)
+        return Renewals(view=self.view, peers=tuple(self._echoed_at.items()), manager_at=self._manager_at)

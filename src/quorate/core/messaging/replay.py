@@ -93,11 +93,11 @@ class Gatekeeper:
     def __init__(self, peers: tuple[NodeId, ...]) -> None:
         self._peers = {peer: _Peer() for peer in peers}
 
-    def follow(self, peers: tuple[NodeId, ...]) -> None:
+    def set_peers(self, peers: tuple[NodeId, ...]) -> None:
         """Replace the set of peers. Those that remain keep their state."""
         self._peers = {peer: self._peers.get(peer) or _Peer() for peer in peers}
 
-    def admitted(self, peer: NodeId) -> int | None:
+    def admitted_incarnation(self, peer: NodeId) -> int | None:
         return self._peers[peer].admitted
 
     def is_replay(self, peer: NodeId, link: int, incarnation: int, sequence: int) -> bool:
@@ -110,7 +110,7 @@ class Gatekeeper:
         window = state.windows.get(link)
         return window is not None and window.is_replay(sequence)
 
-    def opened(
+    def check_packet(
         self, peer: NodeId, link: int, incarnation: int, sequence: int, packet: wire.Packet, now: int, nonce: int
     ) -> PacketVerdict:
         """Decide whether an authenticated packet is fresh and is passed to the engine.
@@ -119,7 +119,7 @@ class Gatekeeper:
         """
         state = self._peers[peer]
         if incarnation != state.admitted:
-            return self._from_stranger(state, incarnation, packet, now, nonce)
+            return self._on_unadmitted_packet(state, incarnation, packet, now, nonce)
         window = state.windows.get(link)
         if window is None:
             window = state.windows[link] = ReplayWindow()
@@ -132,7 +132,7 @@ class Gatekeeper:
             return _DELIVER if packet.is_of_mtu_probe else _DROP
         return _DELIVER
 
-    def _from_stranger(
+    def _on_unadmitted_packet(
         self, state: _Peer, incarnation: int, packet: wire.Packet, now: int, nonce: int
     ) -> PacketVerdict:
         candidate = state.candidates.get(incarnation)

@@ -27,11 +27,11 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.membership.conclusion import conclude
+from quorate.core.membership.conclusion import conclude_round
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.neighbourhood import Neighbourhood
-from quorate.core.messaging.conversation import Conversation
+from quorate.core.messaging.conversation import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId
@@ -49,7 +49,7 @@ class Candidacy(msgspec.Struct):
     started_at: int
     states: dict[int, wire.StatePacket] = msgspec.field(default_factory=dict)
 
-    def silent(self) -> tuple[NodeId, ...]:
+    def missing_members(self) -> tuple[NodeId, ...]:
         """Return the members that have not sent their state yet."""
         return tuple(NodeId(node) for node, _ in self.members if node not in self.states)
 
@@ -69,14 +69,14 @@ class ViewChanges:
         configuration: EngineConfiguration,
         detector: FailureDetector,
         neighbourhood: Neighbourhood,
-        conversation: Conversation,
+        delivery: OrderedDelivery,
         outbox: Outbox,
     ) -> None:
         self._configuration = configuration
         self._me = configuration.node
         self._detector = detector
         self._neighbourhood = neighbourhood
-        self._conversation = conversation
+        self._delivery = delivery
         self._outbox = outbox
         self._run = 0
         self._started_at = 0
@@ -114,35 +114,35 @@ class ViewChanges:
         """Until the time `until`, form no view that drops a member that is still heard."""
         self._together_until = until
 
-    def in_use(self) -> frozenset[int]:
+    def nodes_in_use(self) -> frozenset[int]:
         """Return the members of the current view and of any round that this node leads."""
-        view = self._conversation.view
+        view = self._delivery.view
         members = {node for node, _ in self._candidacy.members} if self._candidacy is not None else set()
         return frozenset(members | set(view.runs if view is not None else ()))
 
-    def saw_counter(self, counter: int) -> None:
+    def observe_counter(self, counter: int) -> None:
         self.counter = max(self.counter, counter)
 
-    def consider(self, now: int) -> None:
+    def check_view_change(self, now: int) -> None:
         """Check whether a view change is due, and propose it if this node is the candidate."""
         self._reserve_counter(COUNTERS_RESERVED // 2)
-        self._neighbourhood.forgive(now)
-        wanted = self._neighbourhood.wanted(self._conversation.key, self.wants_reform, self._conversation.since)
-        if wanted != self._wanted:
-            self._wanted = wanted
+        self._neighbourhood.expire_entries(now)
+        members = self._neighbourhood.choose_members(self._delivery.key, self.wants_reform, self._delivery.since)
+        if members != self._wanted:
+            self._wanted = members
             self._wanted_since = self._waiting_since = now
         if not self._is_change_due(now):
             self._waiting_since = now
             self._hurry = False
             return
-        if wanted[0] == self._me:
+        if members[0] == self._me:
             self._lead(now)
         elif now - self._waiting_since >= self._configuration.patience_ns:
-            self._outbox.report("does-not-propose", node=wanted[0], wanted=wanted)
-            if self._is_ahead(NodeId(wanted[0])):
-                self._neighbourhood.shun(wanted[0], now + self._configuration.patience_ns)
+            self._outbox.report("does-not-propose", node=members[0], wanted=members)
+            if self._is_ahead(NodeId(members[0])):
+                self._neighbourhood.shun(members[0], now + self._configuration.patience_ns)
             else:
-                self._idle.add(wanted[0])
+                self._idle.add(members[0])
                 for node in self._idle:
                     self._neighbourhood.shun(node, now + self._configuration.patience_ns + self._configuration.hold_ns)
             self._hurry = True
@@ -152,22 +152,22 @@ class ViewChanges:
         return tuple((n, self._run if n == self._me else self._detector.peers[NodeId(n)].run) for n in self._wanted)
 
     def _is_change_due(self, now: int) -> bool:
-        conversation = self._conversation
-        if conversation.view is None or conversation.frozen:
+        delivery = self._delivery
+        if delivery.view is None or delivery.frozen:
             return True
-        if tuple(sorted(conversation.view.runs.items())) != self._members():
+        if tuple(sorted(delivery.view.runs.items())) != self._members():
             return True
-        if conversation.is_coordinator:
-            others = [node for node in conversation.view.nodes if node != self._me]
-            return any([self._disagrees(node, now) for node in others])
-        return self._disagrees(NodeId(conversation.key[1]), now)
+        if delivery.is_coordinator:
+            others = [node for node in delivery.view.nodes if node != self._me]
+            return any([self._is_out_of_step(node, now) for node in others])
+        return self._is_out_of_step(NodeId(delivery.key[1]), now)
 
-    def _disagrees(self, node: NodeId, now: int) -> bool:
+    def _is_out_of_step(self, node: NodeId, now: int) -> bool:
         """Return whether a member asks for a new round, or has been in another view or in none for longer than a change
         takes.
         """
         flags = self._neighbourhood.flags_of(node)
-        same = self._neighbourhood.view_of(node) == self._conversation.key
+        same = self._neighbourhood.view_of(node) == self._delivery.key
         if same and not flags & (wire.FLAG_FROZEN | wire.FLAG_REFORM):
             self._disagree_since.pop(node, None)
             return False
@@ -180,7 +180,7 @@ class ViewChanges:
             if now - candidacy.started_at >= self._configuration.answer_ns:
                 self._leave_out_silent(candidacy, now)
             return
-        if self._conversation.pending is not None and self.promised[1] == self._me:
+        if self._delivery.pending is not None and self.promised[1] == self._me:
             if now - self._wanted_since < self._configuration.answer_ns:
                 return  # our own Install lacks blocks that are being fetched
         due = self._proposal_due(now)
@@ -197,35 +197,35 @@ class ViewChanges:
         None means not until something else changes. The check is repeated with each heartbeat.
         """
         configuration = self._configuration
-        view = self._conversation.view
-        if self._deserted(self._wanted, now):
+        view = self._delivery.view
+        if self._wrongly_dropped(self._wanted, now):
             return None
         agreed = self._neighbourhood.is_agreed(self._wanted)
-        held = self._wanted_since + configuration.hold_ns
+        hold_until = self._wanted_since + configuration.hold_ns
         if view is None and len(self._wanted) < len(configuration.nodes):
             others_in_view = any(
                 self._neighbourhood.view_of(NodeId(n)) != wire.NO_KEY for n in self._wanted if n != self._me
             )
             if not others_in_view:
-                held = max(held, self._started_at + configuration.token_ns)
+                hold_until = max(hold_until, self._started_at + configuration.token_ns)
                 agreed = False
-        due = now if agreed or self._hurry else held
+        due = now if agreed or self._hurry else hold_until
         return max(due, self._not_before)
 
-    def _deserted(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
+    def _wrongly_dropped(self, members: tuple[int, ...], now: int) -> tuple[int, ...]:
         """Return the former members that this node still hears, that `members` lacks, and that must not be dropped.
 
         Dropping them is forbidden only after this node was paused, while the configured nodes change, and when
         `members` adds a node that has older settings and may not know them all.
         """
-        view = self._conversation.view
+        view = self._delivery.view
         if view is None:
             return ()
         is_for_latecomer = any(self._is_behind(NodeId(node)) for node in members if node not in view.nodes)
         if now >= max(self._paused_until, self._together_until) and not is_for_latecomer:
             return ()
-        stays = (n for n in view.nodes if n not in members and n != self._me and n not in self._configuration.leaving)
-        return tuple(n for n in stays if self._detector.hears(n))
+        dropped = (n for n in view.nodes if n not in members and n != self._me and n not in self._configuration.leaving)
+        return tuple(n for n in dropped if self._detector.hears(n))
 
     def _is_behind(self, node: NodeId) -> bool:
         """Return whether a node has older settings than this one."""
@@ -242,7 +242,7 @@ class ViewChanges:
         return peer is not None and bool(peer.token_ms) and peer.epoch > self._configuration.epoch
 
     def _leave_out_silent(self, candidacy: Candidacy, now: int) -> None:
-        for node in candidacy.silent():
+        for node in candidacy.missing_members():
             self._outbox.report("does-not-answer", node=node, round=candidacy.round)
             self._neighbourhood.shun(node, now + self._configuration.patience_ns)
         self._candidacy = None
@@ -251,18 +251,18 @@ class ViewChanges:
 
     def _propose(self, now: int) -> None:
         members = self._members()
-        self.counter = max(self.counter, self.promised[0], self._conversation.key[0]) + 1
+        self.counter = max(self.counter, self.promised[0], self._delivery.key[0]) + 1
         self._reserve_counter()
         self.promised = (self.counter, self._me)
-        self._conversation.freeze()
+        self._delivery.freeze()
         candidacy = Candidacy(self.promised, members, now)
-        candidacy.states[self._me] = self._conversation.standing(self.promised)
+        candidacy.states[self._me] = self._delivery.state_packet(self.promised)
         self._candidacy = candidacy
         self._announcement = None
         self._hurry = False
         self._outbox.report("proposing", round=self.promised, members=self._wanted)
-        if candidacy.silent():
-            self._outbox.control(candidacy.silent(), wire.Propose(self.promised, members))
+        if candidacy.missing_members():
+            self._outbox.send_control(candidacy.missing_members(), wire.Propose(self.promised, members))
             self._outbox.set_timer("round", now + self._configuration.retry_ns)
         else:
             self._conclude(candidacy, now)
@@ -272,28 +272,28 @@ class ViewChanges:
         if candidacy is None or packet.round != candidacy.round or (peer, packet.run) not in candidacy.members:
             return
         candidacy.states[peer] = packet
-        if not candidacy.silent():
+        if not candidacy.missing_members():
             self._conclude(candidacy, now)
 
     def _conclude(self, candidacy: Candidacy, now: int) -> None:
-        install = conclude(candidacy.round, candidacy.states)
+        install = conclude_round(candidacy.round, candidacy.states)
         others = [NodeId(node) for node, _ in candidacy.members if node != self._me]
         self._candidacy = None
         self._wanted_since = now
         if others:
             self._announcement = Announcement(install, others)
-            self._outbox.control(tuple(others), install)
+            self._outbox.send_control(tuple(others), install)
             self._outbox.set_timer("round", now + self._configuration.retry_ns)
-        if self._conversation.prepare(install, now):
-            self._finish(now)
+        if self._delivery.prepare(install, now):
+            self._install_view(now)
 
     def on_refuse(self, peer: NodeId, packet: wire.Refuse, now: int) -> None:
-        self.saw_counter(packet.counter)
+        self.observe_counter(packet.counter)
         if self._candidacy is None or packet.round != self._candidacy.round:
             return
         proposed = {node for node, _ in self._candidacy.members}
-        deserted = [node for node in packet.unheard if node not in proposed]
-        if deserted and not self._neighbourhood.take_back(deserted):
+        dropped = [node for node in packet.unheard if node not in proposed]
+        if dropped and not self._neighbourhood.readmit(dropped):
             self._neighbourhood.set_aside(peer, now + self._configuration.token_ns)
         self._candidacy = None
         self._hurry = True
@@ -304,13 +304,13 @@ class ViewChanges:
     def on_round_timer(self, now: int) -> None:
         """Resend the proposal or the `Install` to the members that have not answered."""
         if self._candidacy is not None:
-            silent = self._candidacy.silent()
-            self._outbox.control(silent, wire.Propose(self._candidacy.round, self._candidacy.members))
+            silent = self._candidacy.missing_members()
+            self._outbox.send_control(silent, wire.Propose(self._candidacy.round, self._candidacy.members))
             self._outbox.set_timer("round", now + self._configuration.retry_ns)
         elif self._announcement is not None:
-            self._outbox.control(tuple(self._announcement.unconfirmed), self._announcement.install)
+            self._outbox.send_control(tuple(self._announcement.unconfirmed), self._announcement.install)
             self._outbox.set_timer("round", now + self._configuration.retry_ns)
-        self.consider(now)
+        self.check_view_change(now)
 
     def on_confirmed(self, peer: NodeId, view: wire.ViewKey) -> None:
         """Record that a peer has shown that it is in `view`."""
@@ -328,23 +328,23 @@ class ViewChanges:
                 self._announcement = None
 
     def on_propose(self, peer: NodeId, packet: wire.Propose, now: int) -> None:
-        self.saw_counter(packet.round[0])
-        if packet.round == self._conversation.key:
-            self._conversation.confirm()
+        self.observe_counter(packet.round[0])
+        if packet.round == self._delivery.key:
+            self._delivery.confirm()
             return
-        unheard = self._unheard(packet.members) + self._deserted(tuple(node for node, _ in packet.members), now)
-        is_past = packet.round < max(self.promised, self._conversation.key) or packet.round <= self._void_round
+        unheard = self._unheard(packet.members) + self._wrongly_dropped(tuple(node for node, _ in packet.members), now)
+        is_past = packet.round < max(self.promised, self._delivery.key) or packet.round <= self._void_round
         if is_past or unheard or packet.round[1] != peer:
-            counter = max(self.promised, self._conversation.key)[0]
-            self._outbox.control((peer,), wire.Refuse(packet.round, counter, unheard))
+            counter = max(self.promised, self._delivery.key)[0]
+            self._outbox.send_control((peer,), wire.Refuse(packet.round, counter, unheard))
             return
         if packet.round != self.promised:
             self.promised = packet.round
             self._candidacy = None
             self._announcement = None
-            self._conversation.freeze()
-        if self._conversation.pending is None:
-            self._outbox.control((peer,), self._conversation.standing(packet.round))
+            self._delivery.freeze()
+        if self._delivery.pending is None:
+            self._outbox.send_control((peer,), self._delivery.state_packet(packet.round))
 
     def _unheard(self, members: tuple[tuple[int, int], ...]) -> tuple[int, ...]:
         """Return the proposed members that this node does not hear, or knows under a different run (engine
@@ -366,25 +366,25 @@ class ViewChanges:
         return tuple(unheard)
 
     def on_install(self, peer: NodeId, packet: wire.Install, now: int) -> None:
-        if packet.round == self._conversation.key:
-            self._conversation.confirm()
+        if packet.round == self._delivery.key:
+            self._delivery.confirm()
             return
         if packet.round != self.promised or packet.round[1] != peer or packet.round <= self._void_round:
             self._outbox.report("stale-install", round=packet.round, promised=self.promised)
             return
-        if self._conversation.prepare(packet, now):
-            self._finish(now)
+        if self._delivery.prepare(packet, now):
+            self._install_view(now)
 
     def on_filled(self, packet: wire.Filled, now: int) -> None:
-        if self._conversation.on_filled(packet, now):
-            self._finish(now)
+        if self._delivery.on_filled(packet, now):
+            self._install_view(now)
 
-    def _finish(self, now: int) -> None:
-        former = self._conversation.view
+    def _install_view(self, now: int) -> None:
+        former = self._delivery.view
         self.counter = max(self.counter, self.promised[0])
         self._reserve_counter()
-        self._conversation.complete(now)
-        view = self._conversation.view
+        self._delivery.complete(now)
+        view = self._delivery.view
         assert view is not None
         self.wants_reform = False
         self._disagree_since.clear()
@@ -392,7 +392,7 @@ class ViewChanges:
         self._waiting_since = now
         if former is None or all(node in view.runs for node in former.runs):
             self._paused_until = 0
-        self._conversation.confirm()
+        self._delivery.confirm()
         self._outbox.report("view", view=view.id, nodes=view.nodes, protocol=view.version)
 
     def _reserve_counter(self, margin: int = 0) -> None:
@@ -419,6 +419,6 @@ class ViewChanges:
             self._candidacy = None
             self._announcement = None
             self._void_round = self.promised
-            self._conversation.freeze()
+            self._delivery.freeze()
             self.wants_reform = True
             self._wanted_since = self._waiting_since = now

@@ -72,7 +72,7 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
         return -(-failover_ms(self.shortest_off_ms, self.token_ms, self.drift_ppm) // 1_000) * 1_000
 
 
-def reason_for_nothing(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> str:
+def no_promise_reason(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> str:
     """Return the reason code if the node should make no promise, or "" if it should make one.
 
     With stonith-watchdog-timeout, the watchdog is a fence device. It then resets a node even in maintenance and under
@@ -95,7 +95,7 @@ def reason_for_nothing(cib: Cib, options: ClusterOptions, timing: Timing, node: 
 
 def desired_promise(cib: Cib, options: ClusterOptions, timing: Timing, node: str) -> Promise:
     """Return the promise that the node should make, if its watchdog works as configured."""
-    if reason := reason_for_nothing(cib, options, timing, node):
+    if reason := no_promise_reason(cib, options, timing, node):
         return Promise(reason=reason)
     if isinstance(options.failover_time_ms, int):
         off_ms = off_ms_within(options.failover_time_ms - timing.token_ms - GRANT_MS, timing.drift_ppm)
@@ -137,7 +137,7 @@ def assumed_promise(
     """
     if is_unarmed:
         timing = msgspec.structs.replace(timing, watchdog_ms=0)
-    reason = reason_for_nothing(cib, options, timing, node)
+    reason = no_promise_reason(cib, options, timing, node)
     if reason:
         return Promise(reason="no-watchdog" if is_unarmed and reason == "no-feeder" else reason)
     off_ms = (

@@ -40,27 +40,27 @@ def last_renewal(terms: FeederTerms, renewals: Renewals, now: int) -> int:
     node as lost.
     """
     limit = renewals.manager_at + terms.requested.grace_ms * MILLISECOND
-    answered = {peer: min(at, limit) for peer, at in renewals.peers}
+    answered_at = {peer: min(at, limit) for peer, at in renewals.peers}
     for peer, at in terms.peers:
-        answered[peer] = max(at, answered.get(peer, 0))
-    answered[terms.node_id] = now
-    return min((_majority_since(rule, answered) for rule in terms.rules), default=0)
+        answered_at[peer] = max(at, answered_at.get(peer, 0))
+    answered_at[terms.node_id] = now
+    return min((_majority_since(rule, answered_at) for rule in terms.rules), default=0)
 
 
-def _majority_since(rule: VoteRule, answered: Mapping[int, int]) -> int:
+def _majority_since(rule: VoteRule, answered_at: Mapping[int, int]) -> int:
     """Return the latest time since which enough voters have answered to satisfy `rule`, or 0."""
-    voters = [(answered.get(node, 0), votes, node) for node, votes in rule.votes]
+    voters = [(answered_at.get(node, 0), votes, node) for node, votes in rule.votes]
     grants = [
-        (min(at, answered.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants
+        (min(at, answered_at.get(holder, 0)), votes, 0) for at, votes, holder in rule.grants
     ]  # the grant's holder may have been cut off since
     expected = sum(votes for _, votes in rule.votes)
-    total = of_nodes = 0
+    total = node_votes = 0
     has_tie_breaker = False
     for at, votes, node in sorted([*voters, *grants], reverse=True):
         total += votes
-        of_nodes += votes if node else 0
+        node_votes += votes if node else 0
         has_tie_breaker = has_tie_breaker or 0 != node == rule.tie_breaker
-        if total >= rule.needed or 0 < rule.blocking <= of_nodes or (has_tie_breaker and 2 * of_nodes >= expected):
+        if total >= rule.needed or 0 < rule.blocking <= node_votes or (has_tie_breaker and 2 * node_votes >= expected):
             return at
     return 0
 
@@ -98,7 +98,7 @@ class Enforcer:
         renewed_at = max(self.renewed_at, last_renewal(terms, renewals, now))
         if renewed_at > self.renewed_at > 0 and self._was_serving and self.report.enforced.off_ms:
             gap_ms = (
-                (now - self._counted_from(terms)) // SECOND * 1_000
+                (now - self._countdown_start(terms)) // SECOND * 1_000
             )  # in whole seconds, so that the report seldom changes
             self.report = msgspec.structs.replace(self.report, longest_gap_ms=max(self.report.longest_gap_ms, gap_ms))
         self.renewed_at, self._was_serving = renewed_at, terms.is_serving
@@ -116,15 +116,15 @@ class Enforcer:
         """
         terms = self._terms
         assert terms is not None
-        kept = terms.owed if terms.needs_watchdog and not reset_ms else promise
+        effective = terms.owed if terms.needs_watchdog and not reset_ms else promise
         enforced = NOTHING
-        if kept.off_ms:
+        if effective.off_ms:
             enforced = msgspec.structs.replace(
-                kept, off_ms=max(kept.off_ms, terms.fresh_ms + reset_ms), has_watchdog=bool(reset_ms)
+                effective, off_ms=max(effective.off_ms, terms.fresh_ms + reset_ms), has_watchdog=bool(reset_ms)
             )
-        answered = NOTHING if is_pending else promise
+        acknowledged = NOTHING if is_pending else promise
         self.report = msgspec.structs.replace(
-            self.report, requested=answered, enforced=enforced, reset_ms=reset_ms, problem=problem
+            self.report, requested=acknowledged, enforced=enforced, reset_ms=reset_ms, problem=problem
         )
 
     @property
@@ -136,9 +136,9 @@ class Enforcer:
         terms, off_ms = self._terms, self.report.enforced.off_ms
         if terms is None or not terms.is_serving or not off_ms:
             return None
-        return self._counted_from(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
+        return self._countdown_start(terms) + min(off_ms, terms.owed.off_ms or off_ms) * MILLISECOND
 
-    def _counted_from(self, terms: FeederTerms) -> int:
+    def _countdown_start(self, terms: FeederTerms) -> int:
         """Return the time of the last renewal or, if services were found long after it, of that discovery, so that they
         get the full time to stop.
         """
@@ -151,8 +151,8 @@ class Enforcer:
         if now >= deadline:
             return Verdict.SELF_FENCE
         assert self._terms is not None
-        strikes_by = self._counted_from(self._terms) + self.report.enforced.off_ms * MILLISECOND
-        return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= strikes_by else Verdict.STARVE
+        reset_by = self._countdown_start(self._terms) + self.report.enforced.off_ms * MILLISECOND
+        return Verdict.FEED if now + self.report.reset_ms * MILLISECOND <= reset_by else Verdict.STARVE
 
     def pause_ns(self, now: int) -> int:
         """Return the time until the next check."""

@@ -19,7 +19,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 import msgspec
 from lxml import etree
 
-from quorate.core.quorum.conditions import Presence, writes_no_more
+from quorate.core.quorum.conditions import Presence, has_stopped_writing
 from quorate.model import entries
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.cib import Cib
@@ -27,7 +27,7 @@ from quorate.model.cib.nvpairs import pair_value
 from quorate.model.entries import Hello
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings import ConfiguredNode, Quorum
-from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_in, differences
+from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_settings, differences
 from quorate.model.shared_settings import SHARED_DEFAULTS
 
 from .last_man import current
@@ -40,42 +40,44 @@ def electorate_of(agreed: Agreed) -> Electorate:
 
     An added node gets its vote when it has joined. Until then it is treated as if it were not configured.
     """
-    seated = tuple(node for node in agreed.nodes if node.name not in agreed.awaited)
-    quorum = _of_the_seated(agreed, seated) if agreed.awaited else agreed.quorum
+    voting_nodes = tuple(node for node in agreed.nodes if node.name not in agreed.awaited)
+    quorum = _quorum_without_awaited(agreed, voting_nodes) if agreed.awaited else agreed.quorum
     return Electorate(
-        votes={node.name: node.votes for node in seated},
+        votes={node.name: node.votes for node in voting_nodes},
         two_node=quorum.two_node,
         wait_for_all=quorum.wait_for_all,
         arbiter_votes=sum(arbiter.weight for arbiter in agreed.arbiters),
-        tie_breakers=quorum.tie_breakers(seated),
+        tie_breakers=quorum.tie_breakers(voting_nodes),
         last_man_standing=quorum.last_man_standing,
         former=electorate_of(agreed.former) if agreed.former is not None else None,
         awaited=agreed.awaited,
     )
 
 
-def _of_the_seated(agreed: Agreed, seated: Sequence[ConfiguredNode]) -> Quorum:
+def _quorum_without_awaited(agreed: Agreed, voting_nodes: Sequence[ConfiguredNode]) -> Quorum:
     """Return the quorum options for the nodes that already vote. Two nodes that await a third use the options of a
     two-node cluster.
     """
     is_pair = (
-        len(seated) == 2 and not agreed.quorum.auto_tie_breaker and not any(each.weight for each in agreed.arbiters)
+        len(voting_nodes) == 2
+        and not agreed.quorum.auto_tie_breaker
+        and not any(arbiter.weight for arbiter in agreed.arbiters)
     )
-    waits = is_pair or (agreed.quorum.wait_for_all and len(seated) > 1)
-    return msgspec.structs.replace(agreed.quorum, two_node=is_pair, wait_for_all=waits)
+    wait_for_all = is_pair or (agreed.quorum.wait_for_all and len(voting_nodes) > 1)
+    return msgspec.structs.replace(agreed.quorum, two_node=is_pair, wait_for_all=wait_for_all)
 
 
 def electorate_in(cib: Cib, local: Electorate) -> Electorate:
     """Return the electorate of this CIB. `local` comes from this node's file, and is used until settings have been
     agreed.
     """
-    known = cib.derived.get("electorate")
-    if known is None or known[0] != cib.configuration_changes:
-        agreed = agreed_in(cib)
-        known = (cib.configuration_changes, None if agreed is None else current(electorate_of(agreed), cib))
-        cib.derived["electorate"] = known
-    found = known[1]
-    return found if isinstance(found, Electorate) else current(local, cib)
+    cached = cib.derived.get("electorate")
+    if cached is None or cached[0] != cib.configuration_changes:
+        agreed = agreed_settings(cib)
+        cached = (cib.configuration_changes, None if agreed is None else current(electorate_of(agreed), cib))
+        cib.derived["electorate"] = cached
+    electorate = cached[1]
+    return electorate if isinstance(electorate, Electorate) else current(local, cib)
 
 
 def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
@@ -83,7 +85,7 @@ def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
     return agreed.arbiters if agreed.former is None else agreed.former.arbiters
 
 
-def coming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
+def incoming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
     """Return the additional arbiters to ask during a change, because the new settings need their votes.
 
     A replacement may have the same name as the arbiter that it replaces, so each gets a suffix until the change is
@@ -92,8 +94,12 @@ def coming_arbiters(agreed: Agreed) -> tuple[Arbiter, ...]:
     former = agreed.former
     if former is None:
         return ()
-    new = [each for each in agreed.arbiters if each.weight and not any(each.is_as(other) for other in former.arbiters)]
-    return tuple(msgspec.structs.replace(each, name=each.name + COMING) for each in new)
+    new = [
+        arbiter
+        for arbiter in agreed.arbiters
+        if arbiter.weight and not any(arbiter.is_equivalent(other) for other in former.arbiters)
+    ]
+    return tuple(msgspec.structs.replace(arbiter, name=arbiter.name + COMING) for arbiter in new)
 
 
 def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
@@ -101,10 +107,14 @@ def leaving_arbiters(agreed: Agreed) -> frozenset[str]:
     former = agreed.former
     if former is None:
         return frozenset()
-    return frozenset(each.name for each in former.arbiters if not any(each.is_as(other) for other in agreed.arbiters))
+    return frozenset(
+        arbiter.name
+        for arbiter in former.arbiters
+        if not any(arbiter.is_equivalent(other) for other in agreed.arbiters)
+    )
 
 
-def begun(present: Agreed, following: Agreed) -> Agreed:
+def begin_change(present: Agreed, following: Agreed) -> Agreed:
     """Return the first step of a change from `present` to `following`. Nodes that have never joined are marked as
     awaited.
     """
@@ -118,7 +128,7 @@ def begun(present: Agreed, following: Agreed) -> Agreed:
     )
 
 
-def arrival(present: Agreed, names: Collection[str]) -> Agreed:
+def begin_arrival(present: Agreed, names: Collection[str]) -> Agreed:
     """Return the first step of the change that gives votes to the awaited nodes `names`, which have now joined."""
     awaited = tuple(name for name in present.awaited if name not in names)
     return msgspec.structs.replace(present, epoch=present.epoch + 1, former=present, awaited=awaited)
@@ -127,15 +137,15 @@ def arrival(present: Agreed, names: Collection[str]) -> Agreed:
 def is_arrival(step: Agreed) -> bool:
     """Return whether a step does nothing but give votes to awaited nodes."""
     former = step.former
-    return former is not None and set(step.awaited) < set(former.awaited) and step.says_the_same(former)
+    return former is not None and set(step.awaited) < set(former.awaited) and step.is_equivalent(former)
 
 
-def ended(step: Agreed) -> Agreed:
+def complete_change(step: Agreed) -> Agreed:
     """Return the second step of a change, in which the old settings no longer count."""
     return msgspec.structs.replace(step, former=None)
 
 
-def undone(step: Agreed) -> Agreed:
+def revert_change(step: Agreed) -> Agreed:
     """Return the alternative second step, which restores the old settings because the change's preconditions no longer
     hold.
     """
@@ -143,7 +153,7 @@ def undone(step: Agreed) -> Agreed:
     return msgspec.structs.replace(step.former, epoch=step.epoch + 1)
 
 
-def objection(present: Agreed | None, following: Agreed) -> Said:
+def change_refusal(present: Agreed | None, following: Agreed) -> Said:
     """Return the reason why `following` cannot follow `present`, or "" if it can."""
     if present is None:
         is_first = following.epoch == 1 and following.former is None and bool(following.identity)
@@ -151,7 +161,11 @@ def objection(present: Agreed | None, following: Agreed) -> Said:
     if following.identity != present.identity:
         return say("refusals.settings-foreign")
     if present.former is not None:
-        return "" if following in (ended(present), undone(present)) else say("refusals.settings-under-way")
+        return (
+            ""
+            if following in (complete_change(present), revert_change(present))
+            else say("refusals.settings-under-way")
+        )
     if following.epoch != present.epoch + 1 or following.former != present:
         return say("refusals.settings-old", epoch=present.epoch)
     return ""
@@ -163,7 +177,7 @@ def settings_xml(text: str) -> bytes:
     return etree.tostring(holder)
 
 
-def change(agreed: Agreed, *, request: str, node: str, at: int, client: str, user: str = "") -> entries.Change:
+def settings_change(agreed: Agreed, *, request: str, node: str, at: int, client: str, user: str = "") -> entries.Change:
     """Return the log entry that writes these settings into the CIB."""
     return entries.Change(
         request=request,
@@ -178,12 +192,12 @@ def change(agreed: Agreed, *, request: str, node: str, at: int, client: str, use
     )
 
 
-def proposed(xml: bytes | None) -> Agreed | None:
+def proposed_settings(xml: bytes | None) -> Agreed | None:
     """Return the settings in the XML of a CIB change, or None if it has none. Raises AgreedError."""
     if not xml or SET.encode() not in xml:
         return None
     root = etree.fromstring(xml)
-    sets = [each for each in root.iter("cluster_property_set") if each.get("id") == SET]
+    sets = [element for element in root.iter("cluster_property_set") if element.get("id") == SET]
     text = pair_value(sets, NAME)
     return Agreed.parse(text) if text else None
 
@@ -199,12 +213,12 @@ def proposed(xml: bytes | None) -> Agreed | None:
 Counts = tuple[tuple[str, str], ...]  # sorted pairs of node and its `voting_settings`
 
 
-def counted_by(file: Agreed) -> str:
+def voting_settings(file: Agreed) -> str:
     """Return the settings of a file that affect permissions, as one line that is the same for equal values."""
     return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS).text
 
 
-def gathered(hellos: Mapping[str, Hello]) -> Counts:
+def collect_counts(hellos: Mapping[str, Hello]) -> Counts:
     """Return the voting settings of each member of a view, and those that the members have heard earlier from other
     nodes.
 
@@ -222,18 +236,20 @@ def gathered(hellos: Mapping[str, Hello]) -> Counts:
     )
 
 
-def differing(counts: Counts, members: Iterable[str], presences: Mapping[str, Presence]) -> Counts:
+def conflicting_counts(counts: Counts, members: Iterable[str], presences: Mapping[str, Presence]) -> Counts:
     """Return the voting settings of all nodes that may be active if they differ, or () if they agree. Nodes that are
     off are ignored.
     """
-    here = set(members)
+    present = set(members)
     acting = tuple(
-        pair for pair in counts if pair[0] in here or not writes_no_more(presences.get(pair[0], Presence.UNSEEN))
+        pair
+        for pair in counts
+        if pair[0] in present or not has_stopped_writing(presences.get(pair[0], Presence.UNSEEN))
     )
     return acting if len({text for _, text in acting}) > 1 else ()
 
 
-def told_apart(counts: Counts, node: str) -> tuple[str, tuple[Sentence, ...]]:
+def describe_conflict(counts: Counts, node: str) -> tuple[str, tuple[Sentence, ...]]:
     """Return the first node whose voting settings differ from those of `node`, with a short message for each
     difference.
     """

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true
@@ -65,7 +65,7 @@ def blocks_takeover(presence: Presence) -> bool:
     return not is_present(presence) and settled_by(presence) is None and presence is not Presence.HOLDING
 
 
-def writes_no_more(presence: Presence) -> bool:
+def has_stopped_writing(presence: Presence) -> bool:
     """Return whether an absent node's replica of the log is certain to stay inactive until the node rejoins."""
     return settled_by(presence) is not None or presence is Presence.HOLDING
 
@@ -99,9 +99,9 @@ def stop_ms(cib: Cib, resource: str) -> int:
 
 def _timeouts(operation: Element) -> list[str]:
     """Return an operation's timeouts: its own, and those in its meta attributes, regardless of any rules."""
-    inside = operation.iterfind("meta_attributes/nvpair")
-    found = [operation.get("timeout"), *(pair.get("value") for pair in inside if pair.get("name") == "timeout")]
-    return [text for text in found if text]
+    pairs = operation.iterfind("meta_attributes/nvpair")
+    values = [operation.get("timeout"), *(pair.get("value") for pair in pairs if pair.get("name") == "timeout")]
+    return [text for text in values if text]
 
 
 def _services(cib: Cib) -> Iterator[str]:
@@ -158,4 +158,4 @@ def _stops_in_several_steps(resources: Element) -> bool:
 
 def all_stops_ms(cib: Cib, node: str) -> int:
     """Return how long a node may take to stop all its resources, one after another."""
-    return max(stop_limit_ms(cib), sum(stop_ms(cib, resource) for resource in held(cib, node)))
+    return max(stop_limit_ms(cib), sum(stop_ms(cib, resource) for resource in possibly_active(cib, node)))

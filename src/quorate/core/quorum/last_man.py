@@ -27,7 +27,7 @@ import msgspec
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import own_set_value
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 if TYPE_CHECKING:
     from .rights import Electorate
@@ -55,7 +55,7 @@ def parse(text: str) -> Voters | None:
     number, *names = head.split() or [""]
     if not number.isdecimal() or not names:
         return None
-    return Voters(number=whole(number), names=tuple(names), former=tuple(former.split()))
+    return Voters(number=parse_digits(number), names=tuple(names), former=tuple(former.split()))
 
 
 def text_in(cib: Cib) -> str:
@@ -75,20 +75,20 @@ def current(electorate: Electorate, cib: Cib) -> Electorate:
 def next_voters(
     electorate: Electorate, cib: Cib, present: Sequence[str], away_ns: Mapping[str, int], window_ns: int
 ) -> Voters | None:
-    """Return the next version of the voters, or None if no change is needed. `away_ns` is how long each absent node has
+    """Return the next version of the voters, or None if no change is needed. `outage_ns` is how long each absent node has
     been offline.
     """
-    known = parse(text_in(cib)) or Voters(number=0, names=tuple(electorate.votes))
-    if known.former:
-        return Voters(number=known.number + 1, names=known.names)
+    voters = parse(text_in(cib)) or Voters(number=0, names=tuple(electorate.votes))
+    if voters.former:
+        return Voters(number=voters.number + 1, names=voters.names)
     names = tuple(
         name
         for name in electorate.votes
-        if name in present or (name in known.names and away_ns.get(name, 0) < window_ns)
+        if name in present or (name in voters.names and away_ns.get(name, 0) < window_ns)
     )
-    if set(names) == set(known.names):
+    if set(names) == set(voters.names):
         return None
-    return Voters(number=known.number + 1, names=names, former=known.names)
+    return Voters(number=voters.number + 1, names=names, former=voters.names)
 
 
 def electorate_xml(text: str) -> bytes:

@@ -43,7 +43,7 @@ from quorate.core.quorum.conditions import Presence, blocks_takeover
 # enumerated.
 
 
-class Standing(msgspec.Struct, frozen=True, kw_only=True):
+class ArbiterAnswers(msgspec.Struct, frozen=True, kw_only=True):
     """The answers that the arbiters have given to this partition.
 
     The grace period begins when a partition that had quorum loses a member. Only during that period can the permission
@@ -61,7 +61,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     grace: bool = False  # the grace period is running
 
 
-NOBODY_ASKED = Standing()
+NO_ARBITER_ANSWERS = ArbiterAnswers()
 
 
 POLICIES = ("stop", "freeze", "ignore", "demote", "suicide", "fence")
@@ -133,17 +133,17 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         return self.two_node and len(self.votes) == 2
 
     @property
-    def counted(self) -> tuple[tuple[dict[str, int], int], ...]:
+    def voter_sets(self) -> tuple[tuple[dict[str, int], int], ...]:
         """For each electorate that must agree: the votes of its current voters, and how many votes are a majority."""
         voters = {name: votes for name, votes in self.votes.items() if self.voters is None or name in self.voters}
-        return ((voters, self.majority), *(self.former.counted if self.former is not None else ()))
+        return ((voters, self.majority), *(self.former.voter_sets if self.former is not None else ()))
 
     def count(self, names: Mapping[str, Presence] | tuple[str, ...]) -> int:
         """Return the total votes of those of `names` that currently vote."""
         voters = self.voters
         return sum(self.votes.get(name, 0) for name in names if voters is None or name in voters)
 
-    def shuts_out(self, names: tuple[str, ...]) -> bool:
+    def denies_others_quorum(self, names: tuple[str, ...]) -> bool:
         """Return whether no partition without `names` can have quorum, whatever the arbiters grant it.
 
         This is never certain if nodes may leave the electorate. During a change it must hold for both electorates,
@@ -151,8 +151,8 @@ class Electorate(msgspec.Struct, frozen=True, kw_only=True):
         """
         others = self.expected - self.count(names)
         ties = 2 * others == self.expected and self.tie_breaker is not None and self.tie_breaker not in names
-        alone = others + self.arbiter_votes < self.needed and not ties and not self.last_man_standing
-        return alone and (self.former is None or self.former.shuts_out(names))
+        is_exclusive = others + self.arbiter_votes < self.needed and not ties and not self.last_man_standing
+        return is_exclusive and (self.former is None or self.former.denies_others_quorum(names))
 
     @property
     def blocking_votes(self) -> int:
@@ -186,13 +186,13 @@ class QuorumFacts(msgspec.Struct, frozen=True, kw_only=True):
     seeks_engine: bool = False
     # all nodes are changing engine and this node's has not stopped yet, so the others may be ahead
     awaits_engine: bool = False
-    standing: Standing = NOBODY_ASKED  # the arbiters' answers
+    standing: ArbiterAnswers = NO_ARBITER_ANSWERS  # the arbiters' answers
 
 
 def present_votes(electorate: Electorate, presences: Mapping[str, Presence]) -> int:
     """Return the votes of the synchronized members and of the graced nodes."""
-    here = (Presence.ONLINE, Presence.GRACED)
-    return electorate.count(tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in here))
+    present = (Presence.ONLINE, Presence.GRACED)
+    return electorate.count(tuple(name for name in electorate.votes if presences.get(name, Presence.UNSEEN) in present))
 
 
 def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> bool:
@@ -203,72 +203,72 @@ def breaks_tie(electorate: Electorate, presences: Mapping[str, Presence]) -> boo
     return 2 * present_votes(electorate, presences) == electorate.expected
 
 
-def is_quorate(electorate: Electorate, known: QuorumFacts) -> tuple[bool, str]:
+def is_quorate(electorate: Electorate, facts: QuorumFacts) -> tuple[bool, str]:
     """Return whether this partition has quorum, and the reason code if it does not."""
-    if known.vetoed:
+    if facts.vetoed:
         return False, "vetoed"
-    granted = known.standing.granted - (known.standing.leaving if electorate.former is not None else 0)
-    votes = present_votes(electorate, known.presences) + granted
-    if votes < electorate.needed and not breaks_tie(electorate, known.presences):
+    granted = facts.standing.granted - (facts.standing.leaving if electorate.former is not None else 0)
+    votes = present_votes(electorate, facts.presences) + granted
+    if votes < electorate.needed and not breaks_tie(electorate, facts.presences):
         return False, "votes"
-    if electorate.former is not None and not is_quorate(electorate.former, _as_before(known))[0]:
+    if electorate.former is not None and not is_quorate(electorate.former, _facts_for_former_electorate(facts))[0]:
         return False, "votes"
-    if electorate.wait_for_all and not known.seen_all and not granted:
+    if electorate.wait_for_all and not facts.seen_all and not granted:
         return False, "wait-for-all"
-    if known.seeks_engine and not granted:
+    if facts.seeks_engine and not granted:
         return False, "engine"
     return True, ""
 
 
-def _as_before(known: QuorumFacts) -> QuorumFacts:
+def _facts_for_former_electorate(facts: QuorumFacts) -> QuorumFacts:
     """Return the facts without the votes of arbiters that only the new settings have."""
-    standing = known.standing
-    if not standing.coming:
-        return known
+    answers = facts.standing
+    if not answers.coming:
+        return facts
     return msgspec.structs.replace(
-        known, standing=msgspec.structs.replace(standing, granted=standing.granted - standing.coming, coming=0)
+        facts, standing=msgspec.structs.replace(answers, granted=answers.granted - answers.coming, coming=0)
     )
 
 
-def _is_deliberating(electorate: Electorate, known: QuorumFacts, contested: bool) -> bool:
+def _is_deliberating(electorate: Electorate, facts: QuorumFacts, contested: bool) -> bool:
     """Return whether an outstanding answer from an arbiter may still decide for this partition within the grace period.
 
     `contested` means that some absent node is not known to be stopped.
     """
-    standing = known.standing
-    if not standing.grace or (contested and standing.objections):
+    answers = facts.standing
+    if not answers.grace or (contested and answers.objections):
         return False
-    quorate, reason = is_quorate(electorate, known)
+    quorate, reason = is_quorate(electorate, facts)
     if quorate:
-        return contested and bool(standing.unheard)
-    hoped = present_votes(electorate, known.presences) + standing.granted + standing.awaited
-    return reason == "votes" and standing.awaited > 0 and hoped >= electorate.needed
+        return contested and bool(answers.unheard)
+    possible_votes = present_votes(electorate, facts.presences) + answers.granted + answers.awaited
+    return reason == "votes" and answers.awaited > 0 and possible_votes >= electorate.needed
 
 
-def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
+def rights(electorate: Electorate, facts: QuorumFacts) -> Rights:
     """Return the four permissions of the partition that `facts` describes."""
-    policy = known.policy if known.policy in POLICIES else "stop"
-    if not known.synced:
+    policy = facts.policy if facts.policy in POLICIES else "stop"
+    if not facts.synced:
         return msgspec.structs.replace(NO_RIGHTS, policy=policy, why=(("all", "not-synced"),))
-    unsettled = sorted(name for name in electorate.names if blocks_takeover(known.presences.get(name, Presence.UNSEEN)))
-    standing = known.standing
-    quorate, reason = is_quorate(electorate, known)
-    ignored = policy == "ignore" and not electorate.arbiter_votes and (known.seen_all or not electorate.wait_for_all)
-    ignored = ignored and not known.seeks_engine
-    deliberating = _is_deliberating(electorate, known, bool(unsettled)) or (
-        known.awaits_engine and not (quorate or ignored)
+    unsettled = sorted(name for name in electorate.names if blocks_takeover(facts.presences.get(name, Presence.UNSEEN)))
+    answers = facts.standing
+    quorate, reason = is_quorate(electorate, facts)
+    ignored = policy == "ignore" and not electorate.arbiter_votes and (facts.seen_all or not electorate.wait_for_all)
+    ignored = ignored and not facts.seeks_engine
+    deliberating = _is_deliberating(electorate, facts, bool(unsettled)) or (
+        facts.awaits_engine and not (quorate or ignored)
     )
-    objected = bool(unsettled and standing.objections)
-    if objected or (unsettled and standing.unheard):
+    objected = bool(unsettled and answers.objections)
+    if objected or (unsettled and answers.unheard):
         quorate = ignored = False
-        reason = ",".join(standing.objections) or "unheard:" + ",".join(standing.unheard)
+        reason = ",".join(answers.objections) or "unheard:" + ",".join(answers.unheard)
     missing: list[tuple[str, str]] = []
     keep = not objected and (quorate or deliberating or policy in ("ignore", "freeze"))
-    if known.disputed:
+    if facts.disputed:
         quorate = ignored = False
         deliberating, reason = keep, "files"
     fence = quorate or ignored
-    write = (quorate or ignored) and known.writable
+    write = (quorate or ignored) and facts.writable
     take_over = fence and not unsettled
     if not keep:
         missing.append(("keep", reason))
@@ -299,38 +299,43 @@ def rights(electorate: Electorate, known: QuorumFacts) -> Rights:
 LEAVES_SERVICES = "demote"  # without quorum, this policy stops only promoted resources
 
 
-def sides_may_overlap(electorate: Electorate, policy: str) -> bool:
+def partitions_may_overlap(electorate: Electorate, policy: str) -> bool:
     """Return whether, after some split, one partition may take over while the other keeps its services."""
     return any(
-        _may_take_over(electorate, policy, taking) and _goes_on(electorate, policy, left)
-        for taking, left in _divisions(electorate)
+        _may_take_over(electorate, policy, taking) and _keeps_services(electorate, policy, left)
+        for taking, left in _splits(electorate)
     )
 
 
-def one_may_take_over(electorate: Electorate, policy: str) -> bool:
+def can_any_partition_take_over(electorate: Electorate, policy: str) -> bool:
     """Return whether, after some split, one partition may take over the services of the other."""
-    return any(_may_take_over(electorate, policy, taking) for taking, _ in _divisions(electorate))
+    return any(_may_take_over(electorate, policy, taking) for taking, _ in _splits(electorate))
 
 
-def _divisions(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+def _splits(electorate: Electorate) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
     """Return each split into one node and the rest, in both orders."""
     names = tuple(electorate.votes)
-    found = []
+    splits = []
     for name in names if len(names) > 1 else ():
         others = tuple(other for other in names if other != name)
-        found += [(others, (name,)), ((name,), others)]
-    return found
+        splits += [(others, (name,)), ((name,), others)]
+    return splits
 
 
-def _may_take_over(electorate: Electorate, policy: str, side: tuple[str, ...]) -> bool:
-    granted = Standing(granted=electorate.arbiter_votes) if electorate.arbiter_votes else NOBODY_ASKED
-    return rights(electorate, _known(electorate, policy, side, granted)).fence
+def _may_take_over(electorate: Electorate, policy: str, partition: tuple[str, ...]) -> bool:
+    granted = ArbiterAnswers(granted=electorate.arbiter_votes) if electorate.arbiter_votes else NO_ARBITER_ANSWERS
+    return rights(electorate, _partition_facts(electorate, policy, partition, granted)).fence
 
 
-def _goes_on(electorate: Electorate, policy: str, side: tuple[str, ...]) -> bool:
-    return policy == LEAVES_SERVICES or rights(electorate, _known(electorate, policy, side, NOBODY_ASKED)).keep
+def _keeps_services(electorate: Electorate, policy: str, partition: tuple[str, ...]) -> bool:
+    return (
+        policy == LEAVES_SERVICES
+        or rights(electorate, _partition_facts(electorate, policy, partition, NO_ARBITER_ANSWERS)).keep
+    )
 
 
-def _known(electorate: Electorate, policy: str, side: tuple[str, ...], standing: Standing) -> QuorumFacts:
-    presences = {name: Presence.ONLINE if name in side else Presence.LOST for name in electorate.votes}
-    return QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy=policy, standing=standing)
+def _partition_facts(
+    electorate: Electorate, policy: str, partition: tuple[str, ...], answers: ArbiterAnswers
+) -> QuorumFacts:
+    presences = {name: Presence.ONLINE if name in partition else Presence.LOST for name in electorate.votes}
+    return QuorumFacts(presences=presences, seen_all=True, synced=True, writable=True, policy=policy, standing=answers)

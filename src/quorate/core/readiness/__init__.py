@@ -22,12 +22,12 @@ from quorate.model.readiness import Fact, Readiness
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.drills import Lack
 
-from .special import SPECIAL, ComparedService, is_made
+from .special import SPECIAL, ComparedService, is_created_at_runtime
 
 Severity = Literal["error", "warning"]
 Facts = dict[tuple[str, str], Fact]
-ASKED_MAX = 400  # per node, because the follow-up questions travel in one message
-ASKED = ("path", "user", "group", "host", "locale")
+FOLLOW_UP_FACTS_MAX = 400  # per node, because the follow-up questions travel in one message
+FOLLOW_UP_KINDS = ("path", "user", "group", "host", "locale")
 
 
 class _Rule(msgspec.Struct, frozen=True):
@@ -40,7 +40,7 @@ class _Rule(msgspec.Struct, frozen=True):
     severity: Severity = "error"
 
 
-_EQUAL: Mapping[str, _Rule] = {
+_EQUALITY_RULES: Mapping[str, _Rule] = {
     "program": _Rule("drill.no-program"),
     "mount-point": _Rule("drill.no-mount-point", "drill.no-mount-point"),
     "user": _Rule("drill.no-user"),
@@ -61,7 +61,7 @@ _EQUAL: Mapping[str, _Rule] = {
 }
 # Facts that are reported only when something is wrong. If the reference reports the same, it is not a problem of this
 # node.
-_OWN: Mapping[str, tuple[str, Severity]] = {
+_DEFECT_RULES: Mapping[str, tuple[str, Severity]] = {
     "damaged": ("drill.damaged", "error"),
     "unfinished": ("drill.unfinished", "error"),
     "library": ("drill.no-library", "error"),
@@ -71,77 +71,79 @@ _OWN: Mapping[str, tuple[str, Severity]] = {
 }
 
 
-def reference(service: str, answers: Mapping[str, Readiness]) -> str | None:
+def reference_node(service: str, answers: Mapping[str, Readiness]) -> str | None:
     """Return the node where the service runs, or else the node that reports the most facts about it."""
-    told = {node: answer.services[service] for node, answer in sorted(answers.items()) if service in answer.services}
-    if not told:
+    reports = {node: answer.services[service] for node, answer in sorted(answers.items()) if service in answer.services}
+    if not reports:
         return None
-    return max(told, key=lambda node: (told[node].is_active, sum(bool(fact.value) for fact in told[node].facts)))
+    return max(
+        reports, key=lambda node: (reports[node].is_active, sum(bool(fact.value) for fact in reports[node].facts))
+    )
 
 
-def questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
+def follow_up_questions(answers: Mapping[str, Readiness]) -> dict[str, dict[str, tuple[tuple[str, str], ...]]]:
     """Return the facts to request in a second round, by node and service.
 
     These are the items that only the reference has found, and the line-by-line details of files that differ.
     """
-    found: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
+    requests: dict[str, dict[str, dict[tuple[str, str], None]]] = {}
 
     def ask(node: str, service: str, *fact: str) -> None:
-        asked = found.setdefault(node, {})
-        if sum(map(len, asked.values())) < ASKED_MAX:
-            asked.setdefault(service, {})[fact[0], fact[1]] = None
+        node_requests = requests.setdefault(node, {})
+        if sum(map(len, node_requests.values())) < FOLLOW_UP_FACTS_MAX:
+            node_requests.setdefault(service, {})[fact[0], fact[1]] = None
 
     for service in _services(answers):
-        best = reference(service, answers)
-        if best is None:
+        reference = reference_node(service, answers)
+        if reference is None:
             continue
-        theirs = _facts(answers, best, service)
+        reference_facts = _facts(answers, reference, service)
         for node, answer in answers.items():
-            if node == best or service not in answer.services:
+            if node == reference or service not in answer.services:
                 continue
             own = _facts(answers, node, service)
-            for (kind, name), fact in theirs.items():
-                if kind in ASKED and fact.value and (kind, name) not in own:
+            for (kind, name), fact in reference_facts.items():
+                if kind in FOLLOW_UP_KINDS and fact.value and (kind, name) not in own:
                     ask(node, service, kind, name)
                 elif kind == "content" and (other := own.get((kind, name))) is not None and other.value != fact.value:
                     ask(node, service, "path", name)
-                    ask(best, service, "path", name)
-    return {node: {service: tuple(facts) for service, facts in asked.items()} for node, asked in found.items()}
+                    ask(reference, service, "path", name)
+    return {node: {service: tuple(facts) for service, facts in asked.items()} for node, asked in requests.items()}
 
 
-def lacks(answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int) -> tuple[Lack, ...]:
+def find_problems(answers: Mapping[str, Readiness], details: Mapping[str, Readiness], now: int) -> tuple[Lack, ...]:
     """Return the problems that would keep the nodes from running the services, the most severe first.
 
     `details` has the answers to `follow_up_questions`. A problem that affects several services is reported once.
     """
-    found: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
+    by_message: dict[tuple[str, Sentence], tuple[list[str], Severity]] = {}
     for service in _services(answers):
-        best = reference(service, answers)
-        if best is None:
+        reference = reference_node(service, answers)
+        if reference is None:
             continue
-        theirs = _facts(answers, best, service) | _facts(details, best, service)
+        reference_facts = _facts(answers, reference, service) | _facts(details, reference, service)
         for node in sorted(answers):
             if service not in answers[node].services:
                 continue
             own = _facts(answers, node, service) | _facts(details, node, service)
             pair = ComparedService(
                 node=node,
-                reference=best,
+                reference=reference,
                 own=own,
-                theirs=theirs,
+                theirs=reference_facts,
                 now=now,
                 is_active=answers[node].services[service].is_active,
                 packages=answers[node].packages,
             )
-            for severity, said in _of_pair(pair):
-                services, _ = found.setdefault((node, said), ([], severity))
+            for severity, message in _compare_service(pair):
+                services, _ = by_message.setdefault((node, message), ([], severity))
                 if service not in services:
                     services.append(service)
-    told = [
-        Lack(node=node, services=tuple(services), severity=severity, said=said)
-        for (node, said), (services, severity) in found.items()
+    problems = [
+        Lack(node=node, services=tuple(services), severity=severity, said=message)
+        for (node, message), (services, severity) in by_message.items()
     ]
-    return tuple(sorted(told, key=lambda each: (each.severity, each.node)))
+    return tuple(sorted(problems, key=lambda problem: (problem.severity, problem.node)))
 
 
 def _services(answers: Mapping[str, Readiness]) -> Sequence[str]:
@@ -150,26 +152,28 @@ def _services(answers: Mapping[str, Readiness]) -> Sequence[str]:
 
 def _facts(answers: Mapping[str, Readiness], node: str, service: str) -> Facts:
     answer = answers.get(node)
-    told = answer.services.get(service) if answer is not None else None
-    return {(fact.kind, fact.name): fact for fact in told.facts} if told is not None else {}
+    report = answer.services.get(service) if answer is not None else None
+    return {(fact.kind, fact.name): fact for fact in report.facts} if report is not None else {}
 
 
-def _of_pair(pair: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
+def _compare_service(pair: ComparedService) -> Iterator[tuple[Severity, Sentence]]:
     if pair.node != pair.reference:
         for (kind, name), fact in pair.theirs.items():
-            rule = _EQUAL.get(kind)
+            rule = _EQUALITY_RULES.get(kind)
             if rule is not None and fact.value:
-                yield from _compared(pair, rule, fact, pair.own.get((kind, name)))
+                yield from _compare_fact(pair, rule, fact, pair.own.get((kind, name)))
         for (kind, name), fact in pair.own.items():
-            if kind in _OWN and fact.value != getattr(pair.theirs.get((kind, name)), "value", ""):
-                code, severity = _OWN[kind]
+            if kind in _DEFECT_RULES and fact.value != getattr(pair.theirs.get((kind, name)), "value", ""):
+                code, severity = _DEFECT_RULES[kind]
                 if not _is_covered(pair, fact):
                     yield severity, say(code, name=name, value=fact.value, by=fact.by)
     for rule_of in SPECIAL:
         yield from rule_of(pair)
 
 
-def _compared(pair: ComparedService, rule: _Rule, fact: Fact, own: Fact | None) -> Iterator[tuple[Severity, Sentence]]:
+def _compare_fact(
+    pair: ComparedService, rule: _Rule, fact: Fact, own: Fact | None
+) -> Iterator[tuple[Severity, Sentence]]:
     """Yield a problem if the node's fact differs from the reference's. A fact that the node has not reported is
     unknown, not missing.
     """
@@ -186,4 +190,6 @@ def _is_covered(pair: ComparedService, fact: Fact) -> bool:
     """Return whether a missing directory needs no message, because another message reports it or it is created at run
     time.
     """
-    return fact.kind == "made" and (is_made(fact.name, "folder") or pair.theirs.get(("path", fact.name)) is not None)
+    return fact.kind == "made" and (
+        is_created_at_runtime(fact.name, "folder") or pair.theirs.get(("path", fact.name)) is not None
+    )

@@ -44,14 +44,14 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
 _encoder = msgspec.msgpack.Encoder()
 
 
-def taken(manager: Manager) -> bytes:
+def take_checkpoint(manager: Manager) -> bytes:
     """Return a checkpoint of the manager. Raises pickle.PicklingError for a value that a checkpoint cannot hold."""
-    return finished(StatePickler, manager)
+    return dump_checkpoint(StatePickler, manager)
 
 
-def finished(kind: type[StatePickler], manager: Manager) -> bytes:
+def dump_checkpoint(pickler_class: type[StatePickler], manager: Manager) -> bytes:
     file = io.BytesIO()
-    pickler = kind(file, protocol=5)
+    pickler = pickler_class(file, protocol=5)
     pickler.documents = []
     pickler.dump(manager)
     return _encoder.encode(Checkpoint(file.getvalue(), tuple(pickler.documents)))
@@ -82,7 +82,7 @@ class StatePickler(pickle.Pickler):
         return NotImplemented
 
     def text(self, cib: Cib) -> CibText:
-        return text_of(cib, cib.configuration_changes)
+        return serialize_cib(cib, cib.configuration_changes)
 
 
 def reduce_struct(value: msgspec.Struct) -> tuple[object, ...]:
@@ -90,7 +90,7 @@ def reduce_struct(value: msgspec.Struct) -> tuple[object, ...]:
     return StructFields, (type(value), msgspec.structs.asdict(value))
 
 
-def text_of(cib: Cib, changes: int) -> CibText:
+def serialize_cib(cib: Cib, changes: int) -> CibText:
     configuration = cib.configuration
     children = tuple(
         cib.configuration_text()

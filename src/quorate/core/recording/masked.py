@@ -36,18 +36,18 @@ from .moments import RecordedEvent, digest, event_of, is_retired, kind_of
 from .restoring import restore
 
 # fields that map names to values, as passed to agents
-_BY_NAME = frozenset({"parameters", "meta", "attributes", "fields"})
-_TEXTS = frozenset(
+_MAPPING_FIELDS = frozenset({"parameters", "meta", "attributes", "fields"})
+_TEXT_FIELDS = frozenset(
     {"reason", "output", "errors", "error", "message", "messages", "command", "text", "detail", "cause", "xpath"}
 )
 # localized messages, whose arguments may quote an agent
-_SAID = frozenset({"said", "said_cause", "said_reason"})
-_INSIDE = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
-_PACKED = frozenset({"state", "status"})
-_UNPACKED_MAX = 256 * 1024 * 1024
+_MESSAGE_FIELDS = frozenset({"said", "said_cause", "said_reason"})
+_NESTED_FIELDS = frozenset({"payload", "facts", "journal", "records"})  # fields that contain another encoded value
+_COMPRESSED_FIELDS = frozenset({"state", "status"})
+_DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 _LINEAGES = b"<!-- quorate-lineages"
 _DIGEST_LENGTHS = (32, 64)
-_PLAIN = frozenset(
+_KINDS_WITHOUT_SECRETS = frozenset(
     map(kind_of, (ev.TimerFired, ev.WallClock, ev.Saved, ev.ClientGone, ev.StopAsked, ev.ArbiterAnswered))
 )
 
@@ -67,71 +67,75 @@ class Unmaskable(SaidError):
     """Raised if a recording cannot be masked. The text is a clause that completes the caller's message."""
 
 
-class _Hider:
+class _Masker:
     """Masks the secrets in decoded msgpack values. `digests` maps each original digest to its replacement."""
 
     def __init__(self, masks: Masks) -> None:
         self._masks = masks
         self.digests: dict[str, str] = {}
 
-    def encoded(self, data: bytes | msgspec.Raw) -> bytes:
+    def mask_encoded(self, data: bytes | msgspec.Raw) -> bytes:
         """Mask msgpack data. Return the same bytes if it contains no secret."""
         before = decode_msgpack(data)
-        after = self.value(before)
+        after = self.mask_value(before)
         return bytes(data) if after == before else msgspec.msgpack.encode(after)
 
-    def value(self, value: Any, name: str = "") -> Any:
-        if isinstance(value, str):
-            if name in _TEXTS or name in _SAID or "://" in value:
-                return self._masks.text(value)
-            return self.digests.get(value, value) if len(value) in _DIGEST_LENGTHS else value
-        if isinstance(value, bytes):
-            return self._bytes(value, name)
-        if isinstance(value, dict) and name in _SAID:
-            return {key: self.value(each, name) for key, each in value.items()}
-        if isinstance(value, dict):
-            return self._named(value) if name in _BY_NAME else self._fields(value)
-        return [self.value(each, name) for each in value] if isinstance(value, list) else value
+    def mask_value(self, mask_value: Any, name: str = "") -> Any:
+        if isinstance(mask_value, str):
+            if name in _TEXT_FIELDS or name in _MESSAGE_FIELDS or "://" in mask_value:
+                return self._masks.text(mask_value)
+            return self.digests.get(mask_value, mask_value) if len(mask_value) in _DIGEST_LENGTHS else mask_value
+        if isinstance(mask_value, bytes):
+            return self._mask_bytes(mask_value, name)
+        if isinstance(mask_value, dict) and name in _MESSAGE_FIELDS:
+            return {key: self.mask_value(item, name) for key, item in mask_value.items()}
+        if isinstance(mask_value, dict):
+            return self._mask_mapping(mask_value) if name in _MAPPING_FIELDS else self._mask_fields(mask_value)
+        return [self.mask_value(item, name) for item in mask_value] if isinstance(mask_value, list) else mask_value
 
-    def _fields(self, value: dict[Any, Any]) -> dict[Any, Any]:
-        named, given = value.get("name"), value.get("value")
-        hidden = {key: self.value(each, str(key)) for key, each in value.items()}
-        if isinstance(named, str) and isinstance(given, str) and (shown := self._parameter(named, given)) != given:
-            hidden["value"] = shown
+    def _mask_fields(self, value: dict[Any, Any]) -> dict[Any, Any]:
+        pair_name, pair_value = value.get("name"), value.get("value")
+        hidden = {key: self.mask_value(item, str(key)) for key, item in value.items()}
+        if (
+            isinstance(pair_name, str)
+            and isinstance(pair_value, str)
+            and (replacement := self._mask_parameter(pair_name, pair_value)) != pair_value
+        ):
+            hidden["value"] = replacement
         return hidden
 
-    def _named(self, value: dict[Any, Any]) -> dict[Any, Any]:
+    def _mask_mapping(self, value: dict[Any, Any]) -> dict[Any, Any]:
         return {
-            key: self._parameter(str(key), each) if isinstance(each, str) else self.value(each)
-            for key, each in value.items()
+            key: self._mask_parameter(str(key), item) if isinstance(item, str) else self.mask_value(item)
+            for key, item in value.items()
         }
 
-    def _parameter(self, name: str, value: str) -> str:
+    def _mask_parameter(self, name: str, value: str) -> str:
         if self._masks.hides(name):
             return self._masks.instead(name, value)
         return self._masks.text(value) if "=" in value or " " in value or "://" in value else value
 
-    def _bytes(self, value: bytes, name: str) -> bytes:
+    def _mask_bytes(self, value: bytes, name: str) -> bytes:
         if value.startswith(b"<"):
-            return self.document(value)
-        if name in _INSIDE and value:
-            return self.encoded(value)
-        if name in _PACKED and value:
-            unpacked = _unpacked(value)
-            hidden = self.document(unpacked) if unpacked.startswith(b"<") else self.encoded(unpacked)
+            return self.mask_document(value)
+        if name in _NESTED_FIELDS and value:
+            return self.mask_encoded(value)
+        if name in _COMPRESSED_FIELDS and value:
+            unpacked = _decompress(value)
+            hidden = self.mask_document(unpacked) if unpacked.startswith(b"<") else self.mask_encoded(unpacked)
             return value if hidden == unpacked else zlib.compress(hidden, 1)
         return value
 
-    def document(self, data: bytes) -> bytes:
+    def mask_document(self, data: bytes) -> bytes:
         end = data.rfind(_LINEAGES)
-        document, behind = (data[:end], data[end:]) if end > 0 else (data, b"")
-        return self._masks.xml(document) + behind
+        document, trailer = (data[:end], data[end:]) if end > 0 else (data, b"")
+        return self._masks.xml(document) + trailer
 
 
-def _unpacked(data: bytes) -> bytes:
+def _decompress(data: bytes) -> bytes:
     unpacker = zlib.decompressobj()
     try:
-        unpacked = unpacker.decompress(data, _UNPACKED_MAX)
+        unpacked = unpacker.decompress(data, _DECOMPRESSED_BYTES_MAX)
     except zlib.error as error:
         raise Unmaskable(say("recordings.packed-message", error=str(error))) from None
     if unpacker.unconsumed_tail:
@@ -139,161 +143,183 @@ def _unpacked(data: bytes) -> bytes:
     return unpacked
 
 
-def _taken(manager: Manager, hider: _Hider) -> bytes:
+def _masked_checkpoint(manager: Manager, masker: _Masker) -> bytes:
     """Return a checkpoint of the manager without secrets."""
 
     class Pickler(checkpoint.StatePickler):
         def reducer_override(self, value: Any) -> Any:
-            changed = _instead(value, hider)
+            changed = _reduce_masked(value, masker)
             return super().reducer_override(value) if changed is None else changed
 
         def text(self, cib: Cib) -> checkpoint.CibText:
-            return checkpoint.text_of(_hidden(cib, hider), cib.configuration_changes)
+            return checkpoint.serialize_cib(_masked_cib(cib, masker), cib.configuration_changes)
 
-    data = checkpoint.finished(Pickler, manager)
-    for former, new in hider.digests.items():  # both have the same length, so the pickle stays valid
+    data = checkpoint.dump_checkpoint(Pickler, manager)
+    for former, new in masker.digests.items():  # both have the same length, so the pickle stays valid
         data = data.replace(former.encode(), new.encode())
     return data
 
 
-def _instead(value: object, hider: _Hider) -> Any:
+def _reduce_masked(value: object, masker: _Masker) -> Any:
     """Return the pickle reduction of an object with its secrets masked, or None to pickle it unchanged."""
     if isinstance(value, RestartFacts):
-        return _with(value, _kept=hider.encoded(value._kept) if value._kept else b"")
+        return _reduce_with(value, _kept=masker.mask_encoded(value._kept) if value._kept else b"")
     if isinstance(value, Envelopes) and value._parts:
-        return _with(value, _parts={})  # drop partly received messages
+        return _reduce_with(value, _parts={})  # drop partly received messages
     if not isinstance(value, msgspec.Struct):
         return None
     try:
         before = msgspec.msgpack.encode(value)
     except (TypeError, NotImplementedError):  # it contains other objects, which the pickler visits separately
         return None
-    after = hider.encoded(before)
+    after = masker.mask_encoded(before)
     return None if after == before else checkpoint.reduce_struct(decode_msgpack(after, type(value)))
 
 
-def _with(value: object, **changed: object) -> Any:
+def _reduce_with(value: object, **changed: object) -> Any:
     """Return the default pickle reduction of an object, with the `changed` attributes replaced."""
     plain: tuple[Any, ...] = object.__reduce_ex__(value, 2)  # type: ignore[assignment]
     return (*plain[:2], {**vars(value), **changed})
 
 
-def _hidden(cib: Cib, hider: _Hider) -> Cib:
-    return Cib.parse(hider.document(cib.serialize()))
+def _masked_cib(cib: Cib, masker: _Masker) -> Cib:
+    return Cib.parse(masker.mask_document(cib.serialize()))
 
 
-def masked(start: bytes, heard: Sequence[RecordedEvent], masks: Masks) -> tuple[bytes, list[RecordedEvent]] | None:
+def mask_recording(
+    start: bytes, recorded: Sequence[RecordedEvent], masks: Masks
+) -> tuple[bytes, list[RecordedEvent]] | None:
     """Return the checkpoint `start` and the events without secrets, or None if they contain none and can stay as they
     are.
 
     Raises Unmaskable, CheckpointError, MomentError.
     """
     try:
-        return _masked(restore(start), start, heard, _Hider(masks))
+        return _mask_recording(restore(start), start, recorded, _Masker(masks))
     except (msgspec.MsgspecError, pickle.PicklingError) as error:
         raise Unmaskable(str(error)) from None
 
 
-def _masked(
-    open_: Manager, start: bytes, heard: Sequence[RecordedEvent], hider: _Hider
+def _mask_recording(
+    manager: Manager, start: bytes, recorded: Sequence[RecordedEvent], masker: _Masker
 ) -> tuple[bytes, list[RecordedEvent]] | None:
-    has_retired = any(map(is_retired, heard))  # These events cannot be checked for secrets, so they are dropped.
-    heard = [moment for moment in heard if not is_retired(moment)]
-    events = [each if kept is None else kept for each, kept in zip(heard, _whole(heard, hider), strict=True)]
-    is_touched = has_retired or any(after is not before for after, before in zip(events, heard, strict=True))
-    is_touched |= any(each.kind not in _PLAIN and hider.encoded(each.event) != bytes(each.event) for each in events)
-    cib = _hidden(open_.state.cib, hider)
-    _learn_configuration(open_.state.cib, cib, hider)
-    first = _taken(open_, hider)
-    if not is_touched and first == checkpoint.taken(restore(start)):
+    has_retired = any(map(is_retired, recorded))  # These events cannot be checked for secrets, so they are dropped.
+    recorded = [recorded_event for recorded_event in recorded if not is_retired(recorded_event)]
+    events = [
+        original if replacement is None else replacement
+        for original, replacement in zip(recorded, _mask_split_messages(recorded, masker), strict=True)
+    ]
+    is_touched = has_retired or any(after is not before for after, before in zip(events, recorded, strict=True))
+    is_touched |= any(
+        event.kind not in _KINDS_WITHOUT_SECRETS and masker.mask_encoded(event.event) != bytes(event.event)
+        for event in events
+    )
+    cib = _masked_cib(manager.state.cib, masker)
+    _learn_configuration(manager.state.cib, cib, masker)
+    first = _masked_checkpoint(manager, masker)
+    if not is_touched and first == checkpoint.take_checkpoint(restore(start)):
         return None
     hidden = restore(first)
-    return first, list(_side_by_side(open_, hidden, heard, events, hider))
+    return first, list(_replay_side_by_side(manager, hidden, recorded, events, masker))
 
 
-def _side_by_side(
-    open_: Manager, hidden: Manager, heard: Sequence[RecordedEvent], events: Sequence[RecordedEvent], hider: _Hider
+def _replay_side_by_side(
+    manager: Manager,
+    masked_manager: Manager,
+    recorded: Sequence[RecordedEvent],
+    events: Sequence[RecordedEvent],
+    masker: _Masker,
 ) -> Iterator[RecordedEvent]:
     """Replay the events on the original and the masked manager, and yield the masked events with their new digests.
 
     If the two managers diverge, or the original does not match the recording, the digest is altered so that a replay
     notices.
     """
-    changes = open_.state.cib.configuration_changes
-    for original, moment in zip(heard, events, strict=True):
-        told = open_.handle(event_of(original), original.at)
-        event = moment.event if moment.kind in _PLAIN else msgspec.Raw(hider.encoded(moment.event))
-        without = hidden.handle(event_of(RecordedEvent(moment.at, moment.kind, event, 0)), moment.at)
-        is_alike = digest(told) == original.effects and [type(each) for each in told] == [
-            type(each) for each in without
+    changes = manager.state.cib.configuration_changes
+    for original, recorded_event in zip(recorded, events, strict=True):
+        effects = manager.handle(event_of(original), original.at)
+        event = (
+            recorded_event.event
+            if recorded_event.kind in _KINDS_WITHOUT_SECRETS
+            else msgspec.Raw(masker.mask_encoded(recorded_event.event))
+        )
+        masked_effects = masked_manager.handle(
+            event_of(RecordedEvent(recorded_event.at, recorded_event.kind, event, 0)), recorded_event.at
+        )
+        is_alike = digest(effects) == original.effects and [type(effect) for effect in effects] == [
+            type(effect) for effect in masked_effects
         ]
-        yield RecordedEvent(moment.at, moment.kind, event, digest(without) ^ (not is_alike))
-        _learn_messages(told, without, hider)
-        if open_.state.cib.configuration_changes != changes:
-            changes = open_.state.cib.configuration_changes
-            _learn_configuration(open_.state.cib, hidden.state.cib, hider)
+        yield RecordedEvent(recorded_event.at, recorded_event.kind, event, digest(masked_effects) ^ (not is_alike))
+        _learn_messages(effects, masked_effects, masker)
+        if manager.state.cib.configuration_changes != changes:
+            changes = manager.state.cib.configuration_changes
+            _learn_configuration(manager.state.cib, masked_manager.state.cib, masker)
 
 
-def _learn_configuration(open_: Cib, hidden: Cib, hider: _Hider) -> None:
+def _learn_configuration(original: Cib, masked_cib: Cib, masker: _Masker) -> None:
     """Record which digests replace those of the original configuration."""
-    one, other = open_.config_digest(), hidden.config_digest()
-    hider.digests[one] = other
-    hider.digests[_md5(one)] = _md5(other)
+    original_digest, masked_digest = original.config_digest(), masked_cib.config_digest()
+    masker.digests[original_digest] = masked_digest
+    masker.digests[_md5(original_digest)] = _md5(masked_digest)
 
 
 def _md5(text: str) -> str:
     return hashlib.md5(text.encode(), usedforsecurity=False).hexdigest()
 
 
-def _learn_messages(told: Sequence[fx.Effect], without: Sequence[fx.Effect], hider: _Hider) -> None:
+def _learn_messages(effects: Sequence[fx.Effect], masked_effects: Sequence[fx.Effect], masker: _Masker) -> None:
     """Record the digests in which the two managers' messages to other nodes differ. The messages are otherwise equal."""
-    for one, other in zip(told, without, strict=False):
-        if not isinstance(one, fx.ToEngine) or not isinstance(other, fx.ToEngine):
+    for effect, masked_effect in zip(effects, masked_effects, strict=False):
+        if not isinstance(effect, fx.ToEngine) or not isinstance(masked_effect, fx.ToEngine):
             continue
         if (
-            isinstance(one.request, group.Submit)
-            and isinstance(other.request, group.Submit)
-            and one.request != other.request
+            isinstance(effect.request, group.Submit)
+            and isinstance(masked_effect.request, group.Submit)
+            and effect.request != masked_effect.request
         ):
-            open_, hidden = (decode_msgpack(each.payload)[1] for each in (one.request, other.request))
-            for name, value in open_.items():
-                found = hidden.get(name)
+            fields, masked_fields = (
+                decode_msgpack(request.payload)[1] for request in (effect.request, masked_effect.request)
+            )
+            for name, value in fields.items():
+                masked_value = masked_fields.get(name)
                 if (
                     isinstance(value, str)
-                    and isinstance(found, str)
+                    and isinstance(masked_value, str)
                     and len(value) in _DIGEST_LENGTHS
-                    and value != found
+                    and value != masked_value
                 ):
-                    hider.digests[value] = found
+                    masker.digests[value] = masked_value
 
 
-def _whole(heard: Sequence[RecordedEvent], hider: _Hider) -> list[RecordedEvent | None]:
+def _mask_split_messages(recorded: Sequence[RecordedEvent], masker: _Masker) -> list[RecordedEvent | None]:
     """Return a masked replacement for each event that carries part of a long message, and None for events that need
     none.
 
     The parts are joined first, because a secret may span two parts and much of the content is compressed. The parts of
     an incomplete message are emptied.
     """
-    found: list[RecordedEvent | None] = [None] * len(heard)
-    open_: dict[tuple[object, ...], list[tuple[int, group.Delivered, entries.Envelope, entries.Part]]] = {}
-    for place, moment in enumerate(heard):
-        event = event_of(moment) if moment.kind == kind_of(ev.FromEngine) else None
+    replacements: list[RecordedEvent | None] = [None] * len(recorded)
+    parts_by_message: dict[tuple[object, ...], list[tuple[int, group.Delivered, entries.Envelope, entries.Part]]] = {}
+    for index, recorded_event in enumerate(recorded):
+        event = event_of(recorded_event) if recorded_event.kind == kind_of(ev.FromEngine) else None
         if isinstance(event, ev.FromEngine) and isinstance(event.event, group.Delivered):
             envelope = entries.decode(event.event.payload)
             if isinstance(envelope.message, entries.Part):
                 key = (event.event.sender, envelope.view, envelope.message.message)
-                open_.setdefault(key, []).append((place, event.event, envelope, envelope.message))
-    for parts in open_.values():
+                parts_by_message.setdefault(key, []).append((index, event.event, envelope, envelope.message))
+    for parts in parts_by_message.values():
         count = parts[0][3].count
         is_whole = [part.number for *_, part in parts] == list(range(count))
         joined = b"".join(part.data for *_, part in parts)
-        data = hider.encoded(joined) if is_whole else b""
+        data = masker.mask_encoded(joined) if is_whole else b""
         if data == joined:
             continue
         step = -(-len(data) // count)
-        for number, (place, delivered, envelope, part) in enumerate(parts):
+        for number, (index, delivered, envelope, part) in enumerate(parts):
             piece = msgspec.structs.replace(part, data=data[number * step : (number + 1) * step])
             payload = entries.encode(envelope.view, piece)
             event = ev.FromEngine(event=msgspec.structs.replace(delivered, payload=payload))
-            found[place] = msgspec.structs.replace(heard[place], event=msgspec.Raw(msgspec.msgpack.encode(event)))
-    return found
+            replacements[index] = msgspec.structs.replace(
+                recorded[index], event=msgspec.Raw(msgspec.msgpack.encode(event))
+            )
+    return replacements

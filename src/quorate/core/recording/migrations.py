@@ -40,39 +40,64 @@ ADDED: dict[str, dict[str, Callable[[Any, Manager], object]]] = {}
 
 # The former and the present name of attributes and fields, by the tag of their class. `part.name` moves an attribute into that part.
 RENAMED: dict[str, dict[str, str]] = {
+    "absence": {"_patience_set": "_deadtime_timer_at", "began": "started_at"},
+    "activity": {"_doubtful": "_uncertain", "_holdings": "_held_resources"},
+    "alerts": {"_has_begun": "_has_journal", "_told": "_last_reported", "_told_at": "_reported_at"},
+    "arbitration": {
+        "_alarmed": "_alerted", "_armed": "_is_grace_available", "_counted": "_last_result",
+        "_given": "_initial_arbiters", "_lines": "_states", "_moved": "_reassigned_names",
+        "_place": "_epoch_and_lineage", "_second": "_aliases", "_serves": "_is_active_member", "_wall": "_wall_clock",
+    },
     "arbitration-inputs": {
-        "_patience": "_effective_token",
-        "_serving": "_last_owners",
-        "_voters": "_last_man_standing",
+        "_patience": "_effective_token", "_serving": "_last_owners", "_voters": "_last_man_standing",
         "returning": "engine_restarts",
     },
-    "controller": {"_guard": "_timeouts", "_pauses": "_backoff", "_returning": "_rejoin_wait"},
-    "departure": {"_judge": "_arbitration_inputs", "_memory": "_restart_facts"},
-    "executor": {"_withheld": "_awaiting_metadata"},
-    "fencer": {"_faults": "_links._faults", "serving": "last_owners"},
-    "firing": {"_pauses": "_backoff"},
-    "manager": {
-        "_departure": "departure",
-        "_losses": "losses",
-        "_members": "members",
-        "_memory": "restart_facts",
-        "_no_view_at": "no_view._timer_at",
-        "_requests": "requests",
-        "_safety": "safety",
-        "_turn_at": "option_dates._turn_at",
-        "_viewless_since": "no_view._since",
-        "_wire": "link_facts",
-        "judge": "arbitration_inputs",
-        "patience": "effective_token",
-        "standstill": "waiting_for",
+    "attributes": {"_on_way": "_in_flight"},
+    "awaiting-metadata": {"_lacking": "_unavailable"},
+    "backoff": {"_habits": "_attempts", "_tell": "_report"},
+    "by-node-name": {"_spelt": "_spellings"},
+    "controller": {
+        "_ended": "_completed_keys", "_guard": "_timeouts", "_is_calm": "_is_batchable",
+        "_moment_at": "_abort_deadline", "_pauses": "_backoff", "_returning": "_rejoin_wait",
+        "_warned": "_last_warnings",
     },
+    "departure": {"_judge": "_arbitration_inputs", "_memory": "_restart_facts"},
+    "disk-writes": {"_doubted": "_overdue_key"},
+    "executor": {
+        "_afterwards": "_after_stop_all", "_counted": "_limited_runs", "_instances": "_queues",
+        "_news": "_early_monitors", "_only_tells": "_tolerates_timeout", "_seen": "_seen_keys",
+        "_withheld": "_awaiting_metadata",
+    },
+    "fence-execution": {"_listless": "_without_host_list", "_lists": "_host_lists"},
+    "fencer": {
+        "_asked": "_operator_requests", "_faults": "_links._faults", "_late": "_late_orders",
+        "_liars": "_refuted_devices", "_number": "_request_count", "_wants": "_due", "_words": "_confirmations",
+        "serving": "last_owners",
+    },
+    "firing": {"_pauses": "_backoff"},
+    "last-owners": {
+        "_counted": "_counters", "_heard": "_changed_resources", "_seen": "_cib_version", "_steps": "_snapshots",
+    },
+    "manager": {
+        "_departure": "departure", "_losses": "losses", "_members": "members", "_memory": "restart_facts",
+        "_no_view_at": "no_view._timer_at", "_requests": "requests", "_safety": "safety",
+        "_turn_at": "option_dates._turn_at", "_viewless_since": "no_view._since", "_wire": "link_facts",
+        "judge": "arbitration_inputs", "patience": "effective_token", "standstill": "waiting_for",
+    },
+    "news": {"_begun": "_run_times"},
+    "own-links": {"_number": "_update_count", "_said_at": "_submitted_at"},
+    "questions": {"_keep": "_store", "_tell": "_send"},
+    "queue": {"_keep": "_store", "_make": "_make_dropped_event"},
+    "replication": {"_heard_at": "_last_message_at", "_without": "_excluded_ids", "strangers": "foreign_members"},
     "requests": {"_beside": "_unversioned"},
     "restart-facts": {"_judge": "_arbitration_inputs", "_patience": "_effective_token"},
     "status-page": {"_moments": "_wall_times", "_standstill": "_waiting_for", "_wire": "_link_facts"},
     "switching": {"_returning": "_engine_restarts"},
+    "takeovers": {"_downs": "_link_down_at", "stories": "timelines"},
+    "transition": {"_points": "_ready_pseudo", "beside": "external"},
     "unversioned-state": {"_standstill": "_waiting_for", "_wire": "_link_facts"},
     "waiting-for": {"_returning": "_engine_restarts"},
-}
+}  # fmt: skip
 
 
 def migrate_names(tag: str, state: Mapping[str, object]) -> dict[str, object]:

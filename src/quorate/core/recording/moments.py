@@ -38,11 +38,11 @@ class MomentError(SaidError):
     """
 
 
-Heard = tuple[int, ev.Outer, list[fx.Effect]]
+HandledEvent = tuple[int, ev.Outer, list[fx.Effect]]
 """When, what, and what came of it."""
 
 
-def _plain(value: object) -> object:
+def _encode_unsupported(value: object) -> object:
     """Encode a CIB as None when computing a digest, and reject any other unsupported type.
 
     A CIB may change while its effect waits to be written, and the events that changed it are in the recording anyway.
@@ -54,12 +54,12 @@ def _plain(value: object) -> object:
     raise NotImplementedError(f"no recording can hold a value of {type(value).__name__}")
 
 
-def _spell(tag: str) -> str:
+def _kind_from_tag(tag: str) -> str:
     """Return a tag as it is spelled in event frames: `timer-fired` becomes `TimerFired`."""
     return tag.title().replace("-", "")
 
 
-_KINDS = {cls: _spell(tag) for cls, tag in CLASS_TAGS.items()}
+_KINDS = {cls: _kind_from_tag(tag) for cls, tag in CLASS_TAGS.items()}
 
 
 def kind_of(cls: type) -> str:
@@ -68,40 +68,40 @@ def kind_of(cls: type) -> str:
 
 
 _encoder = msgspec.msgpack.Encoder()
-_digesting = msgspec.msgpack.Encoder(enc_hook=_plain, order="deterministic")
-_moments = msgspec.msgpack.Decoder(list[RecordedEvent])
-_events: dict[str, msgspec.msgpack.Decoder[ev.Outer]] = {
+_digest_encoder = msgspec.msgpack.Encoder(enc_hook=_encode_unsupported, order="deterministic")
+_list_decoder = msgspec.msgpack.Decoder(list[RecordedEvent])
+_event_decoders: dict[str, msgspec.msgpack.Decoder[ev.Outer]] = {
     kind_of(kind): msgspec.msgpack.Decoder(kind) for kind in typing.get_args(ev.Outer)
 }
 
 
 def digest(effects: Iterable[fx.Effect]) -> int:
-    return zlib.crc32(_digesting.encode([(kind_of(type(effect)), effect) for effect in effects]))
+    return zlib.crc32(_digest_encoder.encode([(kind_of(type(effect)), effect) for effect in effects]))
 
 
-def encode(heard: Iterable[Heard]) -> bytes:
-    return _encoder.encode([(at, kind_of(type(event)), event, digest(effects)) for at, event, effects in heard])
+def encode(events: Iterable[HandledEvent]) -> bytes:
+    return _encoder.encode([(at, kind_of(type(event)), event, digest(effects)) for at, event, effects in events])
 
 
 def decode(data: bytes) -> list[RecordedEvent]:
     """Decode a list of recorded events. Raises MomentError."""
     try:
-        return decoded(_moments, data)
+        return decoded(_list_decoder, data)
     except msgspec.MsgspecError as error:
         raise MomentError(say("recordings.no-events", error=str(error))) from None
 
 
-def is_retired(moment: RecordedEvent) -> bool:
+def is_retired(recorded: RecordedEvent) -> bool:
     """Return whether an earlier release recorded an event that no longer exists."""
-    return moment.kind not in _events and moment.kind in map(_spell, RETIRED)
+    return recorded.kind not in _event_decoders and recorded.kind in map(_kind_from_tag, RETIRED)
 
 
-def event_of(moment: RecordedEvent) -> ev.Outer:
+def event_of(recorded: RecordedEvent) -> ev.Outer:
     """Decode the event inside a `RecordedEvent`. Raises MomentError."""
-    decoder = _events.get(moment.kind)
+    decoder = _event_decoders.get(recorded.kind)
     if decoder is None:
-        raise MomentError(say("recordings.unknown-event", kind=moment.kind[:80]))
+        raise MomentError(say("recordings.unknown-event", kind=recorded.kind[:80]))
     try:
-        return decoded(decoder, moment.event)
+        return decoded(decoder, recorded.event)
     except msgspec.MsgspecError as error:
-        raise MomentError(say("recordings.bad-event", kind=moment.kind, error=str(error))) from None
+        raise MomentError(say("recordings.bad-event", kind=recorded.kind, error=str(error))) from None

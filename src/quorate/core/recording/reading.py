@@ -33,7 +33,7 @@ from . import format_1
 from .migrations import RETIRED, migrate_names
 from .tags import CLASS_TAGS, CLASSES, StructFields
 
-ROOMS = ("quorate.core.", "quorate.model.")
+ALLOWED_PACKAGES = ("quorate.core.", "quorate.model.")
 BYTES_MAX = 256 * 1024 * 1024
 _CONTAINERS = {
     ("builtins", "list"): list, ("builtins", "dict"): dict, ("builtins", "set"): set, ("builtins", "int"): int,
@@ -45,7 +45,7 @@ _BY_TAG = object()  # Stands for `type(TAG)`, by which a checkpoint names a clas
 LEFT_OUT = object()  # The placeholder for a retired class and for each of its values.
 _UNSET = ("msgspec._core", "UNSET")  # The value of a field that was omitted.
 _CONSTANTS = {"NONE": None, "NEWTRUE": True, "NEWFALSE": False}
-_GIVEN = frozenset(
+_LITERAL_OPCODES = frozenset(
     {
         "BININT",
         "BININT1",
@@ -80,7 +80,7 @@ class CheckpointError(SaidError):
 class _Class(msgspec.Struct, frozen=True):
     """A class reference on the stack. The wrapper lets a pickle instantiate the class, but never use it as a value."""
 
-    made: Any  # The class, or one of the placeholders above.
+    target: Any  # The class, or one of the placeholders above.
     format_1_tag: str = ""  # Set if the class was named as in format 1, which has its own order of fields.
 
 
@@ -98,9 +98,9 @@ class PickleReader:
     After `read`, `objects` lists the objects whose attributes were restored.
     """
 
-    def __init__(self, data: bytes, makers: Mapping[type, Callable[..., object]]) -> None:
+    def __init__(self, data: bytes, factories: Mapping[type, Callable[..., object]]) -> None:
         self._data = data
-        self._makers = makers
+        self._factories = factories
         self._stack: list[Any] = []
         self._memo: list[Any] = []
         self._has_retired = False
@@ -114,40 +114,40 @@ class PickleReader:
         try:
             for instruction, argument, _ in pickletools.genops(self._data):
                 if instruction.name == "STOP":
-                    return self._value()
-                self._carry_out(instruction.name, argument)
+                    return self._pop_value()
+                self._execute_opcode(instruction.name, argument)
         except CheckpointError:
             raise
         except (ArithmeticError, AttributeError, LookupError, TypeError, ValueError, RecursionError) as error:
-            why = f"{type(error).__name__}: {str(error)[:200]}"
-            raise CheckpointError(say("recordings.other-release", why=why)) from None
+            reason = f"{type(error).__name__}: {str(error)[:200]}"
+            raise CheckpointError(say("recordings.other-release", why=reason)) from None
         raise CheckpointError(say("recordings.no-end"))
 
-    def _value(self) -> Any:
+    def _pop_value(self) -> Any:
         value = self._stack.pop()
         if isinstance(value, _Mark):
             raise CheckpointError(say("recordings.no-value"))
         return value
 
-    def _behind_mark(self) -> list[Any]:
+    def _pop_to_mark(self) -> list[Any]:
         values: list[Any] = []
         while not isinstance(self._stack[-1], _Mark):
-            values.append(self._value())
+            values.append(self._pop_value())
         self._stack.pop()
         return values[::-1]
 
-    def _carry_out(self, name: str, argument: Any) -> None:
+    def _execute_opcode(self, name: str, argument: Any) -> None:
         stack = self._stack
-        if name in _GIVEN:
+        if name in _LITERAL_OPCODES:
             stack.append(argument)
         elif name in _CONSTANTS:
             stack.append(_CONSTANTS[name])
         elif name in _EMPTY:
             stack.append(_EMPTY[name]())
         elif name in _TUPLES:
-            stack.append(tuple([self._value() for _ in range(_TUPLES[name])][::-1]))
-        elif name in _ACTIONS:
-            _ACTIONS[name](self, argument)
+            stack.append(tuple([self._pop_value() for _ in range(_TUPLES[name])][::-1]))
+        elif name in _OPCODE_HANDLERS:
+            _OPCODE_HANDLERS[name](self, argument)
         else:
             raise CheckpointError(say("recordings.instruction", name=name))
 
@@ -173,7 +173,7 @@ class PickleReader:
         self._stack.pop()
 
     def _on_pop_mark(self, _: None) -> None:
-        self._behind_mark()
+        self._pop_to_mark()
 
     def _is_left_out(self, value: object) -> bool:
         return self._has_retired and (
@@ -184,46 +184,46 @@ class PickleReader:
         return [value for value in values if not self._is_left_out(value)]
 
     def _on_tuple(self, _: None) -> None:
-        self._stack.append(tuple(self._behind_mark()))
+        self._stack.append(tuple(self._pop_to_mark()))
 
     def _on_frozenset(self, _: None) -> None:
-        self._stack.append(frozenset(self._without_retired(self._behind_mark())))
+        self._stack.append(frozenset(self._without_retired(self._pop_to_mark())))
 
     def _on_append(self, _: None) -> None:
-        self._extend([self._value()])
+        self._extend([self._pop_value()])
 
     def _on_appends(self, _: None) -> None:
-        self._extend(self._behind_mark())
+        self._extend(self._pop_to_mark())
 
     def _extend(self, values: list[Any]) -> None:
-        held, values = self._stack[-1], self._without_retired(values)
-        if isinstance(held, deque):
-            deque.extend(held, values)
-        elif held is not LEFT_OUT:
-            list.extend(held, values)
+        container, values = self._stack[-1], self._without_retired(values)
+        if isinstance(container, deque):
+            deque.extend(container, values)
+        elif container is not LEFT_OUT:
+            list.extend(container, values)
 
     def _on_additems(self, _: None) -> None:
-        values = self._without_retired(self._behind_mark())
+        values = self._without_retired(self._pop_to_mark())
         set.update(self._stack[-1], values)
 
     def _on_setitem(self, _: None) -> None:
-        value = self._value()
-        self._fill([self._value(), value])
+        value = self._pop_value()
+        self._set_items([self._pop_value(), value])
 
     def _on_setitems(self, _: None) -> None:
-        self._fill(self._behind_mark())
+        self._set_items(self._pop_to_mark())
 
-    def _fill(self, pairs: list[Any]) -> None:
-        held = self._stack[-1]
-        put = OrderedDict.__setitem__ if isinstance(held, OrderedDict) else dict.__setitem__
-        for at in range(0, len(pairs), 2):
-            if self._is_left_out((held, pairs[at], pairs[at + 1])):
-                self._incomplete[id(held)] = held
+    def _set_items(self, pairs: list[Any]) -> None:
+        mapping = self._stack[-1]
+        put = OrderedDict.__setitem__ if isinstance(mapping, OrderedDict) else dict.__setitem__
+        for index in range(0, len(pairs), 2):
+            if self._is_left_out((mapping, pairs[index], pairs[index + 1])):
+                self._incomplete[id(mapping)] = mapping
             else:
-                put(held, pairs[at], pairs[at + 1])
+                put(mapping, pairs[index], pairs[index + 1])
 
     def _on_stack_global(self, _: None) -> None:
-        name, module = self._value(), self._value()
+        name, module = self._pop_value(), self._pop_value()
         if (module, name) == _UNSET:
             self._stack.append(msgspec.UNSET)
             return
@@ -248,56 +248,56 @@ class PickleReader:
 
     def _on_newobj(self, _: None) -> None:
         """Create an object without its state. None of its own methods is called."""
-        arguments, made = self._value(), self._class().made
-        if made is LEFT_OUT:
+        arguments, cls = self._pop_value(), self._pop_class().target
+        if cls is LEFT_OUT:
             self._stack.append(LEFT_OUT)
             return
-        if not isinstance(made, type) or issubclass(made, (msgspec.Struct, enum.Enum)) or made in self._makers:
+        if not isinstance(cls, type) or issubclass(cls, (msgspec.Struct, enum.Enum)) or cls in self._factories:
             raise CheckpointError(say("recordings.wrong-object"))
-        held = next((kind for kind in (list, dict, set, tuple, int, str) if issubclass(made, kind)), object)
-        self._stack.append(held.__new__(made, *arguments))
+        base = next((kind for kind in (list, dict, set, tuple, int, str) if issubclass(cls, kind)), object)
+        self._stack.append(base.__new__(cls, *arguments))
 
-    def _class(self) -> _Class:
-        found = self._stack.pop()
-        if not isinstance(found, _Class):
+    def _pop_class(self) -> _Class:
+        reference = self._stack.pop()
+        if not isinstance(reference, _Class):
             raise CheckpointError(say("recordings.no-class"))
-        return found
+        return reference
 
     def _on_reduce(self, _: None) -> None:
         """Build a value from a class reference and its arguments."""
-        arguments, named = self._value(), self._class()
-        made = named.made
-        if made is LEFT_OUT:
+        arguments, reference = self._pop_value(), self._pop_class()
+        cls = reference.target
+        if cls is LEFT_OUT:
             self._stack.append(LEFT_OUT)
-        elif made is _BY_TAG:
+        elif cls is _BY_TAG:
             (tag,) = arguments
             self._stack.append(_Class(self._tagged_class(tag)))
-        elif made is _REBUILD or made is StructFields:
+        elif cls is _REBUILD or cls is StructFields:
             owner, fields = arguments
             self._stack.append(self._build_struct(owner.made, fields))
-        elif made in self._makers:
-            self._stack.append(self._makers[made](*arguments))
+        elif cls in self._factories:
+            self._stack.append(self._factories[cls](*arguments))
             self._has_retired |= self._stack[-1] is LEFT_OUT
-        elif made is defaultdict:
+        elif cls is defaultdict:
             (kind,) = arguments
             self._stack.append(
-                defaultdict(kind.made if isinstance(kind, _Class) and kind.made in _CONTAINERS.values() else None)
+                defaultdict(kind.target if isinstance(kind, _Class) and kind.target in _CONTAINERS.values() else None)
             )
-        elif made in _CONTAINERS.values():
-            self._stack.append(made(*arguments))
-        elif issubclass(made, enum.Enum):
+        elif cls in _CONTAINERS.values():
+            self._stack.append(cls(*arguments))
+        elif issubclass(cls, enum.Enum):
             (value,) = arguments  # With more arguments, calling an enum creates a class.
-            self._stack.append(made(value))
+            self._stack.append(cls(value))
         else:
-            names = _field_order(named, len(arguments))
-            self._stack.append(self._build_struct(made, dict(zip(names, arguments, strict=True))))
+            names = _field_order(reference, len(arguments))
+            self._stack.append(self._build_struct(cls, dict(zip(names, arguments, strict=True))))
 
-    def _build_struct(self, made: Any, recorded: dict[str, object]) -> object:
-        if made is LEFT_OUT:
+    def _build_struct(self, cls: Any, recorded: dict[str, object]) -> object:
+        if cls is LEFT_OUT:
             return LEFT_OUT
         fields = {name: value for name, value in recorded.items() if not self._is_left_out(value)}
         try:
-            return _struct(made)(**migrate_names(CLASS_TAGS.get(made, ""), fields))
+            return _require_struct_class(cls)(**migrate_names(CLASS_TAGS.get(cls, ""), fields))
         except TypeError:
             if (
                 len(fields) < len(recorded) or id(recorded) in self._incomplete
@@ -307,10 +307,12 @@ class PickleReader:
 
     def _on_build(self, _: None) -> None:
         """Write an object's state directly into it. No method of the object is called."""
-        state, owner = self._value(), self._stack[-1]
+        state, owner = self._pop_value(), self._stack[-1]
         if owner is LEFT_OUT:
             return
-        if not type(owner).__module__.startswith(ROOMS) or isinstance(owner, (msgspec.Struct, enum.Enum, type)):
+        if not type(owner).__module__.startswith(ALLOWED_PACKAGES) or isinstance(
+            owner, (msgspec.Struct, enum.Enum, type)
+        ):
             raise CheckpointError(say("recordings.changes-value", kind=type(owner).__name__))
         attributes, slots = state if isinstance(state, tuple) else (state, None)
         for name, value in migrate_names(
@@ -323,16 +325,18 @@ class PickleReader:
 
 
 # Each `_on_*` method handles the opcode of that name.
-_ACTIONS: Mapping[str, Callable[[PickleReader, Any], None]] = {
+_OPCODE_HANDLERS: Mapping[str, Callable[[PickleReader, Any], None]] = {
     name.removeprefix("_on_").upper(): action for name, action in vars(PickleReader).items() if name.startswith("_on_")
 }
 
 
-def _field_order(named: _Class, count: int) -> tuple[str, ...]:
+def _field_order(reference: _Class, count: int) -> tuple[str, ...]:
     """Return the names of the fields of a struct that was stored with `count` fields by position."""
-    tag = named.format_1_tag
+    tag = reference.format_1_tag
     return (
-        format_1.EARLIER_FIELDS.get((tag, count)) or format_1.FIELDS.get(tag) or _struct(named.made).__struct_fields__
+        format_1.EARLIER_FIELDS.get((tag, count))
+        or format_1.FIELDS.get(tag)
+        or _require_struct_class(reference.target).__struct_fields__
     )[:count]
 
 
@@ -341,13 +345,13 @@ def _untagged_class(module: str, name: str) -> type:
     plain = _CONTAINERS.get((module, name))
     if plain is not None:
         return plain
-    found = vars(sys.modules[module]).get(name) if module.startswith(ROOMS) and module in sys.modules else None
-    if not isinstance(found, type) or found.__module__ != module or issubclass(found, BaseException):
+    cls = vars(sys.modules[module]).get(name) if module.startswith(ALLOWED_PACKAGES) and module in sys.modules else None
+    if not isinstance(cls, type) or cls.__module__ != module or issubclass(cls, BaseException):
         raise CheckpointError(say("recordings.unknown-class", name=f"{module[:80]}.{name[:80]}"))
-    return found
+    return cls
 
 
-def _struct(made: object) -> type[msgspec.Struct]:
-    if isinstance(made, type) and issubclass(made, msgspec.Struct):
-        return made
+def _require_struct_class(cls: object) -> type[msgspec.Struct]:
+    if isinstance(cls, type) and issubclass(cls, msgspec.Struct):
+        return cls
     raise CheckpointError(say("recordings.wrong-object"))

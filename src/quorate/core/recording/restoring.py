@@ -22,7 +22,7 @@ from quorate.model.sentences import say
 from . import format_1
 from .checkpoint import Checkpoint, CibText
 from .migrations import ADDED, RETIRED
-from .reading import LEFT_OUT, ROOMS, CheckpointError, PickleReader
+from .reading import ALLOWED_PACKAGES, LEFT_OUT, CheckpointError, PickleReader
 from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 
 # A manager from a checkpoint of an earlier release lacks the attributes that were added since. They are copied from a
@@ -30,7 +30,7 @@ from .tags import CLASS_TAGS, CLASSES, METHODS, BoundMethod, CibReference
 # can be replayed after an upgrade; their digests show whether the outcome is the same.
 
 
-def _complete(manager: Manager, objects: list[object]) -> None:
+def _add_missing_attributes(manager: Manager, objects: list[object]) -> None:
     """Give a restored manager the attributes that it lacks. `objects` lists all objects that were read from its
     checkpoint.
     """
@@ -42,11 +42,11 @@ def _complete(manager: Manager, objects: list[object]) -> None:
     ]
     # (restored, fresh), by `id(fresh)`. Keeping `fresh` alive keeps its id unique.
     pairs: dict[int, tuple[object, object]] = {}
-    _pair(manager, _fresh_manager(manager), pairs)
+    _pair_parts(manager, _fresh_manager(manager), pairs)
     for old, new in list(pairs.values()):
         for name, value in vars(new).items():
             if name not in vars(old):
-                object.__setattr__(old, name, _joined(value, pairs, set()))
+                object.__setattr__(old, name, _rewire(value, pairs, set()))
         for path in [name for name in vars(old) if "." in name]:  # See `migrations.RENAMED`.
             part, _, name = path.partition(".")
             object.__setattr__(vars(old)[part], name, vars(old).pop(path))
@@ -60,48 +60,48 @@ def _fresh_manager(restored: Manager) -> Manager:
     if restored.replication is not None:
         identity, stored = restored.replication.identity, ev.StoredState(promised=0, position=Position(0, 0), cib=None)
         started = ev.Started(boot_id=identity.boot_id, incarnation=identity.incarnation, stored=stored, wall=0)
-        fresh._cluster.replica = fresh._replica(started)
+        fresh._cluster.replica = fresh._create_replica(started)
     return fresh
 
 
 def _is_part(value: object) -> bool:
     return (
-        type(value).__module__.startswith(ROOMS)
+        type(value).__module__.startswith(ALLOWED_PACKAGES)
         and hasattr(value, "__dict__")
         and not isinstance(value, (msgspec.Struct, type))
     )
 
 
-def _pair(restored: object, fresh: object, pairs: dict[int, tuple[object, object]]) -> None:
+def _pair_parts(restored: object, fresh: object, pairs: dict[int, tuple[object, object]]) -> None:
     """Record in `pairs` which restored part corresponds to each fresh part, recursively."""
     if id(fresh) in pairs or type(restored) is not type(fresh) or not _is_part(fresh):
         return
     pairs[id(fresh)] = restored, fresh
     for name, value in vars(fresh).items():
-        _pair(vars(restored).get(name), value, pairs)
+        _pair_parts(vars(restored).get(name), value, pairs)
 
 
-def _joined(value: Any, pairs: dict[int, tuple[object, object]], seen: set[int]) -> Any:
+def _rewire(value: Any, pairs: dict[int, tuple[object, object]], seen: set[int]) -> Any:
     """Return `value`, with its references to fresh parts replaced by references to the restored ones."""
     if id(value) in pairs:
         return pairs[id(value)][0]
     if isinstance(value, MethodType):
-        return MethodType(value.__func__, _joined(value.__self__, pairs, seen))
+        return MethodType(value.__func__, _rewire(value.__self__, pairs, seen))
     if _is_part(value) and id(value) not in seen:
         seen.add(id(value))
-        for name, each in list(vars(value).items()):
-            object.__setattr__(value, name, _joined(each, pairs, seen))
+        for name, attribute in list(vars(value).items()):
+            object.__setattr__(value, name, _rewire(attribute, pairs, seen))
     return value
 
 
 _decoder = msgspec.msgpack.Decoder(Checkpoint)
 
 
-def _document(text: CibText) -> Cib:
+def _restore_cib(text: CibText) -> Cib:
     root = parse_fragment(b"<cib>" + b"".join(text.children) + b"</cib>")
     for name, value in text.attributes.items():
         root.set(name, value)
-    return Cib.restored(root, text.changes)
+    return Cib.restore(root, text.changes)
 
 
 def _bind_method(name: object, owner: object) -> object:
@@ -119,7 +119,7 @@ def restore(data: bytes) -> Manager:
     """
     try:
         checkpoint = decoded(_decoder, data)
-        documents = [_document(text) for text in checkpoint.documents]
+        documents = [_restore_cib(text) for text in checkpoint.documents]
     except (msgspec.MsgspecError, CibError, ValueError) as error:
         raise CheckpointError(say("recordings.no-configuration", error=str(error))) from None
 
@@ -135,8 +135,8 @@ def restore(data: bytes) -> Manager:
     if not isinstance(manager, Manager):
         raise CheckpointError(say("recordings.no-manager", kind=type(manager).__name__))
     try:
-        _complete(manager, reader.objects)
+        _add_missing_attributes(manager, reader.objects)
     except Exception as error:  # Untrusted data can cause any exception.
-        why = f"{type(error).__name__}: {str(error)[:200]}"
-        raise CheckpointError(say("recordings.not-whole", why=why)) from None
+        reason = f"{type(error).__name__}: {str(error)[:200]}"
+        raise CheckpointError(say("recordings.not-whole", why=reason)) from None
     return manager

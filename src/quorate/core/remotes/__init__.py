@@ -6,8 +6,8 @@ nodes. `rights` limits what a remote node may request.
 
 from __future__ import annotations
 
-from .absent import Absent
-from .hosts import Hosts
+from .absent import OfflineRemotePoller
+from .hosts import RemoteHosts
 from .node import RemoteNode
 
-__all__ = ["Absent", "Hosts", "RemoteNode"]
+__all__ = ["OfflineRemotePoller", "RemoteHosts", "RemoteNode"]

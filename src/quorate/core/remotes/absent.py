@@ -30,10 +30,10 @@ from quorate.model.cib.status import get_attribute, has_failed
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
 
-from .hosts import Hosts, port_of
+from .hosts import RemoteHosts, port_of
 
 TIMER = "absent-remotes"
-CALL_NS, CALL_OF_OTHERS_NS = (
+DC_POLL_NS, NON_DC_POLL_NS = (
     5 * SECOND,
     20 * SECOND,
 )  # Poll intervals. Other nodes poll too, because the DC may have no route to the remote node.
@@ -41,7 +41,7 @@ PAUSE_NS_MIN, PAUSE_NS_MAX = 20 * SECOND, 3600 * SECOND  # Bounds of the backoff
 _FIRST_CALL = 1 << 40  # Call numbers start here, above those of this node's real connections.
 
 
-class Away(msgspec.Struct, frozen=True, kw_only=True):
+class OfflineRemote(msgspec.Struct, frozen=True, kw_only=True):
     """An offline remote node that is polled periodically."""
 
     name: str
@@ -51,19 +51,19 @@ class Away(msgspec.Struct, frozen=True, kw_only=True):
     has_failed: bool  # A start of its connection has failed.
 
 
-class Absent(ManagerPart):
+class OfflineRemotePoller(ManagerPart):
     """Polls the offline remote nodes, and clears what blocks their connection when they answer."""
 
     EVENTS = (ev.Situation, ev.Applied, ev.RemoteHeard, ev.RemoteLost)
     TIMERS = (TIMER,)
 
-    def __init__(self, node: str, hosts: Hosts) -> None:
+    def __init__(self, node: str, hosts: RemoteHosts) -> None:
         self._node = node
         self._hosts = hosts
         self._interval = 0  # Poll interval in ns; 0 on a node that may not start resources.
         self._is_waiting = False  # The poll timer is set.
         self._calls = _FIRST_CALL  # The number of the latest call.
-        self._called: dict[str, tuple[int, Away]] = {}  # The pending call and its number, by node name.
+        self._called: dict[str, tuple[int, OfflineRemote]] = {}  # The pending call and its number, by node name.
         self._pauses: dict[str, int] = {}  # The next backoff in ns, by node name.
         self._not_before: dict[str, int] = {}  # The earliest time of the next call, by node name.
 
@@ -71,45 +71,45 @@ class Absent(ManagerPart):
         now = moment.now
         match event:
             case ev.Situation(synced=synced, rights=rights, dc=dc):
-                had, self._interval = self._interval, 0
+                previous_interval, self._interval = self._interval, 0
                 if synced and rights.take_over:
-                    self._interval = CALL_NS if dc == self._node else CALL_OF_OTHERS_NS
-                return self._wait(now) if self._interval and not had else []
+                    self._interval = DC_POLL_NS if dc == self._node else NON_DC_POLL_NS
+                return self._schedule_poll(now) if self._interval and not previous_interval else []
             case ev.Applied(entry=entries.ActionResult() as result) if is_connection(result) and not result.interval_ms:
-                return self._wait(now)
+                return self._schedule_poll(now)
             case ev.TimerFired(name=name) if name == TIMER:
                 self._is_waiting = False
-                return self._look(now, moment.state.cib)
+                return self._poll(now, moment.state.cib)
             case ev.RemoteHeard(message=remote.Here()) if event.call == self._called.get(event.node, (0,))[0]:
-                return self._answers(self._called.pop(event.node)[1], now)
+                return self._on_answer(self._called.pop(event.node)[1], now)
             case ev.RemoteLost() if event.call == self._called.get(event.node, (0,))[0]:
                 del self._called[event.node]
         return []
 
-    def _wait(self, now: int) -> list[fx.Effect]:
+    def _schedule_poll(self, now: int) -> list[fx.Effect]:
         if self._is_waiting or not self._interval:
             return []
         self._is_waiting = True
         return [fx.SetTimer(name=TIMER, at=now + self._interval)]
 
-    def _look(self, now: int, cib: Cib) -> list[fx.Effect]:
+    def _poll(self, now: int, cib: Cib) -> list[fx.Effect]:
         if not self._interval:
             return []
-        found = list(away(cib))
+        offline = list(offline_remotes(cib))
         for name in [name for name in self._pauses if host_of(cib, name)]:
             del self._pauses[name], self._not_before[name]
         out: list[fx.Effect] = []
-        for each in found:
-            if self._hosts.serves(each.name) or now < self._not_before.get(each.name, 0):
+        for target in offline:
+            if self._hosts.serves(target.name) or now < self._not_before.get(target.name, 0):
                 continue
             self._calls += 1
-            self._called[each.name] = (self._calls, each)
-            out.append(fx.CallRemote(node=each.name, call=self._calls, address=each.address, port=each.port))
-        return [*out, *self._wait(now)] if found else out
+            self._called[target.name] = (self._calls, target)
+            out.append(fx.CallRemote(node=target.name, call=self._calls, address=target.address, port=target.port))
+        return [*out, *self._schedule_poll(now)] if offline else out
 
-    def _answers(self, found: Away, now: int) -> list[fx.Effect]:
+    def _on_answer(self, target: OfflineRemote, now: int) -> list[fx.Effect]:
         """Hang up, and clear the failures and the shutdown request so that the scheduler connects the node."""
-        name = found.name
+        name = target.name
         if self._hosts.serves(name):  # A real connection was started in the meantime and now owns the socket.
             return []
         pause = self._pauses.get(name, PAUSE_NS_MIN)
@@ -121,32 +121,34 @@ class Absent(ManagerPart):
             fx.HangUp(node=name),
             fx.Report(severity="notice", code="remote-answers", fields={"node": name}),
         ]
-        if found.has_failed:
+        if target.has_failed:
             out.append(fx.Log(entry=entries.HistoryCleared(request="", node=None, resource=name, failures_only=True)))
-        if found.has_left:
+        if target.has_left:
             out.append(fx.Log(entry=entries.AttributeUpdate(request="", node=name, name="shutdown", value=None)))
         return out
 
 
-def away(cib: Cib) -> Iterator[Away]:
+def offline_remotes(cib: Cib) -> Iterator[OfflineRemote]:
     """Yield the remote nodes that no node is connected or connecting to, and that the scheduler will not connect on its
     own.
     """
     resources = cib.section("resources")
-    templates = {each.get("id"): each for each in resources.iterchildren("template")} if resources is not None else {}
+    templates = (
+        {element.get("id"): element for element in resources.iterchildren("template")} if resources is not None else {}
+    )
     for primitive in resources.iter("primitive") if resources is not None else ():
         template = templates.get(primitive.get("template"))
         name = primitive.get("id", "")
         if not is_connection_element(primitive if template is None else template) or host_of(cib, name):
             continue
-        has_left, failed = bool(get_attribute(cib, name, "shutdown")), _has_failed(cib, name)
-        given = written_parameters(primitive, template)
-        if (has_left or failed) and (port := port_of(given.get("port") or str(remote.PORT))):
-            address = given.get("server") or given.get("addr") or name
-            yield Away(name=name, address=address, port=port, has_left=has_left, has_failed=failed)
+        has_left, failed = bool(get_attribute(cib, name, "shutdown")), _has_start_failed(cib, name)
+        parameters = written_parameters(primitive, template)
+        if (has_left or failed) and (port := port_of(parameters.get("port") or str(remote.PORT))):
+            address = parameters.get("server") or parameters.get("addr") or name
+            yield OfflineRemote(name=name, address=address, port=port, has_left=has_left, has_failed=failed)
 
 
-def _has_failed(cib: Cib, connection: str) -> bool:
+def _has_start_failed(cib: Cib, connection: str) -> bool:
     """Return whether a start of the connection has failed on any node."""
     return any(
         record.get("operation") == "start"

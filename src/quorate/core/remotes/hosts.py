@@ -35,20 +35,20 @@ from quorate.model.cib.status import COMPLETE, ERROR, NOT_CONNECTED, RC_REFUSED,
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import remote
 from quorate.model.sentences import Said, say
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 from quorate.model.words import in_words
 
 TIMER = "remotes-"
-AGAIN_TIMER = f"{TIMER}again"  # Used with a trailing space, so that it cannot collide with a node's timer.
-RETURN_NS = 10 * SECOND
+RESUBMIT_TIMER = f"{TIMER}again"  # Used with a trailing space, so that it cannot collide with a node's timer.
+RECONNECT_GRACE_NS = 10 * SECOND
 RETRY_NS = SECOND  # The interval between two connection attempts.
-AGAIN_NS = 200 * MILLISECOND  # The delay before entries that the log had no room for are submitted again.
+RESUBMIT_NS = 200 * MILLISECOND  # The delay before entries that the log had no room for are submitted again.
 # The limit on one remote node's results that are not yet in the log. It exceeds the number of its services, and the
 # node sends them again in the next session.
 RESULTS_MAX = 1_000
 MARGIN_MS = 500  # An action returns its result this long before its timeout.
 _NOT_RUNNING, _ERROR, _UNIMPLEMENTED = 7, 1, 3
-_WISH = "remote:"  # Begins the request id with which a remote node asks to be drained.
+_SHUTDOWN_REQUEST_PREFIX = "remote:"  # Begins the request id with which a remote node asks to be drained.
 
 Out = Union[fx.Effect, ev.AgentExited]
 
@@ -62,7 +62,7 @@ class Phase(enum.Enum):
     GONE = "gone"  # Given up: the cluster must stop the resource.
 
 
-class Remote(msgspec.Struct, kw_only=True):
+class RemoteConnection(msgspec.Struct, kw_only=True):
     """The state of the connection to one remote node."""
 
     name: str
@@ -85,13 +85,13 @@ class Remote(msgspec.Struct, kw_only=True):
     unsent: list[entries.HistoryCleared] = msgspec.field(default_factory=list)
 
 
-class Hosts(ManagerPart):
+class RemoteHosts(ManagerPart):
     """The part of the manager that holds this node's connections to remote nodes. `run` and `kill` execute their
     actions.
 
     `epoch` returns the epoch (generation number) of the replicated log.
 
-    `new_call` returns the call id for the next operation on this node.
+    `allocate_call_id` returns the call id for the next operation on this node.
 
     `activities` returns what this node may be running; at startup, what the previous manager of this boot was running.
     """
@@ -121,7 +121,7 @@ class Hosts(ManagerPart):
         self._new_call = new_call
         self._activities = activities
         self._predict_recovery = predict_recovery
-        self._remotes: dict[str, Remote] = {}
+        self._remotes: dict[str, RemoteConnection] = {}
         self._out: list[Out] = []
         self._allowed = remote.Allowed(token=0, keep=False, take_over=False)
         self._logged: dict[
@@ -137,11 +137,11 @@ class Hosts(ManagerPart):
         """Return the transition keys of actions that were sent to remote nodes through this node and have no result in
         the log.
         """
-        return tuple(sorted(key for each in self._remotes.values() for key in each.open))
+        return tuple(sorted(key for connection in self._remotes.values() for key in connection.open))
 
-    def connected(self) -> tuple[str, ...]:
+    def connected_nodes(self) -> tuple[str, ...]:
         """Return the names of the remote nodes whose connection is up."""
-        return tuple(name for name, each in self._remotes.items() if each.phase is Phase.UP)
+        return tuple(name for name, connection in self._remotes.items() if connection.phase is Phase.UP)
 
     def serves(self, name: str) -> bool:
         """Return whether this node has a connection to the remote node, or is making one."""
@@ -156,293 +156,320 @@ class Hosts(ManagerPart):
                     self._incarnation = event.incarnation
                     return self.recall(self._activities(), now)
             case ev.RemoteHeard():
-                found = self._remotes.get(event.node)
-                if found is not None and found.call == event.call:
-                    self._heard(found, event.message, now)
+                connection = self._remotes.get(event.node)
+                if connection is not None and connection.call == event.call:
+                    self._on_message(connection, event.message, now)
             case ev.RemoteLost():
-                found = self._remotes.get(event.node)
-                if found is not None and found.call == event.call:
-                    self._lost(found, event.cause, now)
+                connection = self._remotes.get(event.node)
+                if connection is not None and connection.call == event.call:
+                    self._on_connection_lost(connection, event.cause, now)
             case ev.TimerFired():
-                self._timer(event.name, now)
+                self._on_timer(event.name, now)
             case ev.Committed():
-                self._committed(event.entry, now)
+                self._on_committed(event.entry, now)
             case ev.Applied():
                 if isinstance(event.entry, entries.ActionResult):
-                    self._applied(event.entry, mine=event.mine)
+                    self._on_result_applied(event.entry, mine=event.mine)
             case ev.EntryLost():
-                self._entry_lost(event, now)
+                self._on_entry_lost(event, now)
             case ev.Situation():
-                self._situation(event)
-                for found in self._remotes.values():
-                    if found.phase is Phase.LOST and not found.is_calling:
-                        self._call(found, now)
+                self._on_situation(event)
+                for connection in self._remotes.values():
+                    if connection.phase is Phase.LOST and not connection.is_calling:
+                        self._attempt_connection(connection, now)
             case _:
                 pass  # The event is meant for other parts of the manager.
-        return self._take()
+        return self._take_output()
 
     def recall(self, activities: Sequence[entries.ActionRequest], now: int) -> list[Out]:
         """Reconnect the connections that the previous manager of this boot was running."""
         for request in activities:
             if is_connection(request) and request.node == self.node:
-                found = Remote(
+                connection = RemoteConnection(
                     name=request.resource,
                     request=request,
                     phase=Phase.LOST,
-                    until=now + RETURN_NS,
+                    until=now + RECONNECT_GRACE_NS,
                     how=remote.How.RESUME,
                 )
-                self._remotes[found.name] = found
-                self._call(found, now)
-        return self._take()
+                self._remotes[connection.name] = connection
+                self._attempt_connection(connection, now)
+        return self._take_output()
 
     def run(self, effect: fx.RunAgent, now: int) -> list[Out]:
         """Execute an operation of a connection resource, in place of an agent. Exactly one `AgentExited` follows."""
-        found = self._remotes.get(effect.resource)
+        connection = self._remotes.get(effect.resource)
         match effect.operation:
             case "start" | "migrate_from":
-                self._connect(effect, found, now)
+                self._connect(effect, connection, now)
             case "stop":
-                if found is not None:
-                    self._answer_open(found, now, say("reasons.link-stopped"))
-                    self._say(found, remote.End())
-                    self._out.append(fx.HangUp(node=found.name))
-                    self._drop(found)
-                self._exit(effect.key, 0)
+                if connection is not None:
+                    self._fail_open_actions(connection, now, say("reasons.link-stopped"))
+                    self._send(connection, remote.End())
+                    self._out.append(fx.HangUp(node=connection.name))
+                    self._drop_connection(connection)
+                self._finish_action(effect.key, 0)
             case "monitor":
-                self._look(effect, found)
+                self._monitor(effect, connection)
             case "migrate_to":
-                if found is None or found.phase is Phase.GONE:
-                    self._exit(effect.key, _ERROR, f"{effect.resource} is not connected")
+                if connection is None or connection.phase is Phase.GONE:
+                    self._finish_action(effect.key, _ERROR, f"{effect.resource} is not connected")
                 else:
-                    found.is_moving = True
-                    self._look(effect, found)
+                    connection.is_moving = True
+                    self._monitor(effect, connection)
             case "reload" | "reload-agent":
-                self._exit(effect.key, 0)  # No reloadable parameter affects the connection itself.
+                self._finish_action(effect.key, 0)  # No reloadable parameter affects the connection itself.
             case _:
-                self._exit(effect.key, _UNIMPLEMENTED)
-        return self._take()
+                self._finish_action(effect.key, _UNIMPLEMENTED)
+        return self._take_output()
 
     def kill(self, key: str) -> list[Out] | None:
         """Report a running operation of a connection as killed. Return None if `key` belongs to no connection."""
-        for found in self._remotes.values():
-            if key in found.runs:
-                del found.runs[key]
+        for connection in self._remotes.values():
+            if key in connection.runs:
+                del connection.runs[key]
                 return [ev.AgentExited(key=key, rc=_ERROR, killed=True)]
         return None
 
-    def _connect(self, effect: fx.RunAgent, found: Remote | None, now: int) -> None:
-        if found is not None and found.phase is Phase.UP:
-            self._exit(effect.key, 0)
+    def _connect(self, effect: fx.RunAgent, connection: RemoteConnection | None, now: int) -> None:
+        if connection is not None and connection.phase is Phase.UP:
+            self._finish_action(effect.key, 0)
             return
-        if found is not None:
-            self._answer_open(found, now, say("reasons.link-anew"))
-            self._drop(found)
+        if connection is not None:
+            self._fail_open_actions(connection, now, say("reasons.link-anew"))
+            self._drop_connection(connection)
         how = remote.How.MOVE if effect.operation == "migrate_from" else remote.How.START
         until = now + max(MARGIN_MS, effect.timeout_ms - MARGIN_MS) * MILLISECOND
-        found = Remote(
-            name=effect.resource, request=_asked(effect, self.node), phase=Phase.CALLED, until=until, how=how
+        connection = RemoteConnection(
+            name=effect.resource,
+            request=_request_from_effect(effect, self.node),
+            phase=Phase.CALLED,
+            until=until,
+            how=how,
         )
-        found.runs[effect.key] = False
-        self._remotes[found.name] = found
-        self._call(found, now)
+        connection.runs[effect.key] = False
+        self._remotes[connection.name] = connection
+        self._attempt_connection(connection, now)
 
-    def _look(self, effect: fx.RunAgent, found: Remote | None) -> None:
+    def _monitor(self, effect: fx.RunAgent, connection: RemoteConnection | None) -> None:
         """Answer a monitor of a connection. While the node is being reconnected, the answer waits for the outcome."""
-        if found is None:
-            self._exit(effect.key, _NOT_RUNNING)
-        elif found.phase is Phase.UP:
-            self._exit(effect.key, 0)
-        elif found.phase is Phase.GONE:
-            self._exit(effect.key, _ERROR if effect.interval_ms else _NOT_RUNNING, found.cause)
+        if connection is None:
+            self._finish_action(effect.key, _NOT_RUNNING)
+        elif connection.phase is Phase.UP:
+            self._finish_action(effect.key, 0)
+        elif connection.phase is Phase.GONE:
+            self._finish_action(effect.key, _ERROR if effect.interval_ms else _NOT_RUNNING, connection.cause)
         else:
-            found.runs[effect.key] = effect.interval_ms > 0
+            connection.runs[effect.key] = effect.interval_ms > 0
 
-    def _exit(self, key: str, rc: int, reason: str = "", output: str = "", timed_out: bool = False) -> None:
+    def _finish_action(self, key: str, rc: int, reason: str = "", output: str = "", timed_out: bool = False) -> None:
         self._out.append(ev.AgentExited(key=key, rc=rc, reason=reason, output=output, timed_out=timed_out))
 
-    def _drop(self, found: Remote, rc: int = _ERROR) -> None:
+    def _drop_connection(self, connection: RemoteConnection, rc: int = _ERROR) -> None:
         """Forget a connection. The actions that wait for it finish with `rc`."""
-        del self._remotes[found.name]
-        self._out.append(fx.CancelTimer(name=TIMER + found.name))
-        for key in found.runs:
-            self._exit(key, rc, found.cause if rc == _NOT_RUNNING else "the connection was stopped")
+        del self._remotes[connection.name]
+        self._out.append(fx.CancelTimer(name=TIMER + connection.name))
+        for key in connection.runs:
+            self._finish_action(key, rc, connection.cause if rc == _NOT_RUNNING else "the connection was stopped")
 
-    def _call(self, found: Remote, now: int) -> None:
+    def _attempt_connection(self, connection: RemoteConnection, now: int) -> None:
         if not self._epoch():  # A newly started manager must know the cluster's state before it serves a remote node.
-            found.until = now + RETURN_NS
-            self._wait(found, now)
+            connection.until = now + RECONNECT_GRACE_NS
+            self._schedule_retry(connection, now)
             return
         self._calls += 1
-        found.call, found.is_calling, found.here = self._calls, True, None
-        server = found.request.parameters.get("server") or found.request.parameters.get("addr") or found.name
-        given = found.request.parameters.get("port") or str(remote.PORT)
-        if port := port_of(given):
-            is_bundled = bundles.NODE in found.request.meta
+        connection.call, connection.is_calling, connection.here = self._calls, True, None
+        server = (
+            connection.request.parameters.get("server") or connection.request.parameters.get("addr") or connection.name
+        )
+        port_text = connection.request.parameters.get("port") or str(remote.PORT)
+        if port := port_of(port_text):
+            is_bundled = bundles.NODE in connection.request.meta
             self._out.append(
-                fx.CallRemote(node=found.name, call=found.call, address=server, port=port, is_of_machine=is_bundled)
+                fx.CallRemote(
+                    node=connection.name, call=connection.call, address=server, port=port, is_of_machine=is_bundled
+                )
             )
         else:
-            found.is_calling, found.cause = False, f"port {given[:20]!r} is no TCP port"
-        self._wait(found, now)
+            connection.is_calling, connection.cause = False, f"port {port_text[:20]!r} is no TCP port"
+        self._schedule_retry(connection, now)
 
-    def _wait(self, found: Remote, now: int) -> None:
-        self._out.append(fx.SetTimer(name=TIMER + found.name, at=min(now + RETRY_NS, found.until)))
+    def _schedule_retry(self, connection: RemoteConnection, now: int) -> None:
+        self._out.append(fx.SetTimer(name=TIMER + connection.name, at=min(now + RETRY_NS, connection.until)))
 
-    def _timer(self, name: str, now: int) -> None:
-        if name == AGAIN_TIMER + " ":
+    def _on_timer(self, name: str, now: int) -> None:
+        if name == RESUBMIT_TIMER + " ":
             self._out += [fx.Log(entry=result) for result in self._refused]
             self._refused.clear()
             return
-        found = self._remotes.get(name.removeprefix(TIMER))
-        if found is None or found.phase in (Phase.UP, Phase.GONE):
+        connection = self._remotes.get(name.removeprefix(TIMER))
+        if connection is None or connection.phase in (Phase.UP, Phase.GONE):
             return
-        if now >= found.until:
-            self._give_up(found, now)
-        elif found.is_calling:
-            self._wait(found, now)
+        if now >= connection.until:
+            self._give_up(connection, now)
+        elif connection.is_calling:
+            self._schedule_retry(connection, now)
         else:
-            self._call(found, now)
+            self._attempt_connection(connection, now)
 
-    def _lost(self, found: Remote, cause: str, now: int) -> None:
-        found.is_calling, found.cause, found.here = False, cause, None
-        if found.phase is Phase.UP:
-            self._report("warning", "remote-silent", node=found.name, cause=cause, patience_s=str(RETURN_NS // SECOND))
-            found.phase, found.how, found.until = Phase.LOST, remote.How.RESUME, now + RETURN_NS
-            self._call(found, now)
+    def _on_connection_lost(self, connection: RemoteConnection, cause: str, now: int) -> None:
+        connection.is_calling, connection.cause, connection.here = False, cause, None
+        if connection.phase is Phase.UP:
+            self._report(
+                "warning",
+                "remote-silent",
+                node=connection.name,
+                cause=cause,
+                patience_s=str(RECONNECT_GRACE_NS // SECOND),
+            )
+            connection.phase, connection.how, connection.until = Phase.LOST, remote.How.RESUME, now + RECONNECT_GRACE_NS
+            self._attempt_connection(connection, now)
 
-    def _give_up(self, found: Remote, now: int) -> None:
+    def _give_up(self, connection: RemoteConnection, now: int) -> None:
         """Stop connecting. Either the pending action of the connection resource fails, or a node that was connected is
         reported as lost.
         """
-        was_up, found.phase = found.phase is Phase.LOST, Phase.GONE
-        found.call = 0
-        self._out.append(fx.HangUp(node=found.name))
-        is_watched = any(found.runs.values())
-        for key in found.runs:
-            self._exit(key, _ERROR, found.cause, timed_out=not was_up)
-        found.runs.clear()
-        cause = say("reasons.link-lost" if was_up else "reasons.no-link", node=found.name, why=found.cause)
-        self._answer_open(found, now, cause)
+        was_up, connection.phase = connection.phase is Phase.LOST, Phase.GONE
+        connection.call = 0
+        self._out.append(fx.HangUp(node=connection.name))
+        is_monitored = any(connection.runs.values())
+        for key in connection.runs:
+            self._finish_action(key, _ERROR, connection.cause, timed_out=not was_up)
+        connection.runs.clear()
+        cause = say("reasons.link-lost" if was_up else "reasons.no-link", node=connection.name, why=connection.cause)
+        self._fail_open_actions(connection, now, cause)
         if not was_up:
-            del self._remotes[found.name]
+            del self._remotes[connection.name]
             return
-        self._report("error", "remote-lost", node=found.name, cause=found.cause)
-        if not is_watched:  # Otherwise its recurring monitor has just reported the failure.
-            self._log(self._of_connection(found, now, operation="asyncmon", rc=_ERROR, reason=cause))
+        self._report("error", "remote-lost", node=connection.name, cause=connection.cause)
+        if not is_monitored:  # Otherwise its recurring monitor has just reported the failure.
+            self._log_result(self._unsolicited_result(connection, now, operation="asyncmon", rc=_ERROR, reason=cause))
 
-    def _answer_open(self, found: Remote, now: int, cause: Said) -> None:
+    def _fail_open_actions(self, connection: RemoteConnection, now: int, cause: Said) -> None:
         """Log a failure for each open non-recurring action, because no other result will arrive.
 
         Do nothing while the session is up: the remote node then reports the results itself.
         """
-        if found.phase is Phase.UP:
+        if connection.phase is Phase.UP:
             return
-        for request in list(found.open.values()):
+        for request in list(connection.open.values()):
             if isinstance(request, entries.ActionRequest) and not request.interval_ms:
-                self._log(self._unreached(request, now, cause))
-        found.open.clear()
+                self._log_result(self._unreachable_result(request, now, cause))
+        connection.open.clear()
 
-    def _heard(self, found: Remote, message: remote.FromRemote, now: int) -> None:
+    def _on_message(self, connection: RemoteConnection, message: remote.FromRemote, now: int) -> None:
         match message:
             case remote.Here():
-                found.here = message
+                connection.here = message
                 begin = remote.Begin(
-                    version=min(remote.VERSION, message.version), host=self.node, token=self._epoch(), how=found.how
+                    version=min(remote.VERSION, message.version),
+                    host=self.node,
+                    token=self._epoch(),
+                    how=connection.how,
                 )
-                self._out.append(fx.ToRemote(node=found.name, message=begin))
-            case remote.Ready() if found.here is not None:
-                self._ready(found, found.here, now)
+                self._out.append(fx.ToRemote(node=connection.name, message=begin))
+            case remote.Ready() if connection.here is not None:
+                self._on_session_ready(connection, connection.here, now)
             case remote.CallerRefused(why=why):
-                self._out.append(fx.HangUp(node=found.name))
-                found.is_calling, found.cause = False, why
+                self._out.append(fx.HangUp(node=connection.name))
+                connection.is_calling, connection.cause = False, why
                 # Another node holds the connection, so it no longer runs here.
-                if found.phase in (Phase.UP, Phase.LOST):
-                    self._report("notice", "remote-moved", node=found.name)
-                    self._drop(found, _NOT_RUNNING)
-                    if not found.is_moving:
-                        self._log(
-                            self._of_connection(found, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING)
+                if connection.phase in (Phase.UP, Phase.LOST):
+                    self._report("notice", "remote-moved", node=connection.name)
+                    self._drop_connection(connection, _NOT_RUNNING)
+                    if not connection.is_moving:
+                        self._log_result(
+                            self._unsolicited_result(
+                                connection, now, operation="monitor", rc=_NOT_RUNNING, expected=_NOT_RUNNING
+                            )
                         )
             case remote.ActionOutcome(entry=result):
-                if result in self._logged or result.node != found.name:
+                if result in self._logged or result.node != connection.name:
                     return
-                if sum(each == found.name for each in self._logged.values()) >= RESULTS_MAX:
-                    self._out.append(fx.HangUp(node=found.name))
-                    self._lost(found, f"it has sent {RESULTS_MAX} results before the first of them was stored", now)
+                if sum(sender == connection.name for sender in self._logged.values()) >= RESULTS_MAX:
+                    self._out.append(fx.HangUp(node=connection.name))
+                    self._on_connection_lost(
+                        connection, f"it has sent {RESULTS_MAX} results before the first of them was stored", now
+                    )
                     return
-                self._log(result, said_by=found.name)
-            case remote.Leaving() if now - found.wished_at >= SECOND:
-                found.wished_at = now
+                self._log_result(result, sender=connection.name)
+            case remote.Leaving() if now - connection.wished_at >= SECOND:
+                connection.wished_at = now
                 self._number += 1
-                request = f"{_WISH}{found.name}:{self._incarnation}:{self._number}"
-                at = str(self._wall_seconds(now))
+                request = f"{_SHUTDOWN_REQUEST_PREFIX}{connection.name}:{self._incarnation}:{self._number}"
+                timestamp = str(self._wall_seconds(now))
                 self._out.append(
-                    fx.Log(entry=entries.AttributeUpdate(request=request, node=found.name, name="shutdown", value=at))
+                    fx.Log(
+                        entry=entries.AttributeUpdate(
+                            request=request, node=connection.name, name="shutdown", value=timestamp
+                        )
+                    )
                 )
             case _:
                 pass  # A keepalive, or a message for the I/O driver.
 
-    def _ready(self, found: Remote, here: remote.Here, now: int) -> None:
+    def _on_session_ready(self, connection: RemoteConnection, here: remote.Here, now: int) -> None:
         """Mark the connection as up, finish the actions that waited for it, and send the pending entries."""
-        former, found.known_run = found.known_run, here.run
-        was_up, found.phase, found.is_calling = found.phase is Phase.LOST, Phase.UP, False
-        self._out.append(fx.CancelTimer(name=TIMER + found.name))
-        self._say(found, self._allowed)
-        is_anew = former != here.run if was_up else found.how is remote.How.MOVE and here.is_new
+        previous_run, connection.known_run = connection.known_run, here.run
+        was_up, connection.phase, connection.is_calling = connection.phase is Phase.LOST, Phase.UP, False
+        self._out.append(fx.CancelTimer(name=TIMER + connection.name))
+        self._send(connection, self._allowed)
+        has_restarted = previous_run != here.run if was_up else connection.how is remote.How.MOVE and here.is_new
         # A boot id in the output marks a new session in the log.
-        told = "" if was_up or is_anew else here.boot_id
-        for key in found.runs:
-            self._exit(key, 0, output=told)
-        found.runs.clear()
-        if is_anew:
-            self._begun_anew(found, here, now)
-        for entry in (*found.open.values(), *found.unsent):
-            self._say(found, remote.Committed(entry=entry))
-        found.unsent.clear()
-        self._report("notice", "remote-connected", node=found.name, release=here.release)
+        output = "" if was_up or has_restarted else here.boot_id
+        for key in connection.runs:
+            self._finish_action(key, 0, output=output)
+        connection.runs.clear()
+        if has_restarted:
+            self._on_restart(connection, here, now)
+        for entry in (*connection.open.values(), *connection.unsent):
+            self._send(connection, remote.Committed(entry=entry))
+        connection.unsent.clear()
+        self._report("notice", "remote-connected", node=connection.name, release=here.release)
 
-    def _begun_anew(self, found: Remote, here: remote.Here, now: int) -> None:
+    def _on_restart(self, connection: RemoteConnection, here: remote.Here, now: int) -> None:
         """Handle a restart of `quorate remote` (perhaps with its machine) or of this manager.
 
         Actions that were in flight were lost with it, and are reported as failed. The node's resources are probed
         again.
         """
-        for request in list(found.open.values()):
+        for request in list(connection.open.values()):
             if isinstance(request, entries.ActionRequest):
-                reason = say("reasons.daemon-anew", node=found.name)
-                self._log(self._result(request, now, rc=RC_REFUSED, status=ERROR, reason=reason))
-        found.open.clear()
-        self._log(self._of_connection(found, now, operation="monitor", rc=0, output=here.boot_id))
+                reason = say("reasons.daemon-anew", node=connection.name)
+                self._log_result(self._result(request, now, rc=RC_REFUSED, status=ERROR, reason=reason))
+        connection.open.clear()
+        self._log_result(self._unsolicited_result(connection, now, operation="monitor", rc=0, output=here.boot_id))
 
-    def _committed(self, entry: entries.Entry, now: int) -> None:
+    def _on_committed(self, entry: entries.Entry, now: int) -> None:
         """Forward a committed log entry to the remote node that it is for, or log a result if it cannot be forwarded."""
         match entry:
             case entries.ActionRequest(agent_class="stonith") if entry.executor == self.node != entry.node:
-                self._log(self._without_device(entry, now))
+                self._log_result(self._fence_device_result(entry, now))
             case entries.ActionRequest() | entries.ActionCancel() if entry.executor == self.node != entry.node:
-                found = self._remotes.get(entry.node)
-                if found is not None and found.phase is not Phase.GONE:
-                    if entry.key not in found.open:
-                        found.open[entry.key] = self._add_recovery(entry)
-                        self._say(found, remote.Committed(entry=found.open[entry.key]))
+                connection = self._remotes.get(entry.node)
+                if connection is not None and connection.phase is not Phase.GONE:
+                    if entry.key not in connection.open:
+                        connection.open[entry.key] = self._add_recovery(entry)
+                        self._send(connection, remote.Committed(entry=connection.open[entry.key]))
                 elif isinstance(entry, entries.ActionRequest) and entry.operation == "notify":
                     # A notification never fails.
-                    self._log(self._result(entry, now, rc=0, status=COMPLETE, reason=""))
-                elif isinstance(entry, entries.ActionRequest) and found is not None:
-                    self._log(self._unreached(entry, now, say("reasons.lost-link", node=self.node, other=entry.node)))
+                    self._log_result(self._result(entry, now, rc=0, status=COMPLETE, reason=""))
+                elif isinstance(entry, entries.ActionRequest) and connection is not None:
+                    self._log_result(
+                        self._unreachable_result(entry, now, say("reasons.lost-link", node=self.node, other=entry.node))
+                    )
                 elif isinstance(
                     entry, entries.ActionRequest
                 ):  # The action never reached the remote node; another node may hold the connection.
                     reason = say("reasons.without-link", node=self.node, other=entry.node)
-                    self._log(self._result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
+                    self._log_result(self._result(entry, now, rc=RC_REFUSED, status=ERROR, reason=reason))
             case entries.HistoryCleared(fences=False):
-                for found in self._remotes.values():
-                    if entry.node in (None, found.name):
-                        if found.phase is Phase.UP:
-                            self._say(found, remote.Committed(entry=entry))
-                        elif found.phase is Phase.LOST:
-                            found.unsent.append(entry)
+                for connection in self._remotes.values():
+                    if entry.node in (None, connection.name):
+                        if connection.phase is Phase.UP:
+                            self._send(connection, remote.Committed(entry=entry))
+                        elif connection.phase is Phase.LOST:
+                            connection.unsent.append(entry)
             case _:
                 pass
 
@@ -456,49 +483,49 @@ class Hosts(ManagerPart):
             return entry
         return msgspec.structs.replace(entry, meta=entry.meta | {RECOVERY_META: self._predict_recovery(entry)})
 
-    def _applied(self, result: entries.ActionResult, *, mine: bool) -> None:
+    def _on_result_applied(self, result: entries.ActionResult, *, mine: bool) -> None:
         """Acknowledge a logged result to the remote node that sent it, and close its request."""
-        said_by = self._logged.pop(result, "") if mine else ""
-        found = self._remotes.get(result.node)
-        if found is None:
+        sender = self._logged.pop(result, "") if mine else ""
+        connection = self._remotes.get(result.node)
+        if connection is None:
             return
-        if said_by:
-            self._say(found, remote.Recorded(entry=result))
-        if result.key not in found.open:
+        if sender:
+            self._send(connection, remote.Recorded(entry=result))
+        if result.key not in connection.open:
             return
-        del found.open[result.key]
+        del connection.open[result.key]
         if (
             result.operation not in entries.LEAVES_MONITORS
         ):  # The operation has cancelled the resource's earlier recurring monitors.
-            for key, request in list(found.open.items()):
+            for key, request in list(connection.open.items()):
                 if (
                     isinstance(request, entries.ActionRequest)
                     and request.interval_ms
                     and request.resource == result.resource
                 ):
-                    del found.open[key]
+                    del connection.open[key]
 
-    def _entry_lost(self, event: ev.EntryLost, now: int) -> None:
+    def _on_entry_lost(self, event: ev.EntryLost, now: int) -> None:
         """Resubmit a result or shutdown request that did not reach the log; after a delay if the log had no room."""
         entry = event.entry
-        is_wish = (
+        is_shutdown_request = (
             isinstance(entry, entries.AttributeUpdate)
             and entry.node in self._remotes
-            and entry.request.startswith(_WISH)
+            and entry.request.startswith(_SHUTDOWN_REQUEST_PREFIX)
         )
-        if not is_wish and not (isinstance(entry, entries.ActionResult) and entry in self._logged):
+        if not is_shutdown_request and not (isinstance(entry, entries.ActionResult) and entry in self._logged):
             return
         if event.cause in NO_ROOM:
             self._refused.append(entry)
-            self._out.append(fx.SetTimer(name=AGAIN_TIMER + " ", at=now + AGAIN_NS))
+            self._out.append(fx.SetTimer(name=RESUBMIT_TIMER + " ", at=now + RESUBMIT_NS))
         else:
             self._out.append(fx.Log(entry=entry))
 
-    def _log(self, result: entries.ActionResult, said_by: str = "") -> None:
-        self._logged[result] = said_by
+    def _log_result(self, result: entries.ActionResult, sender: str = "") -> None:
+        self._logged[result] = sender
         self._out.append(fx.Log(entry=result))
 
-    def _situation(self, situation: ev.Situation) -> None:
+    def _on_situation(self, situation: ev.Situation) -> None:
         """Send this partition's permissions to keep and to start resources to the remote nodes, if they have changed."""
         rights = situation.rights
         why = dict(rights.why)
@@ -510,16 +537,16 @@ class Hosts(ManagerPart):
         )
         if allowed != self._allowed:
             self._allowed = allowed
-            for found in self._remotes.values():
-                self._say(found, allowed)
+            for connection in self._remotes.values():
+                self._send(connection, allowed)
 
-    def _say(self, found: Remote, message: remote.ToRemote) -> None:
-        if found.phase is Phase.UP:
-            self._out.append(fx.ToRemote(node=found.name, message=message))
+    def _send(self, connection: RemoteConnection, message: remote.ToRemote) -> None:
+        if connection.phase is Phase.UP:
+            self._out.append(fx.ToRemote(node=connection.name, message=message))
 
-    def _of_connection(
+    def _unsolicited_result(
         self,
-        found: Remote,
+        connection: RemoteConnection,
         now: int,
         *,
         operation: str,
@@ -531,7 +558,7 @@ class Hosts(ManagerPart):
         """Return a result that reports the state of the connection resource although no action asked for it."""
         self._number += 1
         key = f"0:{self._number}:{expected}:remote-{self.node}-{self._incarnation}"
-        request = msgspec.structs.replace(found.request, key=key, operation=operation, interval_ms=0)
+        request = msgspec.structs.replace(connection.request, key=key, operation=operation, interval_ms=0)
         result = self._result(request, now, rc=rc, status=COMPLETE, reason=reason, output=output)
         return msgspec.structs.replace(result, call_id=self._new_call())
 
@@ -557,10 +584,10 @@ class Hosts(ManagerPart):
             started_at=wall,
             changed_at=wall,
             digest=request_digest(request),
-            said=entries.coded(reason),
+            said=entries.localized_field(reason),
         )
 
-    def _unreached(self, request: entries.ActionRequest, now: int, cause: Said) -> entries.ActionResult:
+    def _unreachable_result(self, request: entries.ActionRequest, now: int, cause: Said) -> entries.ActionResult:
         """Return the result for an action whose outcome is unknown.
 
         A probe changes nothing, so its result says nothing about the service, and the probe is requested again.
@@ -569,7 +596,7 @@ class Hosts(ManagerPart):
         rc, status = (RC_REFUSED, ERROR) if is_probe else (_ERROR, NOT_CONNECTED)
         return self._result(request, now, rc=rc, status=status, reason=cause)
 
-    def _without_device(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
+    def _fence_device_result(self, request: entries.ActionRequest, now: int) -> entries.ActionResult:
         """Return the result for an action of a fence device on a remote node.
 
         Fence devices never run there, whatever the configuration says about the node, so that their passwords do not
@@ -581,24 +608,24 @@ class Hosts(ManagerPart):
         )
 
     def _wall_seconds(self, now: int) -> int:
-        wall, at = self._wall
-        return wall + (now - at) // SECOND if wall else 0
+        wall, sampled_at = self._wall
+        return wall + (now - sampled_at) // SECOND if wall else 0
 
     def _report(self, severity: str, code: str, **fields: str) -> None:
         self._out.append(fx.Report(severity=severity, code=code, fields=fields))
 
-    def _take(self) -> list[Out]:
+    def _take_output(self) -> list[Out]:
         out, self._out = self._out, []
         return out
 
 
 def port_of(text: str) -> int:
     """Return the TCP port number in `text`, or 0 if it is not one."""
-    number = whole(text) if text.isdecimal() else 0
+    number = parse_digits(text) if text.isdecimal() else 0
     return number if number < 65536 else 0
 
 
-def _asked(effect: fx.RunAgent, node: str) -> entries.ActionRequest:
+def _request_from_effect(effect: fx.RunAgent, node: str) -> entries.ActionRequest:
     return entries.ActionRequest(
         key="",
         node=node,

@@ -29,7 +29,7 @@ STOP_MS = 60_000  # The timeout of stops that no transition graph requested; the
 NO_SESSION = remote.Allowed(token=0, keep=False, take_over=False, why="no cluster node is connected")
 
 
-class Say(msgspec.Struct, frozen=True):
+class SendToHost(msgspec.Struct, frozen=True):
     """The effect that sends a message to the session's host, or to a caller that wants a session. `CallerRefused` also
     closes the connection.
     """
@@ -43,7 +43,7 @@ class LetRemoteStop(msgspec.Struct, frozen=True):
     """
 
 
-Out = Union[fx.Effect, Say, LetRemoteStop]
+Out = Union[fx.Effect, SendToHost, LetRemoteStop]
 
 
 class _Facts(msgspec.Struct, frozen=True, array_like=True):
@@ -71,7 +71,7 @@ class RemoteNode:
         self._executor = Executor(name, lambda resource: STOP_MS, predict_recovery=read_recovery, is_remote=True)
         self._token = 0  # The highest token (log epoch of the host) of any session.
         # Results not known to be in the log, by transition key.
-        self._owed: dict[str, entries.ActionResult] = {}
+        self._unacknowledged: dict[str, entries.ActionResult] = {}
         # Unacknowledged results that carry an event, keyed by the same result without it. A host of an earlier release
         # acknowledges them in that form.
         self._with_event: dict[entries.ActionResult, entries.ActionResult] = {}
@@ -84,10 +84,10 @@ class RemoteNode:
     def handle(self, event: ev.Event, now: int) -> list[Out]:
         if isinstance(event, ev.Started):
             self._executor.handle(event, Moment(now))
-            return [*self._recall(event.facts), *self._allow(NO_SESSION, now)]
-        return self._carried(self._executor.handle(event, Moment(now)))
+            return [*self._restore_activities(event.facts), *self._apply_permissions(NO_SESSION, now)]
+        return self._route_effects(self._executor.handle(event, Moment(now)))
 
-    def _recall(self, data: bytes) -> list[Out]:
+    def _restore_activities(self, data: bytes) -> list[Out]:
         if not data:
             return []
         try:
@@ -95,61 +95,65 @@ class RemoteNode:
         except msgspec.MsgspecError as error:
             return [fx.Report(severity="warning", code="facts-unreadable", fields={"text": str(error)})]
         if facts.boot_id == self._here.boot_id:
-            self._executor.recall(facts.activities)
+            self._executor.restore_activities(facts.activities)
         return []
 
-    def begins(self, begin: remote.Begin, now: int) -> list[Out]:
+    def on_begin(self, begin: remote.Begin, now: int) -> list[Out]:
         """Accept or refuse a caller as the host. A caller with an older cluster state is refused, because another host
         has superseded it.
         """
         if begin.token < self._token:
             why = f"{self.name} was served by this cluster in a later state than {begin.host} has; if the cluster was set up anew, restart"
-            return [Say(remote.CallerRefused(why=f"{why} quorate-remote there"))]
+            return [SendToHost(remote.CallerRefused(why=f"{why} quorate-remote there"))]
         if begin.how is remote.How.RESUME and self.host not in ("", begin.host):
             return [
-                Say(
+                SendToHost(
                     remote.CallerRefused(
                         why=f"{self.name} is served by another node of the cluster, which came after {begin.host}"
                     )
                 )
             ]
         self._token, self.host = begin.token, begin.host
-        out: list[Out] = [Say(remote.Ready())]
+        out: list[Out] = [SendToHost(remote.Ready())]
         if begin.how is remote.How.START:
             # Cancel the monitors. Only this node knows the parameters with which a service runs, and the next probe
             # reports them.
-            self._owed = {key: result for key, result in self._owed.items() if not result.interval_ms}
+            self._unacknowledged = {
+                key: result for key, result in self._unacknowledged.items() if not result.interval_ms
+            }
             cleared = entries.HistoryCleared(
                 request="", node=self.name, resource=None, operation="monitor", failcounts=False
             )
-            out += self._carried(self._executor.handle(_committed(cleared), Moment(now)))
-        out += [Say(remote.ActionOutcome(entry=result)) for result in self._owed.values()]
+            out += self._route_effects(self._executor.handle(_committed_event(cleared), Moment(now)))
+        out += [SendToHost(remote.ActionOutcome(entry=result)) for result in self._unacknowledged.values()]
         if self.is_leaving:
-            out.append(Say(remote.Leaving()))
+            out.append(SendToHost(remote.Leaving()))
         return out
 
-    def lost(self, now: int) -> list[Out]:
+    def on_session_lost(self, now: int) -> list[Out]:
         """Handle the end of the session, whatever its cause."""
         self.host = ""
-        return self._allow(NO_SESSION, now)
+        return self._apply_permissions(NO_SESSION, now)
 
-    def hears(self, message: remote.ToRemote, now: int) -> list[Out]:
+    def on_message(self, message: remote.ToRemote, now: int) -> list[Out]:
         """Handle a message from the session's host."""
         match message:
             case remote.Committed(entry=entry):
-                return self._carried(self._executor.handle(_committed(self._own(entry)), Moment(now)))
+                return self._route_effects(
+                    self._executor.handle(_committed_event(self._with_local_executor(entry)), Moment(now))
+                )
             case remote.Allowed():
-                return self._allow(message, now)
+                return self._apply_permissions(message, now)
             case remote.Recorded(entry=recorded):
                 result = self._with_event.pop(_without_event(recorded), recorded)
-                if self._owed.get(result.key) == result:
-                    del self._owed[result.key]
-                return self._carried(
+                if self._unacknowledged.get(result.key) == result:
+                    del self._unacknowledged[result.key]
+                return self._route_effects(
                     self._executor.handle(ev.Applied(entry=result, view_index=0, mine=True), Moment(now))
                 )
             case remote.End():
                 self.host = ""
-                return [*self._allow(NO_SESSION, now), *([LetRemoteStop()] if self.is_leaving else [])]
+                return [*self._apply_permissions(NO_SESSION, now), *([LetRemoteStop()] if self.is_leaving else [])]
             case _:
                 return []  # A message for the I/O driver, or a keepalive.
 
@@ -158,15 +162,15 @@ class RemoteNode:
         they keep running.
         """
         self.is_leaving = True
-        return [Say(remote.Leaving())] if self.host else [LetRemoteStop()]
+        return [SendToHost(remote.Leaving())] if self.host else [LetRemoteStop()]
 
-    def _own(self, entry: remote.Given) -> remote.Given:
+    def _with_local_executor(self, entry: remote.ForwardedEntry) -> remote.ForwardedEntry:
         """Return the entry with this node as its executor. The log names the host instead."""
         if isinstance(entry, entries.HistoryCleared):
             return entry
         return msgspec.structs.replace(entry, executor=self.name)
 
-    def _allow(self, allowed: remote.Allowed, now: int) -> list[Out]:
+    def _apply_permissions(self, allowed: remote.Allowed, now: int) -> list[Out]:
         self._token = max(self._token, allowed.token)
         rights = ev.Rights(
             keep=allowed.keep,
@@ -189,9 +193,9 @@ class RemoteNode:
             boot_ids=(),
             incarnation=0,
         )
-        return self._carried(self._executor.handle(situation, Moment(now)))
+        return self._route_effects(self._executor.handle(situation, Moment(now)))
 
-    def _carried(self, effects: Sequence[fx.Effect]) -> list[Out]:
+    def _route_effects(self, effects: Sequence[fx.Effect]) -> list[Out]:
         """Turn the executor's log entries into messages to the host, pass other effects on, and save the activities if
         they changed.
         """
@@ -202,12 +206,12 @@ class RemoteNode:
                 continue
             result = effect.entry
             assert isinstance(result, entries.ActionResult)
-            self._owed.pop(result.key, None)  # A monitor's newer result replaces its older one.
-            self._owed[result.key] = result
+            self._unacknowledged.pop(result.key, None)  # A monitor's newer result replaces its older one.
+            self._unacknowledged[result.key] = result
             if result.event:
                 self._with_event[_without_event(result)] = result
             if self.host:
-                out.append(Say(remote.ActionOutcome(entry=result)))
+                out.append(SendToHost(remote.ActionOutcome(entry=result)))
         if self._executor.activity_changes != self._activity_seen:
             self._activity_seen = self._executor.activity_changes
             facts = _Facts(self._here.boot_id, self._executor.activities())
@@ -219,5 +223,5 @@ def _without_event(result: entries.ActionResult) -> entries.ActionResult:
     return msgspec.structs.replace(result, event=msgspec.UNSET)
 
 
-def _committed(entry: remote.Given) -> ev.Committed:
+def _committed_event(entry: remote.ForwardedEntry) -> ev.Committed:
     return ev.Committed(entry=entry, view_index=0, mine=False)

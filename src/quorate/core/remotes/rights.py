@@ -30,18 +30,18 @@ from lxml import etree
 
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError, Operation, acl, apply, bundles, parse_fragment, status
-from quorate.model.cib.acl import reduced
+from quorate.model.cib.acl import without_unreadable
 from quorate.model.cib.document import Element, attributes_of
-from quorate.model.cib.edit import quoted
+from quorate.model.cib.edit import xpath_literal
 from quorate.model.cib.handovers import active_on
 from quorate.model.cib.holdings import number_in
 from quorate.model.cib.nvpairs import ordered_sets, pair_value
 from quorate.model.cib.remotes import GUEST, is_connection, is_connection_element
 from quorate.model.messages import protocol
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Said, say
 from quorate.model.state import left_running, optional_parts
-from quorate.model.update import WORD
+from quorate.model.update import RESULT_ATTRIBUTE
 from quorate.model.values import boolean
 
 TRUSTED = "remote-trusted"
@@ -61,7 +61,7 @@ DELAYED_MAX = 50
 _REPORTED = (
     left_running.ATTRIBUTE,
     optional_parts.ATTRIBUTE,
-    WORD,
+    RESULT_ATTRIBUTE,
 )  # The private attributes that quorate itself sets on a remote node.
 # The only prefixes with "#" that a remote node may set. All other such names belong to the cluster.
 _OPEN_BUILT_INS = ("#health", left_running.ATTRIBUTE, optional_parts.ATTRIBUTE)
@@ -81,7 +81,7 @@ _CLUSTER_NAMES = (
 _CLUSTER_IDS = ("quorate-", "cli-ban-", "cli-prefer-")
 KINDS = ("create", "modify", "delete")
 # The elements allowed in a change: no rules, and no references to what others have written.
-_PLAIN = frozenset(
+_ATTRIBUTE_CHANGE_TAGS = frozenset(
     (
         "cib",
         "configuration",
@@ -105,7 +105,7 @@ READS = (
 WRITES = (protocol.CibChange, protocol.AttributeSet, protocol.ClearHistory, protocol.ResourceFail)
 OPEN = (*READS, *WRITES, protocol.Metadata)  # For `Metadata`, a member would run the agent.
 # Parameters of things that no remote node runs: passwords of fence devices and mail servers.
-_FOR_MEMBERS = tuple(
+_MEMBERS_ONLY_RULES = tuple(
     acl.AclRule(kind=acl.Access.DENY, xpath=f"/cib/configuration/{path}/instance_attributes")
     for path in (
         "resources//primitive[@class='stonith']",
@@ -114,14 +114,14 @@ _FOR_MEMBERS = tuple(
         "alerts/alert/recipient",
     )
 )
-_SEEN = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_FOR_MEMBERS)
+_READ_RULES = (acl.AclRule(kind=acl.Access.READ, xpath="/cib"), *_MEMBERS_ONLY_RULES)
 
 
 def is_trusted(cib: Cib, node: str) -> bool:
     """Return whether a remote or guest node is configured as trusted, by its connection resource, that resource's
-    template or `rsc_defaults`.
+    template or `parse_rsc_defaults`.
     """
-    resource = _connecting(cib, node)
+    resource = _connection_resource(cib, node)
     if resource is None:
         return False
     template = cib.find_id(resource.get("template", ""))
@@ -132,37 +132,45 @@ def is_trusted(cib: Cib, node: str) -> bool:
     return False
 
 
-def _connecting(cib: Cib, node: str) -> Element | None:
+def _connection_resource(cib: Cib, node: str) -> Element | None:
     """Return the connection primitive of a remote node, or the primitive or bundle that provides a guest node."""
     resources = cib.section("resources")
     for primitive in resources.iter("primitive") if resources is not None else ():
-        holders = [each for each in (primitive, cib.find_id(primitive.get("template", ""))) if each is not None]
+        holders = [
+            element for element in (primitive, cib.find_id(primitive.get("template", ""))) if element is not None
+        ]
         pairs = (pair for holder in holders for pair in holder.iterfind("meta_attributes/nvpair"))
         if primitive.get("id") == node and any(map(is_connection_element, holders)):
             return primitive
         if any(pair.get("name") == GUEST and pair.get("value") == node for pair in pairs):
             return primitive
-    return next((each for each in bundles.filled(cib.configuration) if node in bundles.nodes_of(each)), None)
+    return next(
+        (bundle for bundle in bundles.with_primitive(cib.configuration) if node in bundles.nodes_of(bundle)), None
+    )
 
 
-def objection(cib: Cib, node: str, request: protocol.Request, waiting: Callable[[str], int] = lambda node: 0) -> Said:
+def refusal_reason(
+    cib: Cib, node: str, request: protocol.Request, waiting: Callable[[str], int] = lambda node: 0
+) -> Said:
     """Return why the request of an untrusted remote node is refused, or "" if it is allowed.
 
     `waiting` returns the size of a node's attribute updates that are not in the CIB yet.
     """
-    if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own(cib, node, request)):
+    if isinstance(request, READS) or (isinstance(request, WRITES) and _is_own_write(cib, node, request)):
         if not isinstance(request, protocol.AttributeSet):
             return ""
-        most = (
+        limit = (
             TRANSIENT_BYTES_MAX if request.node == node else TRANSIENT_BYTES_MAX // 2
         )  # Half for another node's attributes, so that it keeps room of its own.
-        return "" if _has_room(cib, request, waiting, most) else say("refusals.remote-full", most=most // 1024)
-    resource = _connecting(cib, node)
+        return "" if _has_room(cib, request, waiting, limit) else say("refusals.remote-full", most=limit // 1024)
+    resource = _connection_resource(cib, node)
     connection = node if resource is None else resource.get("id", node)
     return say("refusals.remote-own", node=node, resource=connection, option=TRUSTED)
 
 
-def confined(node: str, request: protocol.Request, *, delayed_count: int, has_own_privacy: bool) -> protocol.Request:
+def confine_request(
+    node: str, request: protocol.Request, *, delayed_count: int, has_own_privacy: bool
+) -> protocol.Request:
     """Return the request of an untrusted remote node, stripped of anything that would affect other nodes.
 
     `delayed_count` is the number of its attribute updates that are already delayed.
@@ -190,7 +198,7 @@ def _is_reserved(name: str) -> bool:
     return name.startswith("#") and not name.startswith(_OPEN_BUILT_INS)
 
 
-def _is_own(
+def _is_own_write(
     cib: Cib,
     node: str,
     request: protocol.CibChange | protocol.AttributeSet | protocol.ClearHistory | protocol.ResourceFail,
@@ -198,7 +206,7 @@ def _is_own(
     """Return whether a write request only affects the node itself or the attributes of its services."""
     match request:
         case protocol.CibChange():
-            return _changes_own(cib, node, request)
+            return _is_own_change(cib, node, request)
         case protocol.AttributeSet() if (
             len(request.name) > NAME_CHARACTERS_MAX or len(request.set_id or "") > BYTES_MAX
         ):
@@ -206,7 +214,7 @@ def _is_own(
         case protocol.AttributeSet() if request.node != node:
             is_plain = not request.pattern and request.set_type == "instance_attributes"
             is_known = status.find_node_state(cib, request.node or "") is not None
-            return is_plain and is_known and bool(_of_services(cib, node, (request.name,)))
+            return is_plain and is_known and bool(_service_attributes(cib, node, (request.name,)))
         case protocol.AttributeSet():
             return (
                 request.set_type in status.SET_TYPES
@@ -223,27 +231,27 @@ def _matches_reserved(cib: Cib, request: protocol.AttributeSet) -> bool:
     if not request.pattern or state is None:
         return False
     try:
-        expression = compiled(request.name)
+        expression = compile_pattern(request.name)
     except PatternError:
         return False  # The client gets the pattern error later.
     return any(_is_reserved(name := pair.get("name", "")) and expression.search(name) for pair in state.iter("nvpair"))
 
 
-def _of_services(cib: Cib, node: str, attributes: Collection[str]) -> list[str]:
+def _service_attributes(cib: Cib, node: str, attributes: Collection[str]) -> list[str]:
     """Return those attributes that belong to a service that runs on the node.
 
     The longest match wins: `web-db-status` belongs to `web-db` if there is such a resource, not to `web`.
     """
     resources = cib.section("resources")
-    known = {each.get("id", "") for each in resources.iter("primitive")} if resources is not None else set()
+    known = {primitive.get("id", "") for primitive in resources.iter("primitive")} if resources is not None else set()
     longest = max(map(len, known), default=0)
-    active = {resource.partition(":")[0] for resource in _served(cib, node)}
+    active = {resource.partition(":")[0] for resource in _resources_on(cib, node)}
     return [
         name for name in sorted(attributes) if active & {max(_owners(known, name[: longest + 8]), key=len, default="")}
     ]
 
 
-def _served(cib: Cib, node: str) -> Iterator[str]:
+def _resources_on(cib: Cib, node: str) -> Iterator[str]:
     """Yield the resources that are active on the node, are being started, promoted or stopped there, or belong to its
     bundle.
 
@@ -253,11 +261,16 @@ def _served(cib: Cib, node: str) -> Iterator[str]:
     state = status.find_node_state(cib, node)
     for history in state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ():
         if any(
-            each.get("operation") != "monitor" and number_in(each, "op-status") == status.PENDING for each in history
+            record.get("operation") != "monitor" and number_in(record, "op-status") == status.PENDING
+            for record in history
         ):
             yield history.get("id", "")
-    for bundle in bundles.filled(cib.configuration):
-        yield from (each.get("id", "") for each in bundle.iterchildren("primitive") if node in bundles.nodes_of(bundle))
+    for bundle in bundles.with_primitive(cib.configuration):
+        yield from (
+            primitive.get("id", "")
+            for primitive in bundle.iterchildren("primitive")
+            if node in bundles.nodes_of(bundle)
+        )
 
 
 def _owners(known: Collection[str], attribute: str) -> list[str]:
@@ -265,43 +278,52 @@ def _owners(known: Collection[str], attribute: str) -> list[str]:
     if attribute.startswith(_CLUSTER_NAMES):
         return []
     name = attribute.removeprefix("master-").partition(":")[0] + "-" if attribute.startswith("master-") else attribute
-    return [name[:place] for place, sign in enumerate(name) if sign in "-_" and name[:place] in known]
+    return [name[:index] for index, character in enumerate(name) if character in "-_" and name[:index] in known]
 
 
-def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str], int], most: int) -> bool:
+def _has_room(cib: Cib, request: protocol.AttributeSet, waiting: Callable[[str], int], limit: int) -> bool:
     """Return whether the node's transient attributes stay within `limit` bytes. Deleting or shortening an attribute is
     always possible.
     """
     state = status.find_node_state(cib, request.node or "")
     pairs = state.iter("nvpair") if state is not None else ()
-    held = sum(_PAIR_BYTES + sum(map(len, pair.attrib.values())) for pair in pairs if pair.get("name") != request.name)
-    named = len(request.set_id or "") + 2 * len(request.name)  # Both also appear in the attribute's id.
-    return request.value is None or held + waiting(request.node or "") + named + len(request.value) <= most
+    stored_bytes = sum(
+        _PAIR_BYTES + sum(map(len, pair.attrib.values())) for pair in pairs if pair.get("name") != request.name
+    )
+    name_bytes = len(request.set_id or "") + 2 * len(request.name)  # Both also appear in the attribute's id.
+    return (
+        request.value is None or stored_bytes + waiting(request.node or "") + name_bytes + len(request.value) <= limit
+    )
 
 
-def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
+def _is_own_change(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     """Return whether a CIB change only affects the node's own entry and its services' attributes, and stays within the
     limits.
     """
     if request.kind not in KINDS or request.xpath is not None or request.forced or len(request.xml or b"") > BYTES_MAX:
         return False
     try:
-        brought = list(parse_fragment(request.xml or b"").iter(etree.Element))
+        elements = list(parse_fragment(request.xml or b"").iter(etree.Element))
     except CibError:
         return True  # The parse error is reported when the change is applied.
-    if any(each.tag not in _PLAIN or "id-ref" in each.attrib or _is_reserved(each.get("name", "")) for each in brought):
+    if any(
+        element.tag not in _ATTRIBUTE_CHANGE_TAGS or "id-ref" in element.attrib or _is_reserved(element.get("name", ""))
+        for element in elements
+    ):
         return False
-    if any(each.tag != "node" and each.get("id", "").startswith(_CLUSTER_IDS) for each in brought):
+    if any(element.tag != "node" and element.get("id", "").startswith(_CLUSTER_IDS) for element in elements):
         return False
-    places = [f"nodes/node[@uname={quoted(node)}]"]
-    services = _of_services(cib, node, {each.get("name", "") for each in brought if each.tag == "nvpair"})
+    paths = [f"nodes/node[@uname={xpath_literal(node)}]"]
+    services = _service_attributes(
+        cib, node, {element.get("name", "") for element in elements if element.tag == "nvpair"}
+    )
     if len(services) > SERVICE_NAMES_MAX:
         return False
     for name in services:
-        places.append(f"nodes/node/instance_attributes/nvpair[@name={quoted(name)}]")
+        paths.append(f"nodes/node/instance_attributes/nvpair[@name={xpath_literal(name)}]")
         if name.endswith("_REPL_INFO"):  # mysql and redis keep this one among the cluster options.
-            places.append(f"crm_config/cluster_property_set/nvpair[@name={quoted(name)}]")
-    rules = tuple(acl.AclRule(kind=acl.Access.WRITE, xpath=f"/cib/configuration/{place}") for place in places)
+            paths.append(f"crm_config/cluster_property_set/nvpair[@name={xpath_literal(name)}]")
+    rules = tuple(acl.AclRule(kind=acl.Access.WRITE, xpath=f"/cib/configuration/{path}") for path in paths)
     operation = Operation(
         kind=request.kind,
         section=request.section,
@@ -312,12 +334,12 @@ def _changes_own(cib: Cib, node: str, request: protocol.CibChange) -> bool:
     )
     after = cib.copy()
     outcome = apply(after, operation, with_patch=False)
-    if any(report.code == acl.CODE for report in outcome.reports) or not _stays_what_it_is(cib, after, node):
+    if any(report.code == acl.CODE for report in outcome.reports) or not _keeps_node_identity(cib, after, node):
         return False
     if _takes_foreign_id(cib, after, node):
         return False
-    size = _size(after)
-    return size <= PERMANENT_BYTES_MAX or size <= _size(cib)
+    size = _permanent_size(after)
+    return size <= PERMANENT_BYTES_MAX or size <= _permanent_size(cib)
 
 
 def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
@@ -333,47 +355,53 @@ def _takes_foreign_id(before: Cib, after: Cib, node: str) -> bool:
             continue
         holder = next(element.iterancestors("node"), None)
         is_own = holder is not None and holder.get("uname") == node
-        if not is_own and element.tag == "nvpair" and not _letters(new).endswith(_letters(element.get("name", ""))):
+        if (
+            not is_own
+            and element.tag == "nvpair"
+            and not _alphanumerics(new).endswith(_alphanumerics(element.get("name", "")))
+        ):
             return True
         allowed = {
             "",
             next(element.iterancestors()).get("id"),
             *([f"nodes-{holder.get('id')}"] if holder is not None else []),
         }
-        beginnings = (new[:end] for end, sign in enumerate(f"{new}-"[:NAME_CHARACTERS_MAX]) if sign == "-")
-        stem = max(stems.intersection(beginnings), key=len, default="")
+        prefixes = (new[:end] for end, character in enumerate(f"{new}-"[:NAME_CHARACTERS_MAX]) if character == "-")
+        stem = max(stems.intersection(prefixes), key=len, default="")
         is_foreign_set = not is_own and element.tag != "nvpair" and stem not in ("", new)
         if is_foreign_set or not (stem in allowed or (is_own and stem == node)):
             return True
     return False
 
 
-def _letters(text: str) -> str:
+def _alphanumerics(text: str) -> str:
     """Return a name without the characters that commands replace in an id."""
     return "".join(filter(str.isalnum, text))
 
 
-def _stays_what_it_is(before: Cib, after: Cib, node: str) -> bool:
+def _keeps_node_identity(before: Cib, after: Cib, node: str) -> bool:
     """Return whether the node's entries are unchanged or declare a plain remote node.
 
     A node that declared itself a member would be given fence devices to run, with their passwords.
     """
-    known = [{"id": node, "uname": node, "type": "remote"}, *_entries(before, node)]
-    return all(each in known for each in _entries(after, node))
+    known = [{"id": node, "uname": node, "type": "remote"}, *_node_entries(before, node)]
+    return all(entry in known for entry in _node_entries(after, node))
 
 
-def _entries(cib: Cib, node: str) -> list[dict[str, str]]:
+def _node_entries(cib: Cib, node: str) -> list[dict[str, str]]:
     """Return the XML attributes of the node's entries in the `nodes` section."""
-    found = cib.configuration.iterfind("nodes/node")
-    return [dict(attributes_of(each)) for each in found if each.get("uname") == node]
+    elements = cib.configuration.iterfind("nodes/node")
+    return [dict(attributes_of(element)) for element in elements if element.get("uname") == node]
 
 
-def _size(cib: Cib) -> int:
+def _permanent_size(cib: Cib) -> int:
     sections = (cib.section(name) for name in ("crm_config", "nodes"))
-    return sum(len(etree.tostring(each)) for each in sections if each is not None)
+    return sum(len(etree.tostring(section)) for section in sections if section is not None)
 
 
-def counts(cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, result: entries.ActionResult) -> bool:
+def is_result_acceptable(
+    cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, result: entries.ActionResult
+) -> bool:
     """Return whether a remote node may report this result.
 
     It may not answer an action that was assigned to another node, or a service that runs there could be taken for
@@ -382,7 +410,7 @@ def counts(cib: Cib, pending: Mapping[str, entries.ActionRequest], node: str, re
 
     `pending` holds the actions without a result, by transition key.
     """
-    if result.agent_class == "stonith" or is_connection(result) or not _is_sound(result):
+    if result.agent_class == "stonith" or is_connection(result) or not _is_within_limits(result):
         # The result of a connection resource would claim that another remote node has joined or left.
         return False
     if (request := pending.get(result.key)) is not None:
@@ -394,10 +422,10 @@ def _has_history(cib: Cib, node: str, resource: str) -> bool:
     state = status.find_node_state(cib, node)
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
     name = resource.partition(":")[0]  # Clone instances may have been renumbered.
-    return any(each.get("id", "").partition(":")[0] == name for each in histories)
+    return any(history.get("id", "").partition(":")[0] == name for history in histories)
 
 
-def _is_sound(result: entries.ActionResult) -> bool:
+def _is_within_limits(result: entries.ActionResult) -> bool:
     """Return whether the strings and numbers of a result are within bounds. All members store the result and calculate
     with it.
     """
@@ -406,14 +434,14 @@ def _is_sound(result: entries.ActionResult) -> bool:
     numbers = (value for value in values if isinstance(value, int))
     characters = sum(len(value) for value in values if isinstance(value, str))
     is_small = characters <= BYTES_MAX and len(msgspec.msgpack.encode(result.said or "")) <= BYTES_MAX
-    return is_small and all(-1 <= each < NUMBER_MAX for each in numbers)
+    return is_small and all(-1 <= number < NUMBER_MAX for number in numbers)
 
 
 @contextmanager
-def shown(cib: Cib) -> Iterator[Cib]:
+def visible_cib(cib: Cib) -> Iterator[Cib]:
     """Yield the CIB as a remote node may see it. Inside the context, the hidden parts are missing from `cib` too, as
-    with `acl.shown`.
+    with `acl.readable_view`.
     """
-    with reduced(cib.root, acl.Permissions(cib, _SEEN)) as top:
+    with without_unreadable(cib.root, acl.Permissions(cib, _READ_RULES)) as top:
         assert top is not None
         yield Cib(top)

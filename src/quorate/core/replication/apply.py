@@ -16,21 +16,21 @@ from typing import assert_never
 
 import msgspec
 
-from quorate.core.quorum.conditions import Presence, is_present, settled_by, writes_no_more
+from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present, settled_by
 from quorate.model import entries
 from quorate.model.cib import CibVersion, Operation, status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.document import VERSION_MAX
 from quorate.model.cib.holdings import (
     forget_first_probes,
-    held,
     is_doubtful_stop,
     is_first_probe,
     mark_doubtful,
     mark_first_probe,
     mark_holding,
+    possibly_active,
 )
-from quorate.model.cib.migrations import doubt_arrivals, is_outdated, note_departure, note_result, take_for_arrived
+from quorate.model.cib.migrations import assume_arrived, doubt_arrivals, is_outdated, note_departure, note_result
 from quorate.model.cib.private import (
     becomes_private,
     delete_private,
@@ -39,19 +39,19 @@ from quorate.model.cib.private import (
     set_attribute,
     set_private,
 )
-from quorate.model.cib.remotes import mark_away, remote_names
+from quorate.model.cib.remotes import mark_disconnected, remote_names
 from quorate.model.entries import Position
 from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import has_place
+from quorate.model.settings.agreed import is_configured_node
 from quorate.model.state.fencings import LAPSE as LAPSE
 from quorate.model.values import expand_score
 from quorate.model.words import in_words
 
 from . import unseen
-from .guard import at_stake, bring_back, guarded, kept_nodes, takes_from_status
-from .notices import forget_node, lose_node, note_begin, note_end, note_life
-from .remotes import meet, meets, part, parts
-from .state import FenceState, ReplicatedState, coded_by, result_by
+from .guard import apply_guarded, may_delete_status, protected_nodes, restore_histories, save_histories
+from .notices import forget_node, lose_node, on_action_finished, on_action_requested, update_live_instances
+from .remotes import is_connect_result, is_disconnect_result, record_connect, record_disconnect
+from .state import FenceState, ReplicatedState, entry_for_rules, fence_result_for_rules
 
 OK, NO_SUCH, BAD_CONFIGURATION, QUORUM, UNSAFE, FAULT = 0, 105, 78, 106, 107, 70
 ORIGIN = "quorate"
@@ -85,7 +85,7 @@ def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> A
     managers again and again.
     """
     try:
-        return _applied(state, entry, rules)
+        return _dispatch(state, entry, rules)
     except MemoryError:
         raise  # this affects only this member, so it cannot be a common outcome
     except Exception as error:
@@ -95,18 +95,18 @@ def apply_entry(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> A
         return Applied(rc=FAULT, message=message, fault=in_words(message))
 
 
-def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
+def _dispatch(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
     match entry:
         case entries.Change():
-            return _change(state, entry, rules)
+            return _apply_change(state, entry, rules)
         case entries.AttributeUpdate():
-            return _attribute(state, entry, rules)
+            return _apply_attribute(state, entry, rules)
         case entries.ActionRequest():
-            return _action(state, entry, rules)
+            return _apply_action_request(state, entry, rules)
         case entries.ActionCancel():
             return Applied()
         case entries.ActionResult():
-            return _result(state, coded_by(rules.later, entry), rules)
+            return _apply_action_result(state, entry_for_rules(rules.later, entry), rules)
         case entries.HistoryCleared(fences=True):
             for key in [key for key, fence in state.fences.items() if not fence.is_open]:
                 if entry.node in (None, state.fences[key].request.target):
@@ -114,33 +114,33 @@ def _applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Appl
             state.remember_fate(entry.request, OK, "")
             return Applied()
         case entries.HistoryCleared():
-            for part in _without_the_holding(state, entry):
-                _status(state, clear_history(state.cib, part))
+            for part in _spare_holding_nodes(state, entry):
+                _bump_if_changed(state, clear_history(state.cib, part))
             doubt_arrivals(state.cib)
             _forget_monitors(state, entry)
             state.remember_fate(entry.request, OK, "")
             return Applied()
         case entries.FenceRequest():
-            return _fence(state, coded_by(rules.later, entry))
+            return _apply_fence_request(state, entry_for_rules(rules.later, entry))
         case entries.FenceResult():
-            return _fenced(state, result_by(rules.later, entry), rules)
+            return _apply_fence_result(state, fence_result_for_rules(rules.later, entry), rules)
         case entries.ManagerLapsed():
-            return _manager_lapsed(state, entry)
+            return _apply_manager_lapsed(state, entry)
         case entries.PeerLapsed():
-            return _peer_lapsed(state, entry)
+            return _apply_peer_lapsed(state, entry)
         case entries.ArbiterGrant():
             for name in entry.unsettles if rules.later >= entries.PROMISES else ():
-                unsettle(state, name)
+                mark_lost_again(state, name)
             return Applied()  # not stored: each node's arbitration times the grant by its own clock
         case entries.PromiseStated() | entries.PromisesStored() | entries.LineageOpened():
             return Applied()  # each node keeps its own table of promises; `entry_log` opens the lineage
         case entries.TakeoverWord():
-            return _takeover_word(state, entry)
+            return _apply_failover_decision(state, entry)
         case entries.ShutdownAsked():
-            _status(state, status.set_attribute(state.cib, entry.node, "shutdown", str(entry.at)))
+            _bump_if_changed(state, status.set_attribute(state.cib, entry.node, "shutdown", str(entry.at)))
             return Applied()
         case entries.ShutdownDone():
-            return _shutdown_done(state, entry)
+            return _apply_shutdown_done(state, entry)
         case entries.IdleAsked():
             return Applied()
         case entries.Noted():
@@ -156,7 +156,7 @@ def bump_status(state: ReplicatedState) -> None:
     state.cib.version = CibVersion(version.admin_epoch, version.epoch, min(version.num_updates + 1, VERSION_MAX))
 
 
-def _status(state: ReplicatedState, changed: bool) -> None:
+def _bump_if_changed(state: ReplicatedState, changed: bool) -> None:
     if changed:
         bump_status(state)
 
@@ -176,7 +176,7 @@ def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation
         allow_create=change.allow_create,
         force=change.forced,
         user=change.user,
-        written=_stamp(change.at),
+        written=_format_ctime(change.at),
         origin=change.origin,
         client=change.client,
         at=change.at,
@@ -185,24 +185,24 @@ def operation_of(change: entries.Change, *, accepted: bool = False) -> Operation
     )
 
 
-def _change(state: ReplicatedState, entry: entries.Change, rules: Rules) -> Applied:
-    known = state.fates.get(entry.request) if entry.request else None
-    if known is not None:  # a repeated request keeps its first outcome
-        return Applied(rc=known[0], message=known[1], changed=False)
+def _apply_change(state: ReplicatedState, entry: entries.Change, rules: Rules) -> Applied:
+    recorded_outcome = state.fates.get(entry.request) if entry.request else None
+    if recorded_outcome is not None:  # a repeated request keeps its first outcome
+        return Applied(rc=recorded_outcome[0], message=recorded_outcome[1], changed=False)
     if not entry.is_of_status and not entry.forced and not rules.lineage_reached:
         return Applied(void=True, message=say("refusals.epoch-young"))
-    running = at_stake(state) if takes_from_status(entry) else None
-    outcome = guarded(state.cib, operation_of(entry))
-    if running is not None:
-        bring_back(state, running)
-        for name in kept_nodes(state):
+    saved_histories = save_histories(state) if may_delete_status(entry) else None
+    outcome = apply_guarded(state.cib, operation_of(entry))
+    if saved_histories is not None:
+        restore_histories(state, saved_histories)
+        for name in protected_nodes(state):
             write_node_state(state, name)
     if outcome.rc == OK and outcome.config_changed:
         state.position = Position(state.position.lineage, state.position.index + 1)
         if entry.forced and not rules.lineage_reached:
-            state.forked = f"{entry.origin} by {entry.user or entry.client} at {_stamp(entry.at)}"
+            state.forked = f"{entry.origin} by {entry.user or entry.client} at {_format_ctime(entry.at)}"
     state.remember_fate(entry.request, outcome.rc, outcome.said)
-    is_new = outcome.changed or running is not None  # restoring the histories may have added to the document
+    is_new = outcome.changed or saved_histories is not None  # restoring the histories may have added to the document
     return Applied(
         rc=outcome.rc, message=outcome.said, config=outcome.rc == OK and outcome.config_changed, changed=is_new
     )
@@ -212,7 +212,7 @@ _DAYS = ("Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed")
 _MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 
 
-def _stamp(wall: int) -> str:
+def _format_ctime(wall: int) -> str:
     """Format wall-clock seconds like ctime(), in UTC. Every replica must write the same text, whatever its time zone."""
     days, seconds = divmod(wall, 86_400)
     # H. Hinnant's algorithm `civil_from_days`
@@ -236,11 +236,11 @@ def next_value(current: str | None, name: str, value: str) -> str:
     return expand_score(current, name, name + value if is_short else value)
 
 
-def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Rules) -> Applied:
+def _apply_attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Rules) -> Applied:
     cib = state.cib
-    known = state.fates.get(entry.request) if entry.request else None
-    if known is not None:  # a repeated request must not increment twice
-        return Applied(rc=known[0], message=known[1], changed=False)
+    recorded_outcome = state.fates.get(entry.request) if entry.request else None
+    if recorded_outcome is not None:  # a repeated request must not increment twice
+        return Applied(rc=recorded_outcome[0], message=recorded_outcome[1], changed=False)
     value = entry.value
     if value is not None and not entry.pattern:
         value = next_value(known_attribute(cib, entry.node, entry.name, entry.set_type), entry.name, value)
@@ -254,25 +254,25 @@ def _attribute(state: ReplicatedState, entry: entries.AttributeUpdate, rules: Ru
         changed = set_private(cib, entry.node, entry.name, value)
     else:
         changed = status.set_attribute(cib, entry.node, entry.name, value, entry.set_type, entry.set_id)
-    _status(state, changed)
+    _bump_if_changed(state, changed)
     state.remember_fate(entry.request, OK, "")
     return Applied(changed=changed)
 
 
-def _action(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> Applied:
+def _apply_action_request(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> Applied:
     """Record a requested resource action as pending."""
     if not is_present(state.presence(entry.executor)):
         return Applied(void=True, message=say("refusals.no-member", node=entry.executor))
     _close_monitors(state, entry, rules)
     state.pending[entry.key] = entry
-    note_begin(state.owed, entry)
+    on_action_requested(state.owed, entry)
     doubtful = is_doubtful_stop(state.cib, entry.node, entry.resource, entry.operation)
     is_first = rules.later >= entries.REFUTED_FENCINGS and is_first_probe(state.cib, entry)
     marks = _marks_of(state, entry, rules)
-    _status(state, status.record_pending(state.cib, entry))
+    _bump_if_changed(state, status.record_pending(state.cib, entry))
     if is_first:
         mark_first_probe(state.cib, entry)
-    unseen.mark(state.cib, entry, marks)
+    unseen.apply_marks(state.cib, entry, marks)
     note_departure(state.cib, entry.resource, entry.operation, entry.meta)
     if doubtful:
         mark_doubtful(state.cib, entry.node, entry.resource)
@@ -287,7 +287,7 @@ def _marks_of(
     """
     if rules.later < entries.UNSEEN_FAILURES:
         return {}
-    return unseen.marks_of(state.cib, entry, counts=rules.later >= entries.COUNTED_QUESTIONS)
+    return unseen.marks_of(state.cib, entry, counts_probes=rules.later >= entries.COUNTED_QUESTIONS)
 
 
 def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules: Rules) -> None:
@@ -297,14 +297,14 @@ def _close_monitors(state: ReplicatedState, entry: entries.ActionRequest, rules:
     interval. An ended monitor that has not reported a result yet never will.
     """
     if entry.interval_ms:
-        _close(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
+        _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
     elif entry.operation not in entries.LEAVES_MONITORS:
-        _close(state, entry.node, entry.resource)
+        _remove_monitors(state, entry.node, entry.resource)
         if rules.later >= entries.TRUE_HISTORIES:
             status.drop_pending_monitors(state.cib, entry.node, entry.resource)
 
 
-def _without_the_holding(state: ReplicatedState, entry: entries.HistoryCleared) -> list[entries.HistoryCleared]:
+def _spare_holding_nodes(state: ReplicatedState, entry: entries.HistoryCleared) -> list[entries.HistoryCleared]:
     """Split a history cleanup so that it keeps the history of nodes that have left with running services (`HOLDING`).
 
     No probe could find those services again. The fail counts of such nodes may still be cleared.
@@ -331,7 +331,7 @@ def _forget_monitors(state: ReplicatedState, entry: entries.HistoryCleared) -> N
             del state.pending[key]
 
 
-def _close(state: ReplicatedState, node: str, resource: str, slot: tuple[str, int] | None = None) -> None:
+def _remove_monitors(state: ReplicatedState, node: str, resource: str, slot: tuple[str, int] | None = None) -> None:
     """Remove a resource's pending recurring monitors on a node: all of them, or the one with the (operation, interval)
     in `slot`.
     """
@@ -341,28 +341,28 @@ def _close(state: ReplicatedState, node: str, resource: str, slot: tuple[str, in
                 del state.pending[key]
 
 
-def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -> Applied:
+def _apply_action_result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -> Applied:
     """Record the result of a resource action in the status section."""
     request = state.pending.pop(entry.key, None)
     if (
         request is None
         and rules.later >= entries.OUTDATED_PROBES
-        and not meets(entry)
+        and not is_connect_result(entry)
         and is_outdated(state.cib, entry)
     ):
         return Applied()
     if request is not None:
-        note_end(state.owed, state.pending.values(), request, entry)
-        note_life(state.lives, state.owed, request, entry, introduces=rules.later >= entries.TRUE_HISTORIES)
+        on_action_finished(state.owed, state.pending.values(), request, entry)
+        update_live_instances(state.lives, state.owed, request, entry, introduces=rules.later >= entries.TRUE_HISTORIES)
     if entry.status == status.CANCELLED:
-        _close(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
-    is_known = status.knows_failure(state.cib, entry)
+        _remove_monitors(state, entry.node, entry.resource, (entry.operation, entry.interval_ms))
+    is_known = status.is_known_failure(state.cib, entry)
     doubtful = is_doubtful_stop(state.cib, entry.node, entry.resource, entry.operation)
     marks = _marks_of(state, entry, rules)
     changed = status.record_result(state.cib, entry, rules.feature_set)
     if doubtful:
         mark_doubtful(state.cib, entry.node, entry.resource)
-    unseen.mark(state.cib, entry, marks)
+    unseen.apply_marks(state.cib, entry, marks)
     if rules.later >= entries.OUTDATED_PROBES and entry.operation == "migrate_to" and entry.rc != status.RC_REFUSED:
         _drop_probes(state, entry.migrate_target or "", entry.resource)
     note_result(state.cib, entry)
@@ -370,11 +370,11 @@ def _result(state: ReplicatedState, entry: entries.ActionResult, rules: Rules) -
     # answers.
     if changed and not is_known and not marks:
         status.count_failure(state.cib, entry)
-    if meets(entry):
-        meet(state, entry, follows=rules.later >= entries.UNSEEN_FAILURES)
-    elif parts(entry):
-        part(state, entry, awaits=rules.later >= entries.AWAITED_REMOTES)
-    _status(state, changed)
+    if is_connect_result(entry):
+        record_connect(state, entry, tracks_unseen=rules.later >= entries.UNSEEN_FAILURES)
+    elif is_disconnect_result(entry):
+        record_disconnect(state, entry, keeps_shutdown_request=rules.later >= entries.AWAITED_REMOTES)
+    _bump_if_changed(state, changed)
     return Applied()
 
 
@@ -392,7 +392,9 @@ def _drop_probes(state: ReplicatedState, node: str, resource: str) -> None:
     for key in probes:
         del state.pending[key]
     if probes:
-        _status(state, status.void_pending(state.cib, node, set(status.pending_keys(state.cib, node)) - probes))
+        _bump_if_changed(
+            state, status.void_pending(state.cib, node, set(status.pending_keys(state.cib, node)) - probes)
+        )
 
 
 def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) -> None:
@@ -407,10 +409,10 @@ def drop_requests(state: ReplicatedState, executor: str, keep: Sequence[str]) ->
             del state.pending[request.key]
     for node in sorted(nodes):
         running = [key for key, request in state.pending.items() if request.node == node]
-        _status(state, status.void_pending(state.cib, node, running))
+        _bump_if_changed(state, status.void_pending(state.cib, node, running))
 
 
-def _fence(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
+def _apply_fence_request(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
     """Record a fencing request, unless it is a duplicate or its target has rebooted since."""
     if entry.id in state.fences:
         return Applied(void=True, message=say("refusals.same-request"))
@@ -422,7 +424,7 @@ def _fence(state: ReplicatedState, entry: entries.FenceRequest) -> Applied:
     return Applied()
 
 
-def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) -> Applied:
+def _apply_fence_result(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) -> Applied:
     """Record a fencing result or a manual confirmation. If it confirms that the target's current boot is off, mark the
     node as stopped.
     """
@@ -452,7 +454,7 @@ def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) ->
             at=entry.at,
             said=cause,
         )
-        fence = FenceState(request=coded_by(rules.later, request))
+        fence = FenceState(request=entry_for_rules(rules.later, request))
         state.fences[entry.id] = fence
     fence.result = entry
     state.trim_fences()
@@ -460,7 +462,7 @@ def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) ->
         record = state.record(entry.target)
         if record.boot_id not in ("", entry.boot_id):
             return Applied(message=say("refusals.booted-late", node=entry.target))
-        settle(state, entry.target, Presence.LAPSED if entry.device == LAPSE else Presence.DOWN)
+        mark_stopped(state, entry.target, Presence.LAPSED if entry.device == LAPSE else Presence.DOWN)
         if entry.by_hand:  # a manual confirmation also completes the node's other open fencings
             for other in state.fences.values():
                 if other.is_open and other.request.target == entry.target and other.request.action != "on":
@@ -468,7 +470,7 @@ def _fenced(state: ReplicatedState, entry: entries.FenceResult, rules: Rules) ->
     return Applied()
 
 
-def settle(state: ReplicatedState, name: str, presence: Presence, later: int = entries.RULES) -> None:
+def mark_stopped(state: ReplicatedState, name: str, presence: Presence, later: int = entries.RULES) -> None:
     """Mark a node as known to run no resources: erase its history and attributes, and drop its pending actions.
 
     A clean shutdown proves that only for the resources that were stopped before it. If others may still run there, the
@@ -490,10 +492,10 @@ def settle(state: ReplicatedState, name: str, presence: Presence, later: int = e
         unseen.forget_served_elsewhere(state.cib, name)
         if later >= entries.UNSEEN_FAILURES:
             mark_holding(state.cib, name, record.boot_id)  # this is undone below if the node holds no services
-    if presence is Presence.LEFT and held(state.cib, name):
+    if presence is Presence.LEFT and possibly_active(state.cib, name):
         forget_node(state.owed, name)
         record.presence = Presence.HOLDING
-        take_for_arrived(state.cib, name)
+        assume_arrived(state.cib, name)
         status.set_attribute(state.cib, name, "shutdown", None)
     else:
         record.presence = presence
@@ -504,19 +506,19 @@ def settle(state: ReplicatedState, name: str, presence: Presence, later: int = e
     bump_status(state)
 
 
-def unsettle(state: ReplicatedState, name: str) -> None:
+def mark_lost_again(state: ReplicatedState, name: str) -> None:
     """Treat an absent node as lost again. Since it was marked as stopped, it may have booted, got an arbiter's grant
     and started services.
     """
     record = state.nodes.get(name)
-    if record is not None and writes_no_more(record.presence):
+    if record is not None and has_stopped_writing(record.presence):
         record.presence, record.word = Presence.LOST, ""
         record.losses += 1
         write_node_state(state, name)
         bump_status(state)
 
 
-def _manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> Applied:
+def _apply_manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> Applied:
     """Mark a node as lost whose manager has not come back within its grace period."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence is not Presence.GRACED or record.incarnation != entry.incarnation:
@@ -528,16 +530,16 @@ def _manager_lapsed(state: ReplicatedState, entry: entries.ManagerLapsed) -> App
     return Applied()
 
 
-def _peer_lapsed(state: ReplicatedState, entry: entries.PeerLapsed) -> Applied:
+def _apply_peer_lapsed(state: ReplicatedState, entry: entries.PeerLapsed) -> Applied:
     """Mark a lost or never seen node as presumed off, without a fence device."""
     record = state.nodes.get(entry.node)
     if record is None or record.presence not in (Presence.LOST, Presence.UNSEEN) or record.boot_id != entry.boot_id:
         return Applied(void=True, message=say("refusals.not-absent", node=entry.node))
-    settle(state, entry.node, Presence.LAPSED)
+    mark_stopped(state, entry.node, Presence.LAPSED)
     return Applied()
 
 
-def _takeover_word(state: ReplicatedState, entry: entries.TakeoverWord) -> Applied:
+def _apply_failover_decision(state: ReplicatedState, entry: entries.TakeoverWord) -> Applied:
     """Record an operator's decision about the failover from this boot of a lost node. The latest decision counts."""
     record, node = state.nodes.get(entry.node), entry.node
     message: Said
@@ -562,7 +564,7 @@ def _takeover_word(state: ReplicatedState, entry: entries.TakeoverWord) -> Appli
     return Applied(rc=rc, message=message)
 
 
-def _shutdown_done(state: ReplicatedState, entry: entries.ShutdownDone) -> Applied:
+def _apply_shutdown_done(state: ReplicatedState, entry: entries.ShutdownDone) -> Applied:
     """Record that the DC has let a node go."""
     record = state.nodes.get(entry.node)
     if record is None or not is_present(record.presence):
@@ -593,10 +595,10 @@ def write_node_state(state: ReplicatedState, name: str) -> None:
     """
     record = state.record(name)
     if not record.id and name in remote_names(state.cib):
-        mark_away(state.cib, name, is_fenced=settled_by(record.presence) is not None)
+        mark_disconnected(state.cib, name, is_fenced=settled_by(record.presence) is not None)
         return
     row = _NODE_STATES.get(record.presence)
-    if row is None or not has_place(state.cib, name):
+    if row is None or not is_configured_node(state.cib, name):
         return
     in_ccm, crmd, join, expected = row
     if record.leaving and record.presence in (Presence.ONLINE, Presence.GRACED):

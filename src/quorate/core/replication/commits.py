@@ -51,7 +51,7 @@ class Commits:
     def add(self, slot: Slot) -> None:
         self._slots[slot.index] = slot
 
-    def acknowledged(self, name: str, ack: entries.Ack) -> None:
+    def on_ack(self, name: str, ack: entries.Ack) -> None:
         self.received[name] = max(self.received.get(name, 0), ack.received)
         self.durable[name] = max(self.durable.get(name, 0), ack.durable)
 
@@ -60,12 +60,12 @@ class Commits:
         """The next entry to commit, or None if all are committed."""
         return self._slots.get(self.committed + 1)
 
-    def having(self, slot: Slot, names: Collection[str]) -> tuple[str, ...]:
+    def acknowledged_by(self, slot: Slot, names: Collection[str]) -> tuple[str, ...]:
         """Return those of the named members that have acknowledged the entry: as on disk for a configuration change,
         otherwise as received.
         """
-        counted = self.durable if slot.config else self.received
-        return tuple(name for name in names if counted.get(name, 0) >= slot.index)
+        progress = self.durable if slot.config else self.received
+        return tuple(name for name in names if progress.get(name, 0) >= slot.index)
 
     def commit(self, slot: Slot) -> None:
         self.committed = slot.index
@@ -103,16 +103,16 @@ class Acknowledgements:
         self._is_wanted = False
         self._hurries = False  # the next one need not wait for the disk
 
-    def want(self, *, hurries: bool) -> None:
+    def request(self, *, is_urgent: bool) -> None:
         """Record that an entry needs this member's acknowledgement. With `is_urgent`, it does not wait for the disk."""
         self._is_wanted = True
-        self._hurries = self._hurries or hurries
+        self._hurries = self._hurries or is_urgent
 
     def hurry(self) -> None:
         """Let the next acknowledgement report what was received without waiting for the disk, which is late."""
         self._hurries = True
 
-    def take(self, received: int, durable: int) -> bool:
+    def begin_if_due(self, received: int, durable: int) -> bool:
         """Return whether an acknowledgement with these indexes should be sent now. If so, it counts as in flight."""
         if self._is_under_way or not self._is_wanted or (received <= self._sent[0] and durable <= self._sent[1]):
             return False
@@ -125,11 +125,11 @@ class Acknowledgements:
             self._is_wanted = False
         return True
 
-    def arrived(self) -> None:
+    def on_delivered(self) -> None:
         """Record that this member's own acknowledgement has been delivered."""
         self._is_under_way = False
 
-    def lost(self) -> None:
+    def on_lost(self) -> None:
         """Record that the engine could not send the acknowledgement, so that everything is acknowledged again."""
         self._sent = (0, 0)
         self._is_under_way = False

@@ -16,18 +16,18 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model import entries
 from quorate.model.entries import Ack, Position
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 from quorate.model.words import in_words
 
 from . import apply as rules
 from .commits import NEEDS_ACK, Slot
-from .membership import applied
+from .membership import apply_with_membership
 from .replica import Phase, Replica
 
 BUFFER_ENTRIES_MAX = 20_000  # the most entries that are buffered while waiting for a snapshot
 DIGEST_EVERY = 64  # the replicas are compared after this many configuration changes
 # The entries that can change a node's presence, or whether its services may fail over.
-_MOVES_NODES = (
+_PRESENCE_ENTRIES = (
     entries.FenceResult,
     entries.ManagerLapsed,
     entries.PeerLapsed,
@@ -39,7 +39,7 @@ _MOVES_NODES = (
 class EntryLog(Replica):
     """Applies the entries of a view (agreed membership) in order, acknowledges them, and commits them."""
 
-    def _entry(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
+    def _on_entry(self, sender: int, entry: entries.Entry, *, mine: bool) -> None:
         """Apply a delivered entry, or buffer it while this node waits for the snapshot. `mine` says that this node
         submitted it.
         """
@@ -62,8 +62,8 @@ class EntryLog(Replica):
         self._commits.index += 1
         index = self.index
         plan = self._plan
-        common = rules.Rules(feature_set=plan.feature_set, lineage_reached=self.lineage_reached, later=plan.rules)
-        outcome = applied(self.state, entry, common)
+        shared_rules = rules.Rules(feature_set=plan.feature_set, lineage_reached=self.lineage_reached, later=plan.rules)
+        outcome = apply_with_membership(self.state, entry, shared_rules)
         if outcome.void:
             self._commits.add(Slot(index, entries.Noted(request="", rc=0, message=in_words(outcome.message))))
             if mine:
@@ -74,13 +74,13 @@ class EntryLog(Replica):
             forced = isinstance(entry, entries.Change) and entry.forced
             self._commits.add(Slot(index, entry, mine, outcome.config, forced))
             if outcome.config and isinstance(entry, entries.Change):
-                self._saving.journal(index, entry, self._now)
+                self._saving.save_change(index, entry, self._now)
                 if self.state.position.index % DIGEST_EVERY == 0:
                     self._check = (index, self.state.cib.config_digest())
-                self._follow_settings(index)
+                self._note_settings_change(index)
             if isinstance(entry, entries.LineageOpened) and self._lineage_due:
                 self._begin_lineage(index=0)
-            if isinstance(entry, _MOVES_NODES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
+            if isinstance(entry, _PRESENCE_ENTRIES) or (isinstance(entry, entries.ArbiterGrant) and entry.unsettles):
                 self.changes += 1
             if outcome.fault:
                 fields = {"entry": type(entry).__name__, "fault": outcome.fault}
@@ -96,19 +96,19 @@ class EntryLog(Replica):
                 )
             )
             if isinstance(entry, (entries.FenceResult, entries.PeerLapsed)):
-                self._maybe_lineage()
-        if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.takes_back:
-            self._acks.want(hurries=not outcome.config)
+                self._maybe_become_writable()
+        if isinstance(entry, NEEDS_ACK) or isinstance(entry, entries.ArbiterGrant) and entry.is_withdrawal:
+            self._acks.request(is_urgent=not outcome.config)
         self._acknowledge()
-        self._advance()
+        self._commit_ready_entries()
 
-    def _follow_settings(self, index: int) -> None:
+    def _note_settings_change(self, index: int) -> None:
         """Note a change of the cluster-wide settings, which may change the voters from this entry on.
 
         `wait_for_all` concerns only the start of a node. A cluster that had quorum, with no absent node in an unknown
         state, keeps it under its new settings.
         """
-        before, self._agreed = self._agreed, agreed_in(self.state.cib)
+        before, self._agreed = self._agreed, agreed_settings(self.state.cib)
         if self._agreed == before:
             return
         self._settings_at = index
@@ -120,26 +120,26 @@ class EntryLog(Replica):
         """Send an acknowledgement of this member's progress, if one is due."""
         if self.phase is not Phase.SYNCED or self.view is None:
             return
-        received, durable = self.index, self._saving.disk.durable(self.index)
-        if self._acks.take(received, durable):
+        received, durable = self.index, self._saving.disk.durable_index(self.index)
+        if self._acks.begin_if_due(received, durable):
             checked, digest = self._check
             self._send(Ack(view=self.view.id, received=received, durable=durable, checked=checked, digest=digest))
 
-    def _acked(self, sender: int, ack: Ack, *, mine: bool) -> None:
+    def _on_ack(self, sender: int, ack: Ack, *, mine: bool) -> None:
         """Record a member's acknowledgement, compare this replica's digest with the DC's, and commit what is possible."""
         name = next((hello.node for hello in self._hellos.values() if hello.node_id == sender), None)
         if name is None:
             return
-        self._commits.acknowledged(name, ack)
+        self._commits.on_ack(name, ack)
         if mine:
-            self._acks.arrived()
+            self._acks.on_delivered()
             self._acknowledge()
         if ack.checked and ack.checked == self._check[0] and name == self.dc and ack.digest != self._check[1]:
-            self._odd_replica(name)
+            self._on_replica_diverged(name)
             return
-        self._advance()
+        self._commit_ready_entries()
 
-    def _odd_replica(self, dc: str) -> None:
+    def _on_replica_diverged(self, dc: str) -> None:
         """Handle a configuration that differs from the DC's: save it as a fork, discard it, and join again to get a
         fresh copy.
         """
@@ -153,22 +153,22 @@ class EntryLog(Replica):
         self._saving.forget()
         self._leave(f"this replica differs from {dc}'s")
 
-    def _advance(self) -> None:
+    def _commit_ready_entries(self) -> None:
         """Commit the entries that may be committed, in order."""
         while (slot := self._commits.next) is not None and self._may_commit(slot):
             self._commits.commit(slot)
             if isinstance(slot.entry, entries.Noted):
                 continue
             if isinstance(slot.entry, entries.ShutdownDone) and slot.entry.node == self.identity.node:
-                self._saving.leaves(self.identity.node, self.changes, self._now)
+                self._saving.save_on_leave(self.identity.node, self.changes, self._now)
             self._out.append(ev.Committed(entry=slot.entry, view_index=slot.index, mine=slot.mine))
 
     def _may_commit(self, slot: Slot) -> bool:
         if not isinstance(slot.entry, NEEDS_ACK):
             return True
-        having = self._commits.having(slot, self._synced)
-        if self.electorate.has_majority(having):
+        acknowledgers = self._commits.acknowledged_by(slot, self._synced)
+        if self.electorate.has_majority(acknowledgers):
             return True
-        if len(having) < len(self._synced) or not self._synced:
+        if len(acknowledgers) < len(self._synced) or not self._synced:
             return False
         return not slot.config or slot.forced or self._all_absent_settled()

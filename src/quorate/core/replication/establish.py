@@ -26,16 +26,16 @@ from quorate.model.cib.private import publish_hidden_by_remotes
 from quorate.model.engine.group import View
 from quorate.model.entries import MAJORITY_STEP, REMOTE_NODES, RULES, Hello
 from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import agreed_in, has_place
+from quorate.model.settings.agreed import agreed_settings, is_configured_node
 from quorate.model.words import in_words
 
-from .apply import bump_status, drop_requests, settle, unsettle, write_node_state
+from .apply import bump_status, drop_requests, mark_lost_again, mark_stopped, write_node_state
 from .membership import enrol
 from .notices import lose_node
 from .refuted import refute
-from .remotes import doubt_served, look_again
-from .state import ReplicatedState, coded_by, result_by
-from .unseen import set_followed, still_followed
+from .remotes import reprobe_node, reprobe_remotes_of
+from .state import ReplicatedState, entry_for_rules, fence_result_for_rules
+from .unseen import is_still_followed, set_followed
 
 # The plan for a view. These are pure functions of the hellos, so every member gets the same result: the source, the new
 # epoch, which members need a snapshot, what happens to each member's own history, and the DC.
@@ -47,7 +47,7 @@ def _feature_key(feature_set: str) -> tuple[int, ...]:
     return tuple(int(part) if part.isdecimal() else 0 for part in feature_set.split("."))
 
 
-def strangers(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
+def foreign_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     """Return the members whose state belongs to another cluster. They get no state and do not count.
 
     The cluster that stays is the one with the most members that were synced, then with the most members, then with the
@@ -62,16 +62,18 @@ def strangers(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
             groups.setdefault(hello.identity, []).append(hello)
     if len(groups) < 2:
         return ()
-    ours = max(groups, key=lambda identity: _standing(groups[identity]))
-    return tuple(sorted(hello.node for identity, group in groups.items() if identity != ours for hello in group))
+    winning_identity = max(groups, key=lambda identity: _group_rank(groups[identity]))
+    return tuple(
+        sorted(hello.node for identity, group in groups.items() if identity != winning_identity for hello in group)
+    )
 
 
-def _standing(group: Sequence[Hello]) -> tuple[object, ...]:
+def _group_rank(group: Sequence[Hello]) -> tuple[object, ...]:
     """Return the sort key by which the members of one cluster compete with those of another."""
     return (sum(hello.synced for hello in group), len(group), max(rank(hello) for hello in group))
 
 
-def outdated(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
+def outdated_members(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
     """Return the members that are excluded because their release does not support the configured remote nodes.
 
     Such a release considers the resources on remote nodes stopped, and as DC would start them a second time. Excluded
@@ -84,17 +86,17 @@ def outdated(hellos: Mapping[str, Hello]) -> tuple[str, ...]:
 
     The same applies to a release that supports remote nodes but not those of bundles (`core/scheduler/facts/bundles`).
     """
-    serving = [hello for hello in hellos.values() if hello.admits]
-    admitted = {boot_id for hello in serving for boot_id in hello.admits}
-    least = max((hello.least_rules for hello in serving), default=REMOTE_NODES)
-    old = {name: hello for name, hello in sorted(hellos.items()) if hello.rules < least}
-    found = tuple(
+    with_remotes = [hello for hello in hellos.values() if hello.admits]
+    admitted = {boot_id for hello in with_remotes for boot_id in hello.admits}
+    required_rules = max((hello.least_rules for hello in with_remotes), default=REMOTE_NODES)
+    old = {name: hello for name, hello in sorted(hellos.items()) if hello.rules < required_rules}
+    excluded = tuple(
         name
         for name, hello in old.items()
         if hello.boot_id not in admitted
-        if any((each.position, each.synced) > (hello.position, hello.synced) for each in serving)
+        if any((other.position, other.synced) > (hello.position, hello.synced) for other in with_remotes)
     )
-    return found if len(found) == len(old) else ()
+    return excluded if len(excluded) == len(old) else ()
 
 
 class SyncPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -136,13 +138,13 @@ def make_plan(hellos: Mapping[str, Hello], shut_out: Collection[Hello] = ()) -> 
     """
     ordered = sorted(hellos.values(), key=lambda hello: hello.node_id)
     source = max(ordered, key=rank)
-    same = [
+    up_to_date = [
         hello
         for hello in ordered
         if hello.synced and hello.state_digest == source.state_digest and hello.position == source.position
     ]
-    same_names = {hello.node for hello in same} | {source.node}
-    needs = tuple(hello.node for hello in ordered if hello.node not in same_names)
+    up_to_date_names = {hello.node for hello in up_to_date} | {source.node}
+    needs = tuple(hello.node for hello in ordered if hello.node not in up_to_date_names)
     own = tuple(hello.node for hello in ordered if hello.node in needs and hello.synced and hello.status is not None)
     fresh = tuple(hello.node for hello in ordered if not hello.synced)
     promised = max(hello.promised for hello in [*ordered, *shut_out]) + (MAJORITY_STEP if shut_out else 0)
@@ -206,50 +208,52 @@ def establish(
     `known` has the name and id of every node according to the settings files; agreed settings take precedence.
     `idle` names the nodes that are up with another cluster's state and run nothing.
     """
-    agreed = agreed_in(state.cib)
+    agreed = agreed_settings(state.cib)
     for name, node_id in known if agreed is None else ():
         state.record(name).id = node_id
-    if plan.rules < entries.SAID_REASONS:
+    if plan.rules < entries.LOCALIZED_REASONS:
         for fence in state.fences.values():
-            fence.request = coded_by(plan.rules, fence.request)
-            fence.result = result_by(plan.rules, fence.result) if fence.result is not None else None
-    carried_out = (
+            fence.request = entry_for_rules(plan.rules, fence.request)
+            fence.result = fence_result_for_rules(plan.rules, fence.result) if fence.result is not None else None
+    running_keys = (
         {(name, key) for name, hello in hellos.items() for key in hello.running}
         if plan.rules >= entries.ORDERS_END
         else ()
     )
     for name in sorted(hellos):
-        _welcome(state, plan, hellos[name], carried_out)
+        _admit_member(state, plan, hellos[name], running_keys)
     before = state.presences
     if plan.rules >= entries.PROMISES and plan.needs and hellos[plan.source].may_be_overtaken:
-        _unsettle_absent(state, hellos, agreed.awaited if agreed is not None else ())
+        _mark_absent_lost_again(state, hellos, agreed.awaited if agreed is not None else ())
     for name in sorted(state.nodes):
         if name not in hellos:
-            _miss(state, name, view, plan.rules)
+            _mark_absent(state, name, view, plan.rules)
         if name in idle and state.presence(name) is not Presence.LEFT:
-            settle(state, name, Presence.LEFT, plan.rules)
+            mark_stopped(state, name, Presence.LEFT, plan.rules)
     enrol(state, agreed)
     if any(
-        here is Presence.LOST and before[name] is not here for name, here in state.presences.items() if name in before
+        presence is Presence.LOST and before[name] is not presence
+        for name, presence in state.presences.items()
+        if name in before
     ):
-        _doubt_the_rebooted(state)
+        _mark_rebooted_lost(state)
     doubt_arrivals(state.cib)
     if plan.rules >= entries.MEMBERS_PRIVACY:
         publish_hidden_by_remotes(state.cib)
     bump_status(state)
 
 
-def _unsettle_absent(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
+def _mark_absent_lost_again(state: ReplicatedState, members: Collection[str], awaited: Collection[str]) -> None:
     """Treat the absent nodes that were known to be stopped as lost again.
 
     The joining nodes may come from a partition that held an arbiter's grant together with those nodes.
     """
     for name, record in sorted(state.nodes.items()):
         if record.id and name not in members and name not in awaited and settled_by(record.presence) is not None:
-            unsettle(state, name)
+            mark_lost_again(state, name)
 
 
-def goes_down(
+def stop_if_fenced(
     state: ReplicatedState, node: str, boot_id: str, hellos: Mapping[str, Hello], source: str
 ) -> list[fx.Report | fx.StopNode]:
     """Return the effects that take this node down if its current boot was declared off while it was absent, or else
@@ -261,15 +265,15 @@ def goes_down(
     members' hellos do. If two nodes each consider the other off, the source stays, so that one survives.
     """
     record = state.nodes.get(node)
-    known = record is not None and record.presence is Presence.DOWN and record.boot_id == boot_id
-    if not known and not _accusers(node, boot_id, hellos, source):
+    is_marked_down = record is not None and record.presence is Presence.DOWN and record.boot_id == boot_id
+    if not is_marked_down and not _members_declaring_off(node, boot_id, hellos, source):
         return []
     results = [fence.result for fence in state.fences.values() if fence.result is not None]
-    mine = next((result for result in reversed(results) if result.target == node and result.confirmed), None)
-    stays_off = known and mine is not None and mine.action == "off" and not mine.by_hand
+    own_fencing = next((result for result in reversed(results) if result.target == node and result.confirmed), None)
+    stays_off = is_marked_down and own_fencing is not None and own_fencing.action == "off" and not own_fencing.by_hand
     fields = {
-        "device": mine.device if known and mine is not None else "a device",
-        "executor": mine.executor if known and mine is not None else "another node",
+        "device": own_fencing.device if is_marked_down and own_fencing is not None else "a device",
+        "executor": own_fencing.executor if is_marked_down and own_fencing is not None else "another node",
         "remedy": "the node goes down by itself; test the device: it confirmed what did not happen",
     }
     return [
@@ -278,32 +282,34 @@ def goes_down(
     ]
 
 
-def _accusers(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str) -> list[str]:
+def _members_declaring_off(node: str, boot_id: str, hellos: Mapping[str, Hello], source: str) -> list[str]:
     """Return the members that consider this boot of the node off. If the node is the source, leave out those that it
     considers off itself.
     """
     own = hellos.get(node)
-    held = set(own.fenced) if own is not None and node == source else set()
+    declared_off = set(own.fenced) if own is not None and node == source else set()
     return [
         name
         for name, hello in sorted(hellos.items())
-        if name != node and (node, boot_id) in hello.fenced and (name, hello.boot_id) not in held
+        if name != node and (node, boot_id) in hello.fenced and (name, hello.boot_id) not in declared_off
     ]
 
 
-def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: Collection[tuple[str, str]]) -> None:
+def _admit_member(
+    state: ReplicatedState, plan: SyncPlan, hello: Hello, running_keys: Collection[tuple[str, str]]
+) -> None:
     """Add a member that has sent its hello to the state: its boot, its operation history, and its unexecuted requests.
 
     A member that was synced in another partition may have changed what runs on it.
     """
-    if plan.rules >= entries.FORMER_NAMES and not has_place(state.cib, hello.node):
+    if plan.rules >= entries.FORMER_NAMES and not is_configured_node(state.cib, hello.node):
         # it will rejoin under its new name, and is probed then
         hello = msgspec.structs.replace(hello, status=None)
     record = state.record(hello.node)
     rebooted = record.boot_id not in ("", hello.boot_id)
     restarted = record.incarnation not in (0, hello.incarnation)
     has_own_history = not restarted and hello.node in plan.own_history
-    is_followed = plan.rules >= entries.UNSEEN_FAILURES and still_followed(
+    is_followed = plan.rules >= entries.UNSEEN_FAILURES and is_still_followed(
         state.cib, record, hello, has_own_history=has_own_history
     )
     if rebooted:
@@ -328,16 +334,16 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
         status.replace_node_state(state.cib, hello.status)
         drop_requests(state, hello.node, keep=hello.running)
         if plan.rules >= entries.TRUE_HISTORIES:
-            doubt_served(state, hello.node)  # its history shows which remote connections it had
+            reprobe_remotes_of(state, hello.node)  # its history shows which remote connections it had
         if plan.rules >= entries.RETURNS_ALIVE and settled_by(record.presence) is not None:
             # Its clone instances count as stopped. Probe again, so that those that are found are announced to the other
             # instances.
-            look_again(state, hello.node)
+            reprobe_node(state, hello.node)
     else:
         drop_requests(state, hello.node, keep=hello.running)
     if plan.rules >= entries.REFUTED_FENCINGS and record.presence is Presence.DOWN and not rebooted:
         refute(state, hello.node, hello.boot_id)
-    _settle_fences(state, hello, carried_out, plan.rules)
+    _void_obsolete_fencings(state, hello, running_keys, plan.rules)
     record.id = hello.node_id
     record.boot_id = hello.boot_id
     record.incarnation = hello.incarnation
@@ -349,7 +355,9 @@ def _welcome(state: ReplicatedState, plan: SyncPlan, hello: Hello, carried_out: 
     set_followed(state.cib, hello.node, is_followed)
 
 
-def _settle_fences(state: ReplicatedState, hello: Hello, carried_out: Collection[tuple[str, str]], rules: int) -> None:
+def _void_obsolete_fencings(
+    state: ReplicatedState, hello: Hello, running_keys: Collection[tuple[str, str]], rules: int
+) -> None:
     """Void the open fencing requests that a member's hello makes obsolete.
 
     A new boot id cancels the fencings of that node. A request that its executor is not running is void too. A fencing
@@ -363,8 +371,8 @@ def _settle_fences(state: ReplicatedState, hello: Hello, carried_out: Collection
         cause: Said = ""
         if request.target == hello.node and request.action != "on" and request.boot_id != hello.boot_id:
             # A target that was never seen before may have been running all along.
-            is_why = bool(request.boot_id) and (request.executor, key) in carried_out
-            cause = "" if is_why else say("reasons.target-booted")
+            caused_reboot = bool(request.boot_id) and (request.executor, key) in running_keys
+            cause = "" if caused_reboot else say("reasons.target-booted")
         elif request.executor == hello.node and key not in hello.running:
             cause = say("reasons.not-committed")
         if cause:
@@ -379,12 +387,12 @@ def _settle_fences(state: ReplicatedState, hello: Hello, carried_out: Collection
                 void=True,
                 reason=in_words(cause),
                 at=request.at,
-                said=entries.coded(cause),
+                said=entries.localized_field(cause),
             )
-            fence.result = result_by(rules, result)
+            fence.result = fence_result_for_rules(rules, result)
 
 
-def _doubt_the_rebooted(state: ReplicatedState) -> None:
+def _mark_rebooted_lost(state: ReplicatedState) -> None:
     """With `no-quorum-policy=ignore`, treat the nodes that fencing has rebooted as lost again. Call this when a member
     is lost.
 
@@ -396,20 +404,20 @@ def _doubt_the_rebooted(state: ReplicatedState) -> None:
     """
     if all(text.strip().lower() != "ignore" for text in option_texts(state.cib, "no-quorum-policy")):
         return
-    last = {
+    last_actions = {
         fence.result.target: fence.result.action
         for fence in state.fences.values()
         if fence.result is not None and fence.result.confirmed and not fence.result.by_hand
     }
     for name in sorted(state.nodes):
         record = state.nodes[name]
-        if record.id and record.presence is Presence.DOWN and last.get(name) == "reboot":
+        if record.id and record.presence is Presence.DOWN and last_actions.get(name) == "reboot":
             record.presence = Presence.LOST
             record.losses += 1
             write_node_state(state, name)
 
 
-def _miss(state: ReplicatedState, name: str, view: View, rules: int) -> None:
+def _mark_absent(state: ReplicatedState, name: str, view: View, rules: int) -> None:
     """Update a known node that is not a member of this view.
 
     If it was present, it has now left cleanly, or is in its grace period (only its manager is gone), or is lost.
@@ -418,7 +426,7 @@ def _miss(state: ReplicatedState, name: str, view: View, rules: int) -> None:
     if record.presence not in (Presence.ONLINE, Presence.JOINING, Presence.GRACED):
         return
     if record.leaving:
-        settle(state, name, Presence.LEFT, rules)
+        mark_stopped(state, name, Presence.LEFT, rules)
         return
     presence = Presence.GRACED if record.id in view.nodes else Presence.LOST
     if presence is record.presence:

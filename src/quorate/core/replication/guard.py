@@ -32,9 +32,9 @@ from quorate.model.cib.document import Element
 from quorate.model.cib.holdings import may_run
 from quorate.model.cib.node_names import rename_node
 from quorate.model.cib.options import option_texts
-from quorate.model.cib.private import private_aside
+from quorate.model.cib.private import without_private
 from quorate.model.cib.remotes import is_connected, remote_names
-from quorate.model.cib.status_marks import is_sought, seek
+from quorate.model.cib.status_marks import is_sought, mark_sought
 from quorate.model.entries import is_of_status
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
@@ -43,36 +43,36 @@ from quorate.model.settings import agreed
 from .state import LOCAL_ATTRIBUTES, ReplicatedState
 
 CLIENT = "quorate-core"  # the client name under which the cluster itself makes changes
-OWN = frozenset({agreed.SET, last_man.SET, update_marks.SET})  # the ids of the internal property sets
+INTERNAL_SETS = frozenset({agreed.SET, last_man.SET, update_marks.SET})  # the ids of the internal property sets
 _SET = "cib-bootstrap-options"
 
 
-def refusal() -> bytes:
+def refusal_xml() -> bytes:
     """Return `refusal_element` as XML text."""
     return etree.tostring(refusal_element())
 
 
 def refusal_element() -> etree._Element:
     """Return a property set that contains `two-nodes-without-defence=refused`."""
-    holder = etree.Element("cluster_property_set", {"id": _SET})
-    etree.SubElement(holder, "nvpair", {"id": f"{_SET}-{OPTION}", "name": OPTION, "value": REFUSED})
-    return holder
+    property_set = etree.Element("cluster_property_set", {"id": _SET})
+    etree.SubElement(property_set, "nvpair", {"id": f"{_SET}-{OPTION}", "name": OPTION, "value": REFUSED})
+    return property_set
 
 
-def guarded(cib: Cib, operation: Operation) -> CibResult:
+def apply_guarded(cib: Cib, operation: Operation) -> CibResult:
     """Apply a change to the CIB, and restore whatever it must not remove."""
     if is_of_status(operation.kind, operation.section, operation.xpath):
-        with private_aside(cib):
+        with without_private(cib):
             return apply(cib, operation, with_patch=False)
     if operation.client == CLIENT:
-        return _by_the_cluster(cib, operation)
+        return _apply_internal_change(cib, operation)
     refused = REFUSED in option_texts(cib, OPTION)
-    known = copy.deepcopy(cib.status) if brings_a_status(operation) else None
+    saved_status = copy.deepcopy(cib.status) if replaces_status(operation) else None
     local = {name: cib.root.get(name) for name in LOCAL_ATTRIBUTES}
-    with own_sets_aside(cib):
+    with hide_internal_sets(cib):
         outcome = apply(cib, operation, with_patch=False)
-    if known is not None and outcome.rc == 0:
-        cib.status[:] = list(known)
+    if saved_status is not None and outcome.rc == 0:
+        cib.status[:] = list(saved_status)
         cib.touch()
     for name, value in local.items():  # a patch or a modification of the whole document may contain them too
         if value is not None:
@@ -80,92 +80,94 @@ def guarded(cib: Cib, operation: Operation) -> CibResult:
         elif name in cib.root.attrib:
             del cib.root.attrib[name]
     if refused and not option_texts(cib, OPTION):
-        again = msgspec.structs.replace(
+        restore_refusal = msgspec.structs.replace(
             operation,
             kind="modify",
             section="crm_config",
             xpath=None,
-            xml=b"<crm_config>" + refusal() + b"</crm_config>",
+            xml=b"<crm_config>" + refusal_xml() + b"</crm_config>",
             allow_create=True,
             user=None,
         )
-        apply(cib, again, with_patch=False)
+        apply(cib, restore_refusal, with_patch=False)
     return outcome
 
 
 @contextmanager
-def own_sets_aside(cib: Cib) -> Iterator[None]:
+def hide_internal_sets(cib: Cib) -> Iterator[None]:
     """Temporarily reduce the CIB to what clients see: no internal property sets and no private attributes.
 
     Any set that a client adds under the id of an internal one is discarded afterwards.
     """
-    own = [(place, each) for place, each in enumerate(_options(cib)) if each.get("id") in OWN]
-    with update_marks.marks_shown(cib):
-        _remove(cib, [each for _, each in own])
+    internal_sets = [
+        (index, element) for index, element in enumerate(_options(cib)) if element.get("id") in INTERNAL_SETS
+    ]
+    with update_marks.with_update_marks(cib):
+        _remove(cib, [element for _, element in internal_sets])
         try:
-            with private_aside(cib):
+            with without_private(cib):
                 yield
         finally:
             options = _options(cib)
-            _remove(cib, [each for each in options if each.get("id") in OWN])
-            for place, each in own:  # at the same index: replicas must be identical byte for byte
-                options.insert(place, each)
-                cib.index_subtree(each)
+            _remove(cib, [element for element in options if element.get("id") in INTERNAL_SETS])
+            for index, element in internal_sets:  # at the same index: replicas must be identical byte for byte
+                options.insert(index, element)
+                cib.index_subtree(element)
 
 
 def _options(cib: Cib) -> etree._Element:
     """Return the `crm_config` section, and create it if it is missing."""
-    found = cib.section("crm_config")
-    return found if found is not None else etree.SubElement(cib.configuration, "crm_config")
+    section = cib.section("crm_config")
+    return section if section is not None else etree.SubElement(cib.configuration, "crm_config")
 
 
 def _remove(cib: Cib, sets: list[etree._Element]) -> None:
-    for each in sets:
-        cib.unindex_subtree(each)
-        parent = each.getparent()
+    for element in sets:
+        cib.unindex_subtree(element)
+        parent = element.getparent()
         if parent is not None:
-            parent.remove(each)
+            parent.remove(element)
 
 
-def _by_the_cluster(cib: Cib, operation: Operation) -> CibResult:
+def _apply_internal_change(cib: Cib, operation: Operation) -> CibResult:
     """Apply a change that the cluster itself makes.
 
     The settings change only one step at a time, whoever submits it. Nodes that the step renames or removes are also
     renamed in, or removed from, the configuration.
     """
-    if not follows(cib, operation):
+    if not is_valid_update_step(cib, operation):
         return CibResult(rc=ExitCode.OLD, said=say("update.overtaken"))
     try:
-        following = agreement.proposed(operation.xml)
+        proposed = agreement.proposed_settings(operation.xml)
     except agreed.AgreedError as error:
         return CibResult(rc=ExitCode.CONFIG, said=say("refusals.no-settings", error=str(error)))
-    if following is None:
+    if proposed is None:
         return apply(cib, operation, with_patch=False)
-    present = agreed.agreed_in(cib)
-    if problem := agreement.objection(present, following):
+    current = agreed.agreed_settings(cib)
+    if problem := agreement.change_refusal(current, proposed):
         return CibResult(rc=ExitCode.OLD, said=problem)
     outcome = apply(cib, operation, with_patch=False)
-    if present is not None and present.former is None and outcome.rc == 0:
-        for former, name in following.names_since(present):
+    if current is not None and current.former is None and outcome.rc == 0:
+        for former, name in proposed.renames_since(current):
             rename_node(cib, former, name)
-    if present is not None and present.former is not None and outcome.rc == 0:
-        for name in {node.name for node in present.former.nodes} - {node.name for node in following.nodes}:
+    if current is not None and current.former is not None and outcome.rc == 0:
+        for name in {node.name for node in current.former.nodes} - {node.name for node in proposed.nodes}:
             _remove_node(cib, operation, name)
     return outcome
 
 
-def follows(cib: Cib, operation: Operation) -> bool:
+def is_valid_update_step(cib: Cib, operation: Operation) -> bool:
     """Return False for an update step that was derived from another state than the current one, and True for anything
     else.
 
     Two steps from the same state must not both take effect.
     """
     try:
-        following = update_marks.proposed(operation.xml)
+        proposed = update_marks.proposed_updates(operation.xml)
     except msgspec.MsgspecError:
         return True  # written by a later release; such members take no step while this one is present
-    present = update_marks.updates_in(cib) if following is not None else None
-    return following is None or present is None or following.serial == present.serial + 1
+    current = update_marks.updates_in(cib) if proposed is not None else None
+    return proposed is None or current is None or proposed.serial == current.serial + 1
 
 
 def _remove_node(cib: Cib, operation: Operation, name: str) -> None:
@@ -175,14 +177,14 @@ def _remove_node(cib: Cib, operation: Operation, name: str) -> None:
             apply(cib, msgspec.structs.replace(operation, kind="delete", section="nodes", xml=xml), with_patch=False)
 
 
-def brings_a_status(operation: Operation) -> bool:
+def replaces_status(operation: Operation) -> bool:
     """Return whether the operation replaces or erases the whole document, including the status section.
 
     A saved document has an old status, and an erased one has none. Neither changes which nodes are present or what runs
     on them.
     """
-    whole = operation.section in (None, "all", "cib") and operation.xpath is None
-    return operation.kind == "erase" or (operation.kind == "replace" and whole)
+    is_whole_document = operation.section in (None, "all", "cib") and operation.xpath is None
+    return operation.kind == "erase" or (operation.kind == "replace" and is_whole_document)
 
 
 # Manual changes of the status section, as with `cibadmin --delete`, must not make the cluster forget what is running.
@@ -190,62 +192,64 @@ def brings_a_status(operation: Operation) -> bool:
 # probed, so its history is restored unchanged. For all other nodes anything may be deleted, because nothing runs on
 # them.
 
-_TAKING = frozenset({"delete", "delete-all", "replace", "patch"})
-_OF_STATUS = (b"status", b"lrm", b"node_state")
+_REMOVING_KINDS = frozenset({"delete", "delete-all", "replace", "patch"})
+_STATUS_KEYWORDS = (b"status", b"lrm", b"node_state")
 
 
-class AtStake(msgspec.Struct, frozen=True):
+class SavedHistory(msgspec.Struct, frozen=True):
     """A copy of a resource's history on a node, taken before a manual change that could delete it."""
 
     node: str
     history: Element  # the `lrm_resource` element as it was before the change
 
 
-def takes_from_status(change: entries.Change) -> bool:
+def may_delete_status(change: entries.Change) -> bool:
     """Return whether the change may delete something from the status section."""
     text = (change.xpath or "").encode() + (change.xml or b"")
-    return change.kind in _TAKING and (change.section == "status" or any(word in text for word in _OF_STATUS))
+    return change.kind in _REMOVING_KINDS and (
+        change.section == "status" or any(keyword in text for keyword in _STATUS_KEYWORDS)
+    )
 
 
-def kept_nodes(state: ReplicatedState) -> list[str]:
+def protected_nodes(state: ReplicatedState) -> list[str]:
     """Return the nodes whose history is protected: present nodes, nodes that left with running services, and connected
     remote nodes.
     """
-    here = [
+    cluster_nodes = [
         name
         for name, record in state.nodes.items()
         if is_present(record.presence) or record.presence is Presence.HOLDING
     ]
-    return here + [
-        name for name in sorted(remote_names(state.cib)) if name not in here and is_connected(state.cib, name)
+    return cluster_nodes + [
+        name for name in sorted(remote_names(state.cib)) if name not in cluster_nodes and is_connected(state.cib, name)
     ]
 
 
-def at_stake(state: ReplicatedState) -> list[AtStake]:
+def save_histories(state: ReplicatedState) -> list[SavedHistory]:
     """Return copies of the histories that must survive a change: those of resources that may be running or are due to
     be probed.
     """
     return [
-        AtStake(name, copy.deepcopy(history))
-        for name in kept_nodes(state)
+        SavedHistory(name, copy.deepcopy(history))
+        for name in protected_nodes(state)
         for history in _histories(state, name)
         if may_run(history) or is_sought(history)
     ]
 
 
-def bring_back(state: ReplicatedState, before: list[AtStake]) -> None:
+def restore_histories(state: ReplicatedState, before: list[SavedHistory]) -> None:
     """Put back the saved histories that a change has deleted or emptied. On present nodes, mark those resources to be
     probed again.
     """
-    for each in before:
-        there = status.find_history(state.cib, each.node, each.history.get("id", ""))
-        if there is not None and len(there) >= min(1, len(each.history)):
+    for saved in before:
+        current = status.find_history(state.cib, saved.node, saved.history.get("id", ""))
+        if current is not None and len(current) >= min(1, len(saved.history)):
             continue
-        history = status.put_history(state.cib, each.node, each.history)
-        if is_present(state.presence(each.node)):
-            seek(history)
+        history = status.put_history(state.cib, saved.node, saved.history)
+        if is_present(state.presence(saved.node)):
+            mark_sought(history)
 
 
 def _histories(state: ReplicatedState, node: str) -> list[Element]:
-    found = status.find_node_state(state.cib, node)
-    return found.findall("lrm/lrm_resources/lrm_resource") if found is not None else []
+    node_state = status.find_node_state(state.cib, node)
+    return node_state.findall("lrm/lrm_resources/lrm_resource") if node_state is not None else []

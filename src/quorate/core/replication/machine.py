@@ -31,7 +31,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
-from quorate.core.quorum.agreement import counted_by, gathered
+from quorate.core.quorum.agreement import collect_counts, voting_settings
 from quorate.core.quorum.conditions import Presence, is_present
 from quorate.model import entries
 from quorate.model.cib import CibError, status
@@ -39,12 +39,12 @@ from quorate.model.cib.remotes import least_rules, remote_names
 from quorate.model.engine import group
 from quorate.model.entries import Ack, Hello, Message, Part, Proceed, Snapshot, Synced
 from quorate.model.ids import SECOND
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 
 from . import apply as rules
 from .commits import ACK_DELAY_NS, ACK_RETRY_NS, ACK_TIMER
 from .entry_log import EntryLog
-from .establish import SyncPlan, establish, goes_down, make_plan, outdated, strangers
+from .establish import SyncPlan, establish, foreign_members, make_plan, outdated_members, stop_if_fenced
 from .outbox import FLOW_TIMER
 from .replica import Phase
 from .saving import DISK_TIMER, keep_fork, version_of
@@ -61,11 +61,11 @@ class Replication(EntryLog):
     The `handle_*` methods return the effects for the driver and the events for the manager's other parts, in order.
     """
 
-    def recall(self, *, dirty: bool, forked: str) -> None:
+    def restore(self, *, dirty: bool, forked: str) -> None:
         """Restore what the disk records besides the configuration: whether it is uncommitted or forked, and which nodes
         left with running services.
         """
-        for name, boot_id in self._saving.recall(dirty=dirty, forked=forked).items():
+        for name, boot_id in self._saving.restore(dirty=dirty, forked=forked).items():
             record = self.state.record(name)
             record.presence, record.boot_id = Presence.HOLDING, boot_id
             record.id = dict(self.identity.nodes).get(name, record.id)
@@ -74,27 +74,27 @@ class Replication(EntryLog):
     def submit(self, entry: entries.Entry) -> list[Output]:
         """Submit an entry to the log: now, or as soon as this node is synced and the engine has room."""
         if not self.is_synced or not self._outbox.is_free:
-            return self._outbox.keep(entry)
+            return self._outbox.enqueue(entry)
         self._send(entry)
-        return self._drain()
+        return self._take_outputs()
 
     def handle_engine(self, event: group.EngineEvent, now: int) -> list[Output]:
         self._now = now
         match event:
             case group.ViewChanged():
-                self._view_changed(event.view, now)
+                self._on_view_changed(event.view, now)
             case group.Delivered():
-                self._delivered(event, now)
+                self._on_delivered(event, now)
             case group.SubmissionLost():
-                self._lost(event)
+                self._on_submission_lost(event)
             case group.EngineGone():
-                self._engine_gone(event)
+                self._on_engine_gone(event)
             case group.FlowControl():
                 self._outbox.room = event.room_bytes
                 self._send_waiting()
             case _:
                 pass  # other parts of the manager handle the remaining events
-        return self._drain()
+        return self._take_outputs()
 
     def handle_saved(self, event: ev.Saved) -> list[Output]:
         """Handle the result of a disk write. If it has failed, leave the view and exit."""
@@ -103,15 +103,15 @@ class Replication(EntryLog):
             self._out.append(fx.Report(severity="critical", code="storage-failed", fields={"error": event.error}))
             self._leave("the state cannot be stored: " + event.error)
             self._out.append(fx.StopNode(how="exit", cause="storage: " + event.error))
-            return self._drain()
+            return self._take_outputs()
         self._out += self._saving.disk.note_shortage(event.shortage)
         if event.key == self._sync_key:
             self._sync_key = None
             if self.phase is Phase.SAVING:
-                self._became_durable()
+                self._announce_synced()
         if was_record:
             self._acknowledge()
-        return self._drain()
+        return self._take_outputs()
 
     def handle_timer(self, name: str, now: int) -> list[Output]:
         self._now = now
@@ -125,27 +125,27 @@ class Replication(EntryLog):
             self._acknowledge()
             if self._saving.disk.has_records:
                 self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
-        if name == HELLO_TIMER and self.phase is Phase.HELLO and now < self._heard_at + HELLO_DEADLINE_NS:
+        if name == HELLO_TIMER and self.phase is Phase.HELLO and now < self._last_message_at + HELLO_DEADLINE_NS:
             # The link is slow, but data is still arriving.
-            self._out.append(fx.SetTimer(name=HELLO_TIMER, at=self._heard_at + HELLO_DEADLINE_NS))
+            self._out.append(fx.SetTimer(name=HELLO_TIMER, at=self._last_message_at + HELLO_DEADLINE_NS))
         elif name == HELLO_TIMER and self.phase is Phase.HELLO and self.view is not None:
             missing = tuple(i for i in self.view.members if i not in {h.node_id for h in self._hellos.values()})
-            heard = [hello.node_id for hello in self._hellos.values()]
-            if missing and heard and min(heard) == self.identity.node_id:
+            hello_ids = [hello.node_id for hello in self._hellos.values()]
+            if missing and hello_ids and min(hello_ids) == self.identity.node_id:
                 self._send(Proceed(view=self.view.id, without=missing))
             self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
-        return self._drain()
+        return self._take_outputs()
 
-    def _drain(self) -> list[Output]:
+    def _take_outputs(self) -> list[Output]:
         """Queue the disk writes that are due, and return and clear the collected outputs."""
         if self.phase is Phase.SYNCED:
-            self._saving.keep_holders(self.changes, self._now)
-        self._saving.mark(self._now)
+            self._saving.update_holders(self.changes, self._now)
+        self._saving.save_marks(self._now)
         out = list(self._out)
         self._out.clear()
         return out
 
-    def _view_changed(self, view: group.View, now: int) -> None:
+    def _on_view_changed(self, view: group.View, now: int) -> None:
         """Abandon the previous view, and send this node's hello if it is a member of the new one."""
         self._abandon_view()
         self.changes += 1
@@ -174,28 +174,28 @@ class Replication(EntryLog):
             ever_quorate=self.seen_all,
             dc=self.last_dc,
             running=self._running(),
-            status=self._own_status() if self.has_state or self._held_something else None,
+            status=self._own_status() if self.has_state or self._left_with_services else None,
             fenced=self.state.fenced,
             majority=self.electorate.majority,
             rules=entries.RULES,
-            admits=self._admitted() if remote_names(self.state.cib) else (),
+            admits=self._admitted_boot_ids() if remote_names(self.state.cib) else (),
             least_rules=least_rules(self.state.cib),
             active=() if self.has_state else self.active(),
             promises=self.promises,
             may_be_overtaken=self.may_be_overtaken,
             continuity_ms=self.continuity_ms,
-            **self._settings_told(),
+            **self._hello_settings_fields(),
         )
         self._send(hello)
         self._out.append(fx.SetTimer(name=HELLO_TIMER, at=now + HELLO_DEADLINE_NS))
 
-    def _settings_told(self) -> dict[str, Any]:
+    def _hello_settings_fields(self) -> dict[str, Any]:
         """Return the fields of the hello that describe the cluster-wide settings."""
         if not self.agrees:
             return {}
-        agreed = agreed_in(self.state.cib)
-        by = agreed or self.file
-        own = ((self.identity.node, counted_by(by)),) if by is not None else ()
+        agreed = agreed_settings(self.state.cib)
+        settings = agreed or self.file
+        own = ((self.identity.node, voting_settings(settings)),) if settings is not None else ()
         if agreed is None:
             others = (
                 tuple(pair for pair in self.counts if pair[0] != self.identity.node and pair[1] != own[0][1])
@@ -208,23 +208,27 @@ class Replication(EntryLog):
             "settings_epoch": agreed.epoch,
             "identity": agreed.identity,
             "file": b"" if (file := self.proposal()) is None else file.text.encode(),
-            "electorates": self.electorate.counted,
+            "electorates": self.electorate.voter_sets,
         }
 
-    def _admitted(self) -> tuple[str, ...]:
+    def _admitted_boot_ids(self) -> tuple[str, ...]:
         """Return the boot ids of this node and of the cluster nodes that it knows as present or lost."""
-        known = [
-            each for each in self.state.nodes.values() if is_present(each.presence) or each.presence is Presence.LOST
+        records = [
+            record
+            for record in self.state.nodes.values()
+            if is_present(record.presence) or record.presence is Presence.LOST
         ]
-        return tuple(sorted({self.identity.boot_id, *(each.boot_id for each in known if each.id and each.boot_id)}))
+        return tuple(
+            sorted({self.identity.boot_id, *(record.boot_id for record in records if record.id and record.boot_id)})
+        )
 
     @property
-    def lacks_room(self) -> bool:
+    def is_disk_full(self) -> bool:
         """Whether this node's disk is full or nearly full."""
-        return self._saving.disk.is_short
+        return self._saving.disk.is_low_on_space
 
     @property
-    def _held_something(self) -> bool:
+    def _left_with_services(self) -> bool:
         """Whether the disk records that this node left the cluster in this boot with running services. No other node
         may know that.
         """
@@ -235,75 +239,75 @@ class Replication(EntryLog):
         own = status.node_state_bytes(self.state.cib, self.identity.node)
         return None if own is None else zlib.compress(own, 1)
 
-    def _engine_gone(self, event: group.EngineGone) -> None:
+    def _on_engine_gone(self, event: group.EngineGone) -> None:
         self._abandon_view()
         self.view = self._outbox.room = None
         self.phase = Phase.NO_VIEW
         self._out.append(fx.Report(severity="critical", code="engine-gone", fields={"cause": event.cause}))
 
-    def _lost(self, event: group.SubmissionLost) -> None:
+    def _on_submission_lost(self, event: group.SubmissionLost) -> None:
         """Handle a message of this node that the engine could not send."""
-        message = self._outbox.lost(event.token)
+        message = self._outbox.take_lost(event.token)
         if message is None:
             return
         if isinstance(message, entries.ENTRY_TYPES):
             self._out.append(ev.EntryLost(entry=message, cause=event.cause))
         elif isinstance(message, Ack):
-            self._acks.lost()
+            self._acks.on_lost()
             self._out.append(fx.SetTimer(name=ACK_TIMER, at=self._now + ACK_RETRY_NS))
         elif event.cause == "overflow":
             self._leave("the engine's queue overflowed during synchronisation")
 
-    def _delivered(self, event: group.Delivered, now: int) -> None:
+    def _on_delivered(self, event: group.Delivered, now: int) -> None:
         received = self._outbox.receive(event, None if self.view is None else self.view.id)
         if received.fault:
             fields = {"sender": str(event.sender), "error": received.fault}
             self._out.append(fx.Report(severity="error", code="bad-message", fields=fields))
         if isinstance(received.void, entries.ENTRY_TYPES):
             self._out.append(ev.EntryLost(entry=received.void, cause="delivered in another view"))
-        self._heard_at = now  # a part of a long hello counts too
+        self._last_message_at = now  # a part of a long hello counts too
         if received.message is not None:
-            self._message(event.sender, received.message, mine=event.token is not None, now=now)
+            self._on_message(event.sender, received.message, mine=event.token is not None, now=now)
 
-    def _message(self, sender: int, message: Message, *, mine: bool, now: int) -> None:
+    def _on_message(self, sender: int, message: Message, *, mine: bool, now: int) -> None:
         if any(hello.node_id == sender for hello in self.outdated.values()):
             return  # the sender does not know that it is excluded
         match message:
             case Hello():
-                self._hello(sender, message)
+                self._on_hello(sender, message)
             case Proceed():
-                self._proceed(message)
+                self._on_proceed(message)
             case Snapshot():
-                self._snapshot(message)
+                self._on_snapshot(message)
             case Synced():
-                self._member_synced(message)
+                self._on_member_synced(message)
             case Ack():
-                self._acked(sender, message, mine=mine)
+                self._on_ack(sender, message, mine=mine)
             case Part():
                 pass
             case _:
-                self._entry(sender, message, mine=mine)
+                self._on_entry(sender, message, mine=mine)
 
-    def _hello(self, sender: int, hello: Hello) -> None:
+    def _on_hello(self, sender: int, hello: Hello) -> None:
         if hello.node_id != sender or self.view is None:
             return
-        if self.phase is not Phase.HELLO or sender in self._without:
+        if self.phase is not Phase.HELLO or sender in self._excluded_ids:
             if sender == self.identity.node_id:
                 self._leave("the view started without this node: its hello came too late")
             return
-        is_agreed = hello.settings_epoch > 0 or agreed_in(self.state.cib) is not None
+        is_agreed = hello.settings_epoch > 0 or agreed_settings(self.state.cib) is not None
         if hello.settings_digest != self.identity.settings_digest and not is_agreed:
             self._out.append(fx.Report(severity="error", code="settings-differ", fields={"node": hello.node}))
         self._hellos[hello.node] = hello
         self._maybe_plan()
 
-    def _proceed(self, message: Proceed) -> None:
+    def _on_proceed(self, message: Proceed) -> None:
         """Continue without the members whose hello is overdue. If this node is one of them, leave and join again."""
         if self.phase is not Phase.HELLO:
             return
-        heard = {hello.node_id for hello in self._hellos.values()}
-        self._without = frozenset(message.without) - heard
-        if self.identity.node_id in self._without:
+        hello_ids = {hello.node_id for hello in self._hellos.values()}
+        self._excluded_ids = frozenset(message.without) - hello_ids
+        if self.identity.node_id in self._excluded_ids:
             self._leave("the view started without this node: its hello came too late")
             return
         self._maybe_plan()
@@ -311,16 +315,16 @@ class Replication(EntryLog):
     def _maybe_plan(self) -> None:
         """Once all hellos are in, plan the synchronization, and send or await the snapshot if one is needed."""
         assert self.view is not None
-        heard = {hello.node_id for hello in self._hellos.values()} | self._without
-        if not set(self.view.members) <= heard:
+        accounted_ids = {hello.node_id for hello in self._hellos.values()} | self._excluded_ids
+        if not set(self.view.members) <= accounted_ids:
             return
         self._out.append(fx.CancelTimer(name=HELLO_TIMER))
-        if self._is_shut_out():
+        if self._exclude_unfit_members():
             return
         plan = self._plan = make_plan(self._hellos, self.outdated.values())
         self.epoch = plan.epoch
-        self.counts = gathered(self._hellos)
-        self.view_seen_all = self._all_here() or any(hello.ever_quorate for hello in self._hellos.values())
+        self.counts = collect_counts(self._hellos)
+        self.view_seen_all = self._has_all_voters() or any(hello.ever_quorate for hello in self._hellos.values())
         self._agree_on_marks(plan)
         me = self.identity.node
         if me == plan.source and plan.needs:
@@ -340,7 +344,7 @@ class Replication(EntryLog):
     def _agree_on_marks(self, plan: SyncPlan) -> None:
         agree_on_marks(self.state.cib, plan.rules, self._hellos.values(), plan.needs)
 
-    def _is_shut_out(self) -> bool:
+    def _exclude_unfit_members(self) -> bool:
         """Exclude the members with another cluster's state or an outdated release. Return whether this node itself has
         no part in the view.
 
@@ -348,30 +352,30 @@ class Replication(EntryLog):
         them.
         """
         assert self.view is not None
-        self.strangers = {name: self._hellos[name] for name in strangers(self._hellos)}
-        for name in self.strangers:
+        self.foreign_members = {name: self._hellos[name] for name in foreign_members(self._hellos)}
+        for name in self.foreign_members:
             self._out.append(fx.Report(severity="critical", code="foreign-state", fields={"node": name}))
-        if self.identity.node in self.strangers or (self.is_outcast and len(self._hellos) == 1):
+        if self.identity.node in self.foreign_members or (self.is_outcast and len(self._hellos) == 1):
             self.is_outcast = True
             self.changes += 1
             self.phase = Phase.NO_VIEW
             return True
-        self._leave_out(self.strangers)
-        self.outdated = {name: self._hellos[name] for name in outdated(self._hellos)}
+        self._exclude(self.foreign_members)
+        self.outdated = {name: self._hellos[name] for name in outdated_members(self._hellos)}
         for name in self.outdated:
             self._out.append(fx.Report(severity="critical", code="release-too-old", fields={"node": name}))
-        self._leave_out(self.outdated)
+        self._exclude(self.outdated)
         return False
 
-    def _leave_out(self, members: Mapping[str, Hello]) -> None:
-        self._without |= {hello.node_id for hello in members.values()}
+    def _exclude(self, members: Mapping[str, Hello]) -> None:
+        self._excluded_ids |= {hello.node_id for hello in members.values()}
         self._hellos = {name: hello for name, hello in self._hellos.items() if name not in members}
 
-    def _all_here(self) -> bool:
+    def _has_all_voters(self) -> bool:
         """Return whether every voter has sent a hello."""
         return all(name in self._hellos for name in self.electorate.votes)
 
-    def _snapshot(self, message: Snapshot) -> None:
+    def _on_snapshot(self, message: Snapshot) -> None:
         """Adopt the source's state. This node's own configuration is first saved as a fork if it has changes that would
         be lost.
         """
@@ -397,13 +401,13 @@ class Replication(EntryLog):
         """Establish the view's starting state, begin to write it to disk, and apply the buffered messages."""
         assert self.view is not None and self._plan is not None
         self.changes += 1
-        self._out += goes_down(state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source)
-        idle = tuple(name for name, hello in sorted(self.strangers.items()) if not hello.synced)
-        establish(state, self._plan, self.view, self._inflated_hellos(), self.identity.nodes, idle)
+        self._out += stop_if_fenced(state, self.identity.node, self.identity.boot_id, self._hellos, self._plan.source)
+        idle = tuple(name for name, hello in sorted(self.foreign_members.items()) if not hello.synced)
+        establish(state, self._plan, self.view, self._decompressed_hellos(), self.identity.nodes, idle)
         self.has_state = True
-        self._agreed = agreed_in(state.cib)
+        self._agreed = agreed_settings(state.cib)
         self._saving.promised = self.epoch
-        self._sync_key = self._saving.start(self._now, goes_on=bool(self._buffer))
+        self._sync_key = self._saving.save_starting_state(self._now, entries_follow=bool(self._buffer))
         self.phase = Phase.SAVING
         buffered, self._buffer = self._buffer, []
         for sender, message in buffered:
@@ -412,9 +416,9 @@ class Replication(EntryLog):
             else:
                 self._apply(sender, message, mine=False)
 
-    def _inflated_hellos(self) -> dict[str, Hello]:
+    def _decompressed_hellos(self) -> dict[str, Hello]:
         """Return the hellos with their `status` decompressed. A damaged one becomes None."""
-        inflated: dict[str, Hello] = {}
+        hellos: dict[str, Hello] = {}
         for name, hello in self._hellos.items():
             if hello.status is not None:
                 try:
@@ -422,16 +426,16 @@ class Replication(EntryLog):
                 except zlib.error:
                     text = None
                 hello = msgspec.structs.replace(hello, status=text)
-            inflated[name] = hello
-        return inflated
+            hellos[name] = hello
+        return hellos
 
-    def _became_durable(self) -> None:
+    def _announce_synced(self) -> None:
         """Announce that this node has the view's starting state on disk."""
         assert self.view is not None
         digest = hashlib.md5(self.state.cib.config_digest().encode(), usedforsecurity=False).hexdigest()
         self._send(Synced(view=self.view.id, epoch=self.epoch, node=self.identity.node, digest=digest))
 
-    def _member_synced(self, message: Synced) -> None:
+    def _on_member_synced(self, message: Synced) -> None:
         hello = self._hellos.get(message.node)
         if hello is None or message.epoch != self.epoch or self._plan is None:
             return
@@ -456,8 +460,8 @@ class Replication(EntryLog):
             self.phase = Phase.SYNCED
             # all nodes are present, or a member has seen them all
             self.seen_all = self.seen_all or self.view_seen_all
-        self._maybe_lineage()
-        self._maybe_dc()
+        self._maybe_become_writable()
+        self._maybe_pick_dc()
         if self.phase is Phase.SYNCED:
             self._send_waiting()
             self._acknowledge()
@@ -466,8 +470,8 @@ class Replication(EntryLog):
         """Leave the view and exit if the disk neither completes nor fails a write, because this member would hold up
         the others.
         """
-        seconds, again = self._saving.disk.watch(now)
-        self._out += again
+        seconds, timer_effects = self._saving.disk.check_for_hang(now)
+        self._out += timer_effects
         if seconds:
             self._out.append(fx.Report(severity="critical", code="storage-hangs", fields={"after_s": str(seconds)}))
             self._leave(f"the disk has not answered for {seconds} s")

@@ -10,12 +10,12 @@ All of this depends only on the replicated state, so every member decides alike.
 
 from __future__ import annotations
 
-from quorate.core.quorum.agreement import is_arrival, proposed
-from quorate.core.quorum.conditions import Presence, is_present, writes_no_more
+from quorate.core.quorum.agreement import is_arrival, proposed_settings
+from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.sentences import Said, say
-from quorate.model.settings.agreed import SET, Agreed, AgreedError, agreed_in
+from quorate.model.settings.agreed import SET, Agreed, AgreedError, agreed_settings
 
 from .apply import UNSAFE, Applied, Rules, apply_entry, write_node_state
 from .guard import CLIENT
@@ -30,10 +30,10 @@ def objection(state: ReplicatedState, step: Agreed) -> Said:
     absent node. The new node may get its vote at once, and the former settings keep counting until the absent node is
     known to be stopped.
     """
-    present = agreed_in(state.cib)
-    if present is None or is_arrival(step):
+    current = agreed_settings(state.cib)
+    if current is None or is_arrival(step):
         return ""
-    former = step.former or present.former or present
+    former = step.former or current.former or current
     staying = {node.name for node in step.nodes}
     for name in sorted({node.name for node in former.nodes} | staying):
         presence = state.presence(name)
@@ -44,23 +44,27 @@ def objection(state: ReplicatedState, step: Agreed) -> Said:
         if presence in (Presence.JOINING, Presence.GRACED):
             return say("refusals.node-joins", node=name)
         is_new = name in step.awaited or name in former.awaited
-        if not is_present(presence) and not writes_no_more(presence) and not (is_new and presence is Presence.UNSEEN):
+        if (
+            not is_present(presence)
+            and not has_stopped_writing(presence)
+            and not (is_new and presence is Presence.UNSEEN)
+        ):
             return say("refusals.node-may-act", node=name)
     return ""
 
 
-def applied(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
+def apply_with_membership(state: ReplicatedState, entry: entries.Entry, rules: Rules) -> Applied:
     """Apply an entry with `apply_entry`. If it is a step of a settings change, check it first, and update the nodes
     afterwards.
     """
     if not isinstance(entry, entries.Change):
         return apply_entry(state, entry, rules)
-    if rules.lineage_reached and entry.request not in state.fates and (why := _refusal(state, entry)):
-        state.remember_fate(entry.request, UNSAFE, why)
-        return Applied(rc=UNSAFE, message=why)
-    before = agreed_in(state.cib)
+    if rules.lineage_reached and entry.request not in state.fates and (refusal := _refusal(state, entry)):
+        state.remember_fate(entry.request, UNSAFE, refusal)
+        return Applied(rc=UNSAFE, message=refusal)
+    before = agreed_settings(state.cib)
     outcome = apply_entry(state, entry, rules)
-    if outcome.config and (agreed := agreed_in(state.cib)) != before:
+    if outcome.config and (agreed := agreed_settings(state.cib)) != before:
         enrol(state, agreed)
     return outcome
 
@@ -70,7 +74,7 @@ def _refusal(state: ReplicatedState, entry: entries.Change) -> Said:
     if entry.client != CLIENT or SET.encode() not in (entry.xml or b""):
         return ""
     try:
-        step = proposed(entry.xml)
+        step = proposed_settings(entry.xml)
     except AgreedError:
         return ""  # `guard` refuses it
     return objection(state, step) if step is not None else ""
@@ -84,12 +88,14 @@ def enrol(state: ReplicatedState, step: Agreed | None) -> None:
     """
     if step is None:
         return
-    places = {node.name: node.id for each in (step, step.former) if each is not None for node in each.nodes}
-    for name in [name for name, record in state.nodes.items() if record.id and name not in places]:
-        is_renamed = state.presence(name) is Presence.GRACED and state.record(name).id in places.values()
+    node_ids = {
+        node.name: node.id for settings in (step, step.former) if settings is not None for node in settings.nodes
+    }
+    for name in [name for name, record in state.nodes.items() if record.id and name not in node_ids]:
+        is_renamed = state.presence(name) is Presence.GRACED and state.record(name).id in node_ids.values()
         if is_renamed or not is_present(state.presence(name)):
-            forget(state, name)
-    for name, node_id in places.items():
+            remove_node(state, name)
+    for name, node_id in node_ids.items():
         state.record(name).id = node_id
     for name in step.awaited:
         if state.presence(name) is Presence.UNSEEN:
@@ -97,9 +103,9 @@ def enrol(state: ReplicatedState, step: Agreed | None) -> None:
             write_node_state(state, name)
 
 
-def forget(state: ReplicatedState, name: str) -> None:
+def remove_node(state: ReplicatedState, name: str) -> None:
     """Remove a node from the state, as if it had never existed."""
-    for key in [key for key, each in state.pending.items() if name in (each.executor, each.node)]:
+    for key in [key for key, request in state.pending.items() if name in (request.executor, request.node)]:
         del state.pending[key]
     for key in [key for key, fence in state.fences.items() if fence.request.target == name]:
         del state.fences[key]

@@ -22,7 +22,7 @@ import msgspec
 from quorate.model.cib.status import COMPLETE, has_failed
 from quorate.model.entries import ActionRequest, ActionResult
 
-TOLD = frozenset({"start", "stop", "promote", "demote"})  # the operations that cause notifications
+NOTIFIED_OPERATIONS = frozenset({"start", "stop", "promote", "demote"})  # the operations that cause notifications
 Instance = tuple[str, str]  # (node, resource id as it appears in that node's history)
 
 
@@ -37,24 +37,26 @@ class Notice(msgspec.Struct, frozen=True, array_like=True):
 Owed = MutableMapping[Instance, Notice]
 
 
-def note_begin(owed: Owed, request: ActionRequest) -> None:
+def on_action_requested(owed: Owed, request: ActionRequest) -> None:
     """Record the request for an operation. An instance that starts is owed the role changes that its transition did not
     know of.
     """
     meta = request.meta
     if request.operation != "start" or meta.get("notify") != "true":
         return
-    promoted, here = meta.get("notify_promoted_uname", "").split(), (request.node, request.resource)
-    for there, notice in list(owed.items()):
-        about = notice.request
-        is_news = about.operation in ("promote", "demote") and (about.operation == "promote") != (
-            about.node in promoted
+    promoted, instance = meta.get("notify_promoted_uname", "").split(), (request.node, request.resource)
+    for subject, notice in list(owed.items()):
+        role_change = notice.request
+        is_unknown = role_change.operation in ("promote", "demote") and (role_change.operation == "promote") != (
+            role_change.node in promoted
         )
-        if is_news and there != here and plain(about.resource) == plain(request.resource):
-            owed[there] = Notice(about, tuple(sorted({*notice.to, here})))
+        if is_unknown and subject != instance and base_id(role_change.resource) == base_id(request.resource):
+            owed[subject] = Notice(role_change, tuple(sorted({*notice.to, instance})))
 
 
-def note_end(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest, result: ActionResult) -> None:
+def on_action_finished(
+    owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest, result: ActionResult
+) -> None:
     """Record a finished operation. Either other instances must be notified of it, or it is itself a notification that
     has been delivered.
 
@@ -63,19 +65,28 @@ def note_end(owed: Owed, pending: Iterable[ActionRequest], request: ActionReques
     meta, operation = request.meta, request.operation
     if operation == "notify":
         if meta.get("notify_type") == "post":
-            _note_told(owed, request, meta.get("notify_operation", ""))
+            _mark_notified(owed, request, meta.get("notify_operation", ""))
         return
-    if operation not in TOLD or meta.get("notify") != "true" or has_failed(result.rc, result.status, result.key):
+    if (
+        operation not in NOTIFIED_OPERATIONS
+        or meta.get("notify") != "true"
+        or has_failed(result.rc, result.status, result.key)
+    ):
         return
-    here = (request.node, request.resource)
+    instance = (request.node, request.resource)
     if operation == "stop":
-        _forget(owed, here)
-    owed.pop(here, None)
-    if to := _audience(request) | _newcomers(owed, pending, request):
-        owed[here] = Notice(request, tuple(sorted(to)))
-    if operation == "demote" and not _named(request, "promote"):
-        for other in sorted(_named(request, "promoted") - _named(request, "demote") - _named(request, "stop") - {here}):
-            owed[other] = Notice(_as_promoted(request, other), tuple(sorted(to)))
+        _forget(owed, instance)
+    owed.pop(instance, None)
+    if recipients := _audience(request) | _newcomers(owed, pending, request):
+        owed[instance] = Notice(request, tuple(sorted(recipients)))
+    if operation == "demote" and not _listed_instances(request, "promote"):
+        for other in sorted(
+            _listed_instances(request, "promoted")
+            - _listed_instances(request, "demote")
+            - _listed_instances(request, "stop")
+            - {instance}
+        ):
+            owed[other] = Notice(_synthetic_promote(request, other), tuple(sorted(recipients)))
 
 
 def forget_node(owed: Owed, node: str) -> None:
@@ -91,84 +102,84 @@ def is_about(notice: ActionRequest, request: ActionRequest) -> bool:
     operation = request.operation
     return (
         (notice.meta.get("notify_type"), notice.meta.get("notify_operation")) == ("post", operation)
-        and plain(notice.resource) == plain(request.resource)
+        and base_id(notice.resource) == base_id(request.resource)
         and request.node in notice.meta.get(f"notify_{operation}_uname", "").split()
     )
 
 
-def plain(resource: str) -> str:
+def base_id(resource: str) -> str:
     """Return the resource id without its instance number."""
     name, _, number = resource.rpartition(":")
     return name if name and number.isdecimal() else resource
 
 
-def _note_told(owed: Owed, notice: ActionRequest, operation: str) -> None:
+def _mark_notified(owed: Owed, notice: ActionRequest, operation: str) -> None:
     """Record that an instance has received a post-notification."""
-    for there, about in list(owed.items()):
-        if about.request.operation == operation and is_about(notice, about.request):
-            _strike(owed, there, (notice.node, notice.resource))
+    for subject, owed_notice in list(owed.items()):
+        if owed_notice.request.operation == operation and is_about(notice, owed_notice.request):
+            _remove_recipient(owed, subject, (notice.node, notice.resource))
 
 
 def _forget(owed: Owed, instance: Instance) -> None:
     """Remove an instance from all notices. It no longer runs, so it needs no notifications."""
-    for there in list(owed):
-        _strike(owed, there, instance)
+    for subject in list(owed):
+        _remove_recipient(owed, subject, instance)
 
 
-def _strike(owed: Owed, there: Instance, instance: Instance) -> None:
+def _remove_recipient(owed: Owed, subject: Instance, instance: Instance) -> None:
     """Remove a recipient from the notice about `subject`, and drop the notice if no recipient is left."""
-    notice = owed[there]
-    left = tuple(one for one in notice.to if one != instance)
-    if left:
-        owed[there] = Notice(notice.request, left)
+    notice = owed[subject]
+    remaining = tuple(recipient for recipient in notice.to if recipient != instance)
+    if remaining:
+        owed[subject] = Notice(notice.request, remaining)
     else:
-        del owed[there]
+        del owed[subject]
 
 
 def _newcomers(owed: Owed, pending: Iterable[ActionRequest], request: ActionRequest) -> set[Instance]:
     """Return the instances that were started while the operation was in flight, possibly by another transition."""
-    begun = (*pending, *(notice.request for notice in owed.values()))
+    operations = (*pending, *(notice.request for notice in owed.values()))
     return {
-        (one.node, one.resource)
-        for one in begun
-        if one.operation == "start"
-        and one.meta.get("notify") == "true"
-        and plain(one.resource) == plain(request.resource)
+        (other.node, other.resource)
+        for other in operations
+        if other.operation == "start"
+        and other.meta.get("notify") == "true"
+        and base_id(other.resource) == base_id(request.resource)
     }
 
 
 def _audience(request: ActionRequest) -> set[Instance]:
     """Return the instances of the same resource that are active after the transition that the operation belongs to."""
-    present = _named(request, "active")
+    present = _listed_instances(request, "active")
     if request.operation in ("start", "promote"):
-        present |= _named(request, "start")
+        present |= _listed_instances(request, "start")
     if request.operation != "demote":
-        present -= _named(request, "stop")
+        present -= _listed_instances(request, "stop")
     return present
 
 
-def _named(request: ActionRequest, state: str) -> set[Instance]:
+def _listed_instances(request: ActionRequest, state: str) -> set[Instance]:
     """Return the instances of the same resource that the request lists in `notify_<state>_resource` and
     `notify_<state>_uname`.
 
     `state` is either a state, such as "active", or an operation, such as "start".
     """
-    meta, name = request.meta, plain(request.resource)
+    meta, name = request.meta, base_id(request.resource)
     unique = meta.get("globally_unique") == "true"
-    names, nodes = (meta.get(f"notify_{state}_{what}", "").split() for what in ("resource", "uname"))
-    found = zip(nodes, names, strict=False)
-    return {(node, one if unique else plain(one)) for node, one in found if plain(one) == name}
+    names, nodes = (meta.get(f"notify_{state}_{field}", "").split() for field in ("resource", "uname"))
+    pairs = zip(nodes, names, strict=False)
+    return {(node, resource if unique else base_id(resource)) for node, resource in pairs if base_id(resource) == name}
 
 
-def _as_promoted(request: ActionRequest, instance: Instance) -> ActionRequest:
+def _synthetic_promote(request: ActionRequest, instance: Instance) -> ActionRequest:
     """Return the promote request that the transition of `request` would have had for an instance that is already
     promoted.
     """
     node, resource = instance
-    names, nodes = (request.meta[f"notify_promoted_{what}"].split() for what in ("resource", "uname"))
-    named = {"notify_promote_resource": names[nodes.index(node)], "notify_promote_uname": node}
+    names, nodes = (request.meta[f"notify_promoted_{field}"].split() for field in ("resource", "uname"))
+    promote_meta = {"notify_promote_resource": names[nodes.index(node)], "notify_promote_uname": node}
     return msgspec.structs.replace(
-        request, node=node, executor=node, resource=resource, operation="promote", meta=request.meta | named
+        request, node=node, executor=node, resource=resource, operation="promote", meta=request.meta | promote_meta
     )
 
 
@@ -182,8 +193,8 @@ def _as_promoted(request: ActionRequest, instance: Instance) -> ActionRequest:
 # So the state keeps the live instances of each clone with `notify=true`, and the request that showed each to be alive.
 # A change that is discovered later is then owed to the other instances like a requested operation.
 
-RUNS, RUNS_PROMOTED, RUNS_NOT = 0, 8, 7  # the OCF exit codes of a probe
-_TELLING = TOLD | {"monitor"}  # the operations whose result shows an instance's state
+RC_RUNNING, RC_RUNNING_PROMOTED, RC_NOT_RUNNING = 0, 8, 7  # the OCF exit codes of a probe
+_STATE_OPERATIONS = NOTIFIED_OPERATIONS | {"monitor"}  # the operations whose result shows an instance's state
 
 
 class InstanceAlive(msgspec.Struct, frozen=True, array_like=True):
@@ -193,80 +204,92 @@ class InstanceAlive(msgspec.Struct, frozen=True, array_like=True):
     is_promoted: bool
 
 
-Lives = MutableMapping[Instance, InstanceAlive]
+LiveInstances = MutableMapping[Instance, InstanceAlive]
 
 
-def note_life(
-    lives: Lives, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True
+def update_live_instances(
+    live_instances: LiveInstances, owed: Owed, request: ActionRequest, result: ActionResult, *, introduces: bool = True
 ) -> None:
     """Update the live instances from a finished operation, and add the notifications for what a probe has discovered.
 
     `introduces` says that all members know the rule for instances that a probe finds (`_introduce`).
     """
-    here, operation, rc = (request.node, request.resource), request.operation, result.rc
-    if request.interval_ms or result.status != COMPLETE or operation not in _TELLING:
+    instance, operation, rc = (request.node, request.resource), request.operation, result.rc
+    if request.interval_ms or result.status != COMPLETE or operation not in _STATE_OPERATIONS:
         return
-    if (operation, rc) in (("stop", 0), ("monitor", RUNS_NOT)) or request.meta.get("notify") != "true":
-        lives.pop(here, None)
-    elif operation == "monitor" and rc in (RUNS, RUNS_PROMOTED) or operation != "stop" and rc == 0:
-        before = lives.get(here)
-        life = lives[here] = InstanceAlive(request, operation == "promote" or rc == RUNS_PROMOTED)
+    if (operation, rc) in (("stop", 0), ("monitor", RC_NOT_RUNNING)) or request.meta.get("notify") != "true":
+        live_instances.pop(instance, None)
+    elif operation == "monitor" and rc in (RC_RUNNING, RC_RUNNING_PROMOTED) or operation != "stop" and rc == 0:
+        before = live_instances.get(instance)
+        record = live_instances[instance] = InstanceAlive(request, operation == "promote" or rc == RC_RUNNING_PROMOTED)
         if operation != "monitor":
             return
         if before is None and introduces:
-            _introduce(lives, owed, here)
-        elif before is not None and before.is_promoted != life.is_promoted:
-            everybody = _siblings(lives, here) | {here: before}
-            owed[here] = Notice(
-                _as_asked("promote" if life.is_promoted else "demote", here, life, everybody), tuple(sorted(everybody))
+            _introduce(live_instances, owed, instance)
+        elif before is not None and before.is_promoted != record.is_promoted:
+            instances = _siblings(live_instances, instance) | {instance: before}
+            owed[instance] = Notice(
+                _synthetic_request("promote" if record.is_promoted else "demote", instance, record, instances),
+                tuple(sorted(instances)),
             )
 
 
-def _introduce(lives: Lives, owed: Owed, here: Instance) -> None:
+def _introduce(live_instances: LiveInstances, owed: Owed, instance: Instance) -> None:
     """Handle an unknown instance that a probe has found. It and the promoted instances may not have been notified of
     each other.
     """
-    siblings = _siblings(lives, here)
-    everybody = siblings | {here: lives[here]}
-    for promoted in [each for each, life in everybody.items() if life.is_promoted]:
-        about, known = lives[promoted], owed.get(promoted)
-        to = set(everybody) if promoted == here else {here, *(known.to if known is not None else ())}
-        if known is None or known.request.operation != "promote":
-            request = _as_asked("promote", promoted, about, everybody | {promoted: InstanceAlive(about.request, False)})
+    siblings = _siblings(live_instances, instance)
+    instances = siblings | {instance: live_instances[instance]}
+    for promoted in [candidate for candidate, record in instances.items() if record.is_promoted]:
+        promoted_record, notice = live_instances[promoted], owed.get(promoted)
+        recipients = set(instances) if promoted == instance else {instance, *(notice.to if notice is not None else ())}
+        if notice is None or notice.request.operation != "promote":
+            request = _synthetic_request(
+                "promote",
+                promoted,
+                promoted_record,
+                instances | {promoted: InstanceAlive(promoted_record.request, False)},
+            )
         else:
-            request = known.request
-        owed[promoted] = Notice(request, tuple(sorted(to)))
+            request = notice.request
+        owed[promoted] = Notice(request, tuple(sorted(recipients)))
 
 
-def lose_node(lives: Lives, owed: Owed, node: str) -> None:
+def lose_node(live_instances: LiveInstances, owed: Owed, node: str) -> None:
     """Handle a node whose instances have ended without a stop operation. The remaining instances are owed a stop
     notification.
     """
     forget_node(owed, node)
-    lost = {instance: lives.pop(instance) for instance in sorted(lives) if instance[0] == node}
-    for instance, life in lost.items():
-        if others := _siblings(lives, instance):
-            owed[instance] = Notice(_as_asked("stop", instance, life, others | {instance: life}), tuple(others))
+    lost = {instance: live_instances.pop(instance) for instance in sorted(live_instances) if instance[0] == node}
+    for instance, record in lost.items():
+        if others := _siblings(live_instances, instance):
+            owed[instance] = Notice(
+                _synthetic_request("stop", instance, record, others | {instance: record}), tuple(others)
+            )
 
 
-def _siblings(lives: Lives, instance: Instance) -> dict[Instance, InstanceAlive]:
+def _siblings(live_instances: LiveInstances, instance: Instance) -> dict[Instance, InstanceAlive]:
     """Return the other live instances of the same resource."""
-    name = plain(instance[1])
-    return {other: life for other, life in sorted(lives.items()) if other != instance and plain(other[1]) == name}
+    name = base_id(instance[1])
+    return {
+        other: record
+        for other, record in sorted(live_instances.items())
+        if other != instance and base_id(other[1]) == name
+    }
 
 
-def _as_asked(
-    operation: str, instance: Instance, life: InstanceAlive, everybody: dict[Instance, InstanceAlive]
+def _synthetic_request(
+    operation: str, instance: Instance, record: InstanceAlive, instances: dict[Instance, InstanceAlive]
 ) -> ActionRequest:
     """Return the request, with its notification variables, that would have existed if the operation had been requested.
 
     `instances` has all instances of the resource as they were before the operation.
     """
-    was_promoted = everybody[instance].is_promoted
-    promoted = [each for each, its in everybody.items() if its.is_promoted]
-    unpromoted = [each for each, its in everybody.items() if not its.is_promoted]
+    was_promoted = instances[instance].is_promoted
+    promoted = [other for other, other_record in instances.items() if other_record.is_promoted]
+    unpromoted = [other for other, other_record in instances.items() if not other_record.is_promoted]
     lists: dict[str, Iterable[Instance]] = {
-        "active": everybody,
+        "active": instances,
         "promoted": promoted,
         "master": promoted,
         "unpromoted": unpromoted,
@@ -276,20 +299,20 @@ def _as_asked(
         "stop": (instance,) if operation == "stop" else (),
         "demote": (instance,) if was_promoted else (),
     }
-    meta = dict(life.request.meta)
-    for what, instances in lists.items():
-        named = sorted((_label(each, everybody[each].request), each[0]) for each in instances)
-        meta[f"notify_{what}_resource"] = " ".join(name for name, _ in named) or " "
-        meta[f"notify_{what}_uname"] = " ".join(node for _, node in named) or " "
-    return msgspec.structs.replace(life.request, operation=operation, target_rc=0, meta=meta)
+    meta = dict(record.request.meta)
+    for field, members in lists.items():
+        labels = sorted((_label(other, instances[other].request), other[0]) for other in members)
+        meta[f"notify_{field}_resource"] = " ".join(name for name, _ in labels) or " "
+        meta[f"notify_{field}_uname"] = " ".join(node for _, node in labels) or " "
+    return msgspec.structs.replace(record.request, operation=operation, target_rc=0, meta=meta)
 
 
 def _label(instance: Instance, request: ActionRequest) -> str:
     """Return the instance's resource id with its number, as the transition of its last operation named it."""
     names, nodes = (
-        request.meta.get(f"notify_{request.operation}_{what}", "").split() for what in ("resource", "uname")
+        request.meta.get(f"notify_{request.operation}_{field}", "").split() for field in ("resource", "uname")
     )
-    found = zip(names, nodes, strict=False)
+    pairs = zip(names, nodes, strict=False)
     return next(
-        (name for name, node in found if node == instance[0] and plain(name) == plain(instance[1])), instance[1]
+        (name for name, node in pairs if node == instance[0] and base_id(name) == base_id(instance[1])), instance[1]
     )

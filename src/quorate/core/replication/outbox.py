@@ -44,7 +44,7 @@ class Outbox:
         """Whether an entry can be sent at once: no others are queued, and the engine has room."""
         return not self.waiting and self.room != 0
 
-    def keep(self, entry: entries.Entry) -> list[Output]:
+    def enqueue(self, entry: entries.Entry) -> list[Output]:
         """Queue an entry until it can be sent. If the queue is full, return the event that reports the entry as lost."""
         if len(self.waiting) >= WAITING_MAX:
             return [ev.EntryLost(entry=entry, cause=FULL)]
@@ -67,13 +67,13 @@ class Outbox:
         """Handle the end of the view, and return the entries that are lost with it. The others stay queued for the next
         view.
         """
-        lost = [*self._courier.abandon(), *(entry for entry in self.waiting if entries.is_of_its_view(entry))]
-        self.waiting = [entry for entry in self.waiting if not entries.is_of_its_view(entry)]
+        lost = [*self._courier.abandon(), *(entry for entry in self.waiting if entries.is_view_bound(entry))]
+        self.waiting = [entry for entry in self.waiting if not entries.is_view_bound(entry)]
         return lost
 
-    def lost(self, token: int) -> Message | None:
+    def take_lost(self, token: int) -> Message | None:
         """Forget and return the message whose submission the engine has lost."""
-        return self._courier.lost(token)
+        return self._courier.take_lost(token)
 
     def receive(self, event: group.Delivered, view: ViewId | None) -> Received:
         return self._courier.receive(event, view)
@@ -135,7 +135,7 @@ class Envelopes:
         self._sent[token] = message
         return fx.ToEngine(request=group.Submit(token=token, payload=payload, bulk=bulk))
 
-    def lost(self, token: int) -> Message | None:
+    def take_lost(self, token: int) -> Message | None:
         """Forget and return the message, or message part, whose submission was lost."""
         return self._sent.pop(token, None)
 

@@ -28,14 +28,14 @@ def is_refuted(result: FenceResult | None) -> bool:
     return result is not None and result.confirmed and result.reason == RAN_ON
 
 
-def why_of(result: FenceResult) -> Said:
+def result_reason(result: FenceResult) -> Said:
     """Return the reason of a fencing result as a message for the operator."""
     return say("reasons.ran-on") if is_refuted(result) else result.why
 
 
-def ends_at_once(cib: Cib, device: str) -> bool:
+def stops_node_immediately(cib: Cib, device: str) -> bool:
     """Return whether the node must be down as soon as this device reports a successful fencing."""
-    return all(each.agent not in GUARDS for each in read_devices(cib) if each.id == device)
+    return all(configured.agent not in GUARDS for configured in read_devices(cib) if configured.id == device)
 
 
 def refute(state: ReplicatedState, node: str, boot_id: str) -> None:
@@ -47,7 +47,7 @@ def refute(state: ReplicatedState, node: str, boot_id: str) -> None:
     for fence in reversed(state.fences.values()):
         result = fence.result
         if result is not None and result.confirmed and result.target == node and result.action != "on":
-            if not result.by_hand and result.boot_id == boot_id and ends_at_once(state.cib, result.device):
+            if not result.by_hand and result.boot_id == boot_id and stops_node_immediately(state.cib, result.device):
                 fence.result = msgspec.structs.replace(result, reason=RAN_ON, said=msgspec.UNSET)
             return
 
@@ -58,18 +58,18 @@ def doubted_for(state: ReplicatedState, target: str) -> dict[str, str]:
 
     The result is empty if the target is online: a member sees the report about itself and would contradict it.
     """
-    return {} if state.presence(target) is Presence.ONLINE else liars(state)
+    return {} if state.presence(target) is Presence.ONLINE else refuted_devices(state)
 
 
-def liars(state: ReplicatedState) -> dict[str, str]:
+def refuted_devices(state: ReplicatedState) -> dict[str, str]:
     """Return a map from each distrusted device to the last node that it falsely reported as off."""
-    found: dict[str, str] = {}
+    devices: dict[str, str] = {}
     for fence in state.fences.values():
         result = fence.result
         if result is None or not result.confirmed or result.void or result.by_hand or result.action == "on":
             continue
         if is_refuted(result):
-            found[result.device] = result.target
-        elif found.get(result.device) == result.target:
-            del found[result.device]
-    return found
+            devices[result.device] = result.target
+        elif devices.get(result.device) == result.target:
+            del devices[result.device]
+    return devices

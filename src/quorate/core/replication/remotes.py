@@ -15,23 +15,23 @@ from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.model.cib import status
 from quorate.model.cib.clearing import clear_history
 from quorate.model.cib.holdings import host_of, may_run
-from quorate.model.cib.remotes import connected_in, is_connection, mark_away, mark_connected, remote_names
+from quorate.model.cib.remotes import connected_in, is_connection, mark_connected, mark_disconnected, remote_names
 from quorate.model.entries import ActionResult, HistoryCleared
 
 from .notices import lose_node
 from .state import ReplicatedState
 from .unseen import set_followed
 
-_MEETING = frozenset({"start", "migrate_from", "monitor"})
+_CONNECTING_OPERATIONS = frozenset({"start", "migrate_from", "monitor"})
 
 
-def meets(result: ActionResult) -> bool:
+def is_connect_result(result: ActionResult) -> bool:
     """Return whether this is the result of an operation that brought a connection up."""
-    is_good = result.rc == 0 and result.status == status.COMPLETE and not result.interval_ms
-    return is_good and bool(result.output) and result.operation in _MEETING and is_connection(result)
+    is_success = result.rc == 0 and result.status == status.COMPLETE and not result.interval_ms
+    return is_success and bool(result.output) and result.operation in _CONNECTING_OPERATIONS and is_connection(result)
 
 
-def meet(state: ReplicatedState, result: ActionResult, *, follows: bool) -> None:
+def record_connect(state: ReplicatedState, result: ActionResult, *, tracks_unseen: bool) -> None:
     """Record that the connection to a remote or guest node is up, and the boot id that the node reported.
 
     `tracks_unseen` is true if all members support the marks for resources that were never seen on a node
@@ -39,23 +39,23 @@ def meet(state: ReplicatedState, result: ActionResult, *, follows: bool) -> None
     """
     name, boot_id = result.resource, result.output
     record = state.record(name)
-    is_same = record.boot_id == boot_id and settled_by(record.presence) is None
+    is_same_boot = record.boot_id == boot_id and settled_by(record.presence) is None
     record.boot_id, record.presence = boot_id, Presence.UNSEEN
-    if not is_same or result.operation != "migrate_from":
+    if not is_same_boot or result.operation != "migrate_from":
         for key in [key for key, request in state.pending.items() if request.node == name]:
             del state.pending[key]
-    if not is_same:
+    if not is_same_boot:
         lose_node(state.lives, state.owed, name)
         status.erase_node(state.cib, name)
     elif result.operation != "migrate_from":
-        look_again(state, name)
+        reprobe_node(state, name)
     status.set_attribute(state.cib, name, "shutdown", None)
     mark_connected(state.cib, name)
-    if not is_same:
-        set_followed(state.cib, name, follows)
+    if not is_same_boot:
+        set_followed(state.cib, name, tracks_unseen)
 
 
-def doubt_served(state: ReplicatedState, host: str) -> None:
+def reprobe_remotes_of(state: ReplicatedState, host: str) -> None:
     """Probe again the remote nodes to which `host` may be connected.
 
     This is called when `host` joins with its own resource history from another view (membership).
@@ -63,16 +63,16 @@ def doubt_served(state: ReplicatedState, host: str) -> None:
     for name in sorted(remote_names(state.cib)):
         connection = status.find_history(state.cib, host, name)
         if connection is not None and may_run(connection):
-            look_again(state, name)
+            reprobe_node(state, name)
             set_followed(state.cib, name, False)
 
 
-def look_again(state: ReplicatedState, name: str) -> None:
+def reprobe_node(state: ReplicatedState, name: str) -> None:
     """Clear the node's resource history, but not its fail counts, so that the scheduler probes it again."""
     clear_history(state.cib, HistoryCleared(request="", node=name, resource=None, failcounts=False))
 
 
-def part(state: ReplicatedState, result: ActionResult, *, awaits: bool) -> None:
+def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shutdown_request: bool) -> None:
     """Record that a connection was stopped. Unless another node has the connection, the remote node is offline and its
     shutdown request is cleared.
 
@@ -82,11 +82,11 @@ def part(state: ReplicatedState, result: ActionResult, *, awaits: bool) -> None:
     """
     name, resources = result.resource, state.cib.section("resources")
     if not host_of(state.cib, name):
-        if not awaits or resources is None or name not in connected_in(resources):
+        if not keeps_shutdown_request or resources is None or name not in connected_in(resources):
             status.set_attribute(state.cib, name, "shutdown", None)
-        mark_away(state.cib, name)
+        mark_disconnected(state.cib, name)
 
 
-def parts(result: ActionResult) -> bool:
+def is_disconnect_result(result: ActionResult) -> bool:
     """Return whether this is the result of a successful stop of a connection."""
     return result.operation == "stop" and result.rc == 0 and result.status == status.COMPLETE and is_connection(result)

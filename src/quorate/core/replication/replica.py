@@ -18,13 +18,13 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
-from quorate.core.quorum.agreement import Counts, differing, electorate_in
-from quorate.core.quorum.conditions import writes_no_more
+from quorate.core.quorum.agreement import Counts, conflicting_counts, electorate_in
+from quorate.core.quorum.conditions import has_stopped_writing
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.entries import Hello, Message, Position, Synced
-from quorate.model.settings.agreed import Agreed, agreed_in
+from quorate.model.settings.agreed import Agreed, agreed_settings
 
 from .commits import Acknowledgements, Commits
 from .establish import SyncPlan, pick_dc
@@ -81,7 +81,7 @@ class Replica:
         self.file: Agreed | None = None  # The settings in this node's file at startup.
         # The vote configuration in the file of each node met since the cluster software was started.
         self.counts: Counts = ()
-        self.strangers: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
+        self.foreign_members: dict[str, Hello] = {}  # Members of this view whose state belongs to another cluster.
         # Members of this view whose release is too old for the configuration.
         self.outdated: dict[str, Hello] = {}
         # This node has been one of the `foreign_members` since its cluster software was started.
@@ -103,7 +103,7 @@ class Replica:
         self.dc: str | None = None
         self.has_state = False  # This manager process has been in sync at least once.
         self._hellos: dict[str, Hello] = {}
-        self._without: frozenset[int] = frozenset()  # The ids of members that the view started without.
+        self._excluded_ids: frozenset[int] = frozenset()  # The ids of members that the view started without.
         self._plan: SyncPlan | None = None
         self._synced: dict[str, Hello] = {}
         self._buffer: list[tuple[int, entries.Entry | Synced]] = []  # Messages that arrive before the snapshot.
@@ -111,7 +111,7 @@ class Replica:
         # The key of the disk write that makes the view's starting state durable.
         self._sync_key: int | None = None
         self._now = 0
-        self._heard_at = 0  # When the last message from any member arrived, in ns.
+        self._last_message_at = 0  # When the last message from any member arrived, in ns.
         self._acks = Acknowledgements()
         self._check: tuple[int, str] = (0, "")
         self._out: list[Output] = []  # Shared with `_outbox` and `_saving`, so that all outputs stay in order.
@@ -138,7 +138,7 @@ class Replica:
     def hellos(self) -> Mapping[str, Hello]:
         return self._hellos
 
-    def older_than(self, rules: int) -> tuple[str, ...]:
+    def members_older_than(self, rules: int) -> tuple[str, ...]:
         """Return the members whose release does not support version `rules` of the log rules."""
         return tuple(name for name, hello in sorted(self._hellos.items()) if hello.rules < rules)
 
@@ -191,33 +191,33 @@ class Replica:
         return self.is_synced and not self._commits.awaits(request)
 
     @property
-    def configuration_stands(self) -> bool:
+    def is_configuration_committed(self) -> bool:
         """Whether every configuration change that this node has applied is committed."""
         return self.writable and not self._commits.awaits_configuration
 
     @property
-    def settings_stand(self) -> bool:
+    def are_settings_committed(self) -> bool:
         """Whether the cluster-wide settings that this node has applied can no longer be rolled back."""
         return self.writable and self.committed >= self._settings_at
 
     @property
     def settings_everywhere(self) -> bool:
         """Whether the cluster-wide settings are committed and every member has applied them."""
-        members = len(self.view.members) - len(self._without) if self.view is not None else 0
-        return self.settings_stand and len(self._synced) == members and self.is_everywhere(self._settings_at)
+        members = len(self.view.members) - len(self._excluded_ids) if self.view is not None else 0
+        return self.are_settings_committed and len(self._synced) == members and self.is_everywhere(self._settings_at)
 
     @property
-    def differing(self) -> Counts:
+    def differing_counts(self) -> Counts:
         """The vote configuration in each node's file, if no settings were agreed and the files differ; otherwise empty."""
-        if self._plan is None or agreed_in(self.state.cib) is not None:
+        if self._plan is None or agreed_settings(self.state.cib) is not None:
             return ()
-        return differing(self.counts, self._hellos, self.state.presences)
+        return conflicting_counts(self.counts, self._hellos, self.state.presences)
 
     def is_stable(self) -> bool:
         """Return whether this node is in sync, all entries of this view are committed, and none is waiting to be sent."""
         return self.is_synced and self.committed == self.index and not self._outbox.waiting
 
-    def _maybe_lineage(self) -> None:
+    def _maybe_become_writable(self) -> None:
         """Decide whether this view may change the configuration, and when its lineage begins.
 
         The epoch of a majority becomes the lineage at once, because a majority overlaps every other majority.
@@ -232,7 +232,7 @@ class Replica:
         if self.lineage_reached or self.view is None or self._plan is None:
             return
         is_majority = self.electorate.has_majority(tuple(self._synced))
-        members = len(self.view.members) - len(self._without)
+        members = len(self.view.members) - len(self._excluded_ids)
         if is_majority or (len(self._synced) == members and self._all_absent_settled()):
             self.lineage_reached = True
             if is_majority or self._hellos[self._plan.source].dirty:
@@ -246,7 +246,7 @@ class Replica:
         self.state.forked = ""
         self.state.position = Position(self.epoch, index)
         if index == 0:  # Otherwise the change's journal record carries the new lineage.
-            self._saving.lineage_begins(self.epoch, self._now)
+            self._saving.save_new_lineage(self.epoch, self._now)
 
     def _all_absent_settled(self) -> bool:
         """Return whether every voting node is either in sync or known to write no more.
@@ -254,15 +254,17 @@ class Replica:
         A node in its manager grace period is still up. Its disk counts once its manager is back, and its absence counts
         once it is fenced.
         """
-        return all(name in self._synced or writes_no_more(self.state.presence(name)) for name in self.electorate.names)
+        return all(
+            name in self._synced or has_stopped_writing(self.state.presence(name)) for name in self.electorate.names
+        )
 
-    def _maybe_dc(self) -> None:
+    def _maybe_pick_dc(self) -> None:
         """Pick the DC once all members are in sync, or a majority that includes the previous DC, if there was one."""
         if self.dc is not None or self.view is None or self._plan is None:
             return
-        everyone = len(self._synced) == len(self.view.members) - len(self._without)
+        all_synced = len(self._synced) == len(self.view.members) - len(self._excluded_ids)
         previous = self._plan.previous_dc
-        if everyone or (
+        if all_synced or (
             self.electorate.has_majority(tuple(self._synced)) and (previous is None or previous in self._synced)
         ):
             self.dc = pick_dc(self._synced, previous)
@@ -280,9 +282,9 @@ class Replica:
         self.dc = None
         self.lineage_reached = self._lineage_due = False
         self._hellos = {}
-        self.strangers = {}
+        self.foreign_members = {}
         self.outdated = {}
-        self._without = frozenset()
+        self._excluded_ids = frozenset()
         self._plan = None
         self._synced = {}
         self._buffer = []

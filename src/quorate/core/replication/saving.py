@@ -19,19 +19,19 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core.effects import Output
 from quorate.core.quorum.conditions import Presence, settled_by
-from quorate.core.scheduler.outcome import unmanaged
+from quorate.core.scheduler.outcome import unmanaged_by_node
 from quorate.model import entries
 from quorate.model.cib import Cib, status
 from quorate.model.cib.held_tickets import hold_tickets
 from quorate.model.cib.holdings import holders, keep_only, mark_holding
-from quorate.model.cib.migrations import take_for_arrived
+from quorate.model.cib.migrations import assume_arrived
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
-from quorate.model.state.history import changes_since, includes, noted, parted_at
+from quorate.model.state.history import changes_since, common_ancestor, includes, with_change
 from quorate.model.values import parse_integer
 
 from .commits import ACK_DELAY_NS, ACK_TIMER
-from .guard import own_sets_aside
+from .guard import hide_internal_sets
 from .state import ReplicatedState
 
 JOURNAL_BYTES_MAX = 4 * 1024 * 1024
@@ -53,7 +53,7 @@ class Saving:
         self._journal_bytes = 0  # Bytes appended since the last generation.
         self._presences_seen = -1  # The replica's `changes` counter when the holders were last checked.
 
-    def recall(self, *, dirty: bool, forked: str) -> dict[str, str]:
+    def restore(self, *, dirty: bool, forked: str) -> dict[str, str]:
         """Restore the flags that were read from disk. Return the nodes that left with resources running, with their
         boot ids.
         """
@@ -66,7 +66,7 @@ class Saving:
         """Return whether the disk records that the node left in this boot with resources running."""
         return self._holders.get(node) == boot_id
 
-    def _key(self, now: int) -> int:
+    def _begin_write(self, now: int) -> int:
         key, timer = self.disk.begin(now)
         self._out += timer
         return key
@@ -77,68 +77,68 @@ class Saving:
         """
         self._digest = ""
 
-    def start(self, now: int, *, goes_on: bool) -> int:
+    def save_starting_state(self, now: int, *, entries_follow: bool) -> int:
         """Save the starting state of a view, and return the key with which the disk will acknowledge the write.
 
         `entries_follow` is true if entries are applied right afterwards and go to the journal.
         """
         state = self._state
-        key = self._key(now)
+        key = self._begin_write(now)
         digest = state.cib.config_digest()
-        cib = state.cib.copy() if goes_on else state.cib
+        cib = state.cib.copy() if entries_follow else state.cib
         if digest == self._digest and state.position == self._position:
-            self._out.append(self._promise(key, state.position.lineage))
+            self._out.append(self._promise_effect(key, state.position.lineage))
         else:
-            self._out.append(self._generation(key, cib))
+            self._out.append(self._generation_effect(key, cib))
             self._digest, self._position = digest, state.position
         return key
 
-    def _generation(self, key: int, cib: Cib) -> fx.SaveState:
+    def _generation_effect(self, key: int, cib: Cib) -> fx.SaveState:
         state = self._state
         return fx.SaveState(key=key, promised=self.promised, position=state.position, cib=cib, lineages=state.lineages)
 
-    def journal(self, index: int, entry: entries.Change, now: int) -> None:
+    def save_change(self, index: int, entry: entries.Change, now: int) -> None:
         """Save a configuration change that was applied as entry `index` of the view."""
-        state, key = self._state, self._key(now)
+        state, key = self._state, self._begin_write(now)
         if not self.disk.has_records:
             self._out.append(fx.SetTimer(name=ACK_TIMER, at=now + ACK_DELAY_NS))
-        self.disk.holds(key, index)
+        self.disk.note_record(key, index)
         self._position = state.position
         self._digest = ""
-        state.lineages = noted(state.lineages, state.position, entry.request)
+        state.lineages = with_change(state.lineages, state.position, entry.request)
         record = entries.encode_change(entry)
         self._journal_bytes += len(record)
-        if entry.repeats_itself and self._journal_bytes <= JOURNAL_BYTES_MAX:
+        if entry.is_replayable and self._journal_bytes <= JOURNAL_BYTES_MAX:
             self._out.append(fx.AppendJournal(key=key, records=((state.position, record),)))
         else:  # Write a new generation. This also keeps the journal, and the next startup, short.
             self._journal_bytes = 0
             change = entries.encode_change(msgspec.structs.replace(entry, xml=None))
-            self._out.append(msgspec.structs.replace(self._generation(key, state.cib.copy()), change=change))
+            self._out.append(msgspec.structs.replace(self._generation_effect(key, state.cib.copy()), change=change))
 
-    def _promise(self, key: int, lineage: int) -> fx.SavePromise:
+    def _promise_effect(self, key: int, lineage: int) -> fx.SavePromise:
         self.marked = (self.dirty, self._state.forked)
         return fx.SavePromise(
             key=key, promised=self.promised, lineage=lineage, dirty=self.dirty, forked=self._state.forked
         )
 
-    def lineage_begins(self, epoch: int, now: int) -> None:
+    def save_new_lineage(self, epoch: int, now: int) -> None:
         """Write to disk that a new lineage begins, when there is no change whose journal record would say so."""
         self._position = self._state.position
-        self._out.append(self._promise(self._key(now), epoch))
+        self._out.append(self._promise_effect(self._begin_write(now), epoch))
 
-    def mark(self, now: int) -> None:
+    def save_marks(self, now: int) -> None:
         """Write `dirty` and the name of the fork to disk if they have changed.
 
         A mark must reach the disk before the data that it describes, and must not stay once it no longer applies.
         """
         if self.marked == (self.dirty, self._state.forked):
             return
-        saves = any(isinstance(effect, (fx.SaveState, fx.SavePromise)) for effect in self._out)
-        worse = (self.dirty and not self.marked[0]) or (self._state.forked and not self.marked[1])
-        mark = self._promise(self._key(now), self._state.position.lineage)
-        self._out.insert(0 if worse and not saves else len(self._out), mark)
+        has_pending_save = any(isinstance(effect, (fx.SaveState, fx.SavePromise)) for effect in self._out)
+        adds_mark = (self.dirty and not self.marked[0]) or (self._state.forked and not self.marked[1])
+        mark = self._promise_effect(self._begin_write(now), self._state.position.lineage)
+        self._out.insert(0 if adds_mark and not has_pending_save else len(self._out), mark)
 
-    def keep_holders(self, changes: int, now: int) -> None:
+    def update_holders(self, changes: int, now: int) -> None:
         """Save the holders if they have changed.
 
         Only the remaining nodes know what a departed node still runs, so all of them store it for their next managers.
@@ -146,15 +146,15 @@ class Saving:
         if self._presences_seen == changes:
             return
         self._presences_seen = changes
-        if (found := holders(self._state.cib)) != self._holders:
-            self._save_holders(self._state.cib.copy(), found, now)
+        if (current_holders := holders(self._state.cib)) != self._holders:
+            self._save_holders(self._state.cib.copy(), current_holders, now)
 
-    def _save_holders(self, cib: Cib, found: dict[str, str], now: int) -> None:
-        self._holders = found
+    def _save_holders(self, cib: Cib, current_holders: dict[str, str], now: int) -> None:
+        self._holders = current_holders
         self._journal_bytes = 0
-        self._out.append(self._generation(self._key(now), cib))
+        self._out.append(self._generation_effect(self._begin_write(now), cib))
 
-    def leaves(self, node: str, changes: int, now: int) -> None:
+    def save_on_leave(self, node: str, changes: int, now: int) -> None:
         """Save which unmanaged resources keep running, once the DC has allowed this node to leave.
 
         If this node is the last to leave, only its own disk knows what still runs here. The other nodes may also leave
@@ -163,11 +163,11 @@ class Saving:
         state = self._state
         cib = state.cib.copy()
         for name, resources in sorted(
-            unmanaged(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()
+            unmanaged_by_node(cib.root, parse_integer(status.get_attribute(cib, node, "shutdown") or "") or 0).items()
         ):
             if name == node or state.presence(name) in (Presence.ONLINE, Presence.GRACED):
                 keep_only(cib, name, resources)
-                take_for_arrived(cib, name)
+                assume_arrived(cib, name)
                 mark_holding(cib, name, state.record(name).boot_id)
         others = [record for name, record in state.nodes.items() if name != node and record.id]
         if all(
@@ -175,8 +175,8 @@ class Saving:
             for record in others
         ):
             hold_tickets(cib, node, state.record(node).boot_id)
-        if (found := holders(cib)) != self._holders:
-            self._save_holders(cib, found, now)
+        if (current_holders := holders(cib)) != self._holders:
+            self._save_holders(cib, current_holders, now)
         self._presences_seen = changes
 
 
@@ -196,7 +196,7 @@ class DiskWrites:
         self._next_key = 1
         self._since: dict[int, int] = {}  # Every write in flight, oldest first: key -> start time in ns.
         self._records: dict[int, int] = {}  # This view's journal records in flight: key -> entry index.
-        self._doubted = 0  # The key of the write that was overdue at the last check.
+        self._overdue_key = 0  # The key of the write that was overdue at the last check.
         self._shortage = ""  # The last reported low-space message.
 
     def begin(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
@@ -207,7 +207,7 @@ class DiskWrites:
         self._since[key] = now
         return key, timer
 
-    def holds(self, key: int, index: int) -> None:
+    def note_record(self, key: int, index: int) -> None:
         """Note that the write `key` is the journal's record of entry `index` of this view."""
         self._records[key] = index
 
@@ -227,12 +227,12 @@ class DiskWrites:
     def has_records(self) -> bool:
         return bool(self._records)
 
-    def durable(self, index: int) -> int:
+    def durable_index(self, index: int) -> int:
         """Return the highest index, at most `index`, up to which all entries are on disk."""
         return min(self._records.values()) - 1 if self._records else index
 
     @property
-    def is_short(self) -> bool:
+    def is_low_on_space(self) -> bool:
         """Whether the disk was low on space at the last report."""
         return bool(self._shortage)
 
@@ -247,7 +247,7 @@ class DiskWrites:
         code, severity = ("storage-low", "error") if text else ("storage-room", "notice")
         return (fx.Report(severity=severity, code=code, fields={"text": text}),)
 
-    def watch(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
+    def check_for_hang(self, now: int) -> tuple[int, tuple[fx.SetTimer, ...]]:
         """Check whether the disk hangs; called when `DISK_TIMER` fires.
 
         Return the seconds for which the oldest write has been outstanding (0 while it may still complete), and the
@@ -258,8 +258,8 @@ class DiskWrites:
             return 0, ()
         if now < oldest + DISK_DEADLINE_NS:
             return 0, (fx.SetTimer(name=DISK_TIMER, at=oldest + DISK_DEADLINE_NS),)
-        if self._doubted != key:  # If this process was paused, the completion may be queued behind this timer.
-            self._doubted = key
+        if self._overdue_key != key:  # If this process was paused, the completion may be queued behind this timer.
+            self._overdue_key = key
             return 0, (fx.SetTimer(name=DISK_TIMER, at=now + SECOND),)
         return (now - oldest) // SECOND, ()
 
@@ -291,20 +291,20 @@ def keep_fork(mine: ReplicatedState, winner: ReplicatedState, *, dirty: bool, so
     # The digest tells apart two forks with the same position.
     name = f"fork-{mine.position.lineage}-{mine.position.index}-{digest[:8]}"
     severity, code = ("info", "configuration-behind") if behind else ("warning", "configuration-lost")
-    base = parted_at(mine.lineages, winner.lineages)
+    base = common_ancestor(mine.lineages, winner.lineages)
     # Losing only the one change that was in flight when the view ended does not count: no client was told that it had
     # succeeded.
-    was_promised = not dirty or bool(mine.forked) or base is None or changes_since(mine.lineages, base) > 1
-    lost = not behind and was_promised and _as_read(mine.cib) != _as_read(winner.cib)
+    was_acknowledged = not dirty or bool(mine.forked) or base is None or changes_since(mine.lineages, base) > 1
+    lost = not behind and was_acknowledged and _user_configuration(mine.cib) != _user_configuration(winner.cib)
     return [
         fx.SaveFork(name=name, cib=mine.cib.copy(), lost=lost, base=base),
         _report(severity, code, mine, winner, kept_as=name, source=source),
     ]
 
 
-def _as_read(cib: Cib) -> bytes:
+def _user_configuration(cib: Cib) -> bytes:
     """Return the XML of what users have configured, without the cluster's internal property sets."""
-    with own_sets_aside(cib):
+    with hide_internal_sets(cib):
         text: bytes = etree.tostring(cib.configuration)
     return text
 
@@ -314,13 +314,13 @@ def _report(
 ) -> fx.Report:
     fields = {
         "kept_as": kept_as,
-        "had": _dotted(mine.cib),
-        "chosen": _dotted(winner.cib),
+        "had": _format_version(mine.cib),
+        "chosen": _format_version(winner.cib),
         "source": source,
         "forked": mine.forked,
     }
     return fx.Report(severity=severity, code=code, fields=fields)
 
 
-def _dotted(cib: Cib) -> str:
+def _format_version(cib: Cib) -> str:
     return ".".join(str(number) for number in version_of(cib))

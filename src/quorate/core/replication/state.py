@@ -64,18 +64,18 @@ class FenceState(msgspec.Struct, kw_only=True):
 _Coded = TypeVar("_Coded", entries.ActionResult, entries.FenceRequest, entries.FenceResult)
 
 
-def coded_by(later: int, entry: _Coded) -> _Coded:
+def entry_for_rules(rules: int, entry: _Coded) -> _Coded:
     """Return the entry in the form that is stored when all members support the log rules up to version `rules`.
 
     Fields that an older member would drop are removed, because the replicas would otherwise differ.
     """
-    return entry if later >= entries.SAID_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
+    return entry if rules >= entries.LOCALIZED_REASONS else msgspec.structs.replace(entry, said=msgspec.UNSET)
 
 
-def result_by(later: int, result: entries.FenceResult) -> entries.FenceResult:
+def fence_result_for_rules(rules: int, result: entries.FenceResult) -> entries.FenceResult:
     """Return a fencing result in the form that all members store; see `entry_for_rules`."""
-    known = result if later >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
-    return coded_by(later, known)
+    supported = result if rules >= entries.MEASURED_FENCINGS else msgspec.structs.replace(result, took_ms=msgspec.UNSET)
+    return entry_for_rules(rules, supported)
 
 
 class _NodeRow(msgspec.Struct, frozen=True, array_like=True):
@@ -157,19 +157,21 @@ class ReplicatedState(msgspec.Struct, kw_only=True):
         requests = (fence.request for fence in self.fences.values() if fence.is_open)
         boots = self.boot_ids
         return frozenset(
-            each.target for each in requests if each.action != "on" and each.boot_id == boots.get(each.target, "")
+            request.target
+            for request in requests
+            if request.action != "on" and request.boot_id == boots.get(request.target, "")
         )
 
     def record(self, name: str) -> NodeRecord:
         """Return the record of a node, and create it if the node is unknown. Remote nodes and removed nodes have id 0."""
-        found = self.nodes.get(name)
-        if found is None:
-            found = self.nodes[name] = NodeRecord(name=name, id=0)
-        return found
+        record = self.nodes.get(name)
+        if record is None:
+            record = self.nodes[name] = NodeRecord(name=name, id=0)
+        return record
 
     def presence(self, name: str) -> Presence:
-        found = self.nodes.get(name)
-        return Presence.UNSEEN if found is None else found.presence
+        record = self.nodes.get(name)
+        return Presence.UNSEEN if record is None else record.presence
 
     def adopt(self, other: ReplicatedState) -> None:
         """Replace the contents with those of `other` in place, so that references to this object stay valid."""

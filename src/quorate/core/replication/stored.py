@@ -16,13 +16,13 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.cib.holdings import forget_all_but_holders
 from quorate.model.entries import Position
-from quorate.model.state.history import Reaches, in_comment, noted
+from quorate.model.state.history import Reaches, parse_reaches_comment, with_change
 
 from .apply import operation_of
-from .guard import OWN, guarded
+from .guard import INTERNAL_SETS, apply_guarded
 
 
-class Replayed(msgspec.Struct, frozen=True, kw_only=True):
+class ReplayResult(msgspec.Struct, frozen=True, kw_only=True):
     """The configuration after the journal was applied to the last generation."""
 
     cib: Cib
@@ -33,7 +33,7 @@ class Replayed(msgspec.Struct, frozen=True, kw_only=True):
     problem: str = ""  # Why the replay stopped before the end of the journal; "" if it did not.
 
 
-def replayed(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Replayed:
+def replay_journal(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> ReplayResult:
     """Apply the journal to a generation of the configuration. Raises CibError if the generation is not a valid
     configuration.
     """
@@ -41,42 +41,42 @@ def replayed(xml: bytes, journal: Sequence[tuple[Position, bytes]]) -> Replayed:
     forget_all_but_holders(cib)
     cib.touch()
     reached: Position | None = None
-    behind = in_comment(xml)
-    for at, record in journal:
+    lineages = parse_reaches_comment(xml)
+    for position, record in journal:
         try:
             change = entries.decode_change(record)
         except msgspec.MsgspecError as error:
-            return Replayed(cib=cib, lineages=behind, reached=reached, problem=str(error))
-        if problem := carry_out(cib, change):
-            return Replayed(cib=cib, lineages=behind, reached=reached, problem=problem)
-        reached = at if reached is None else max(reached, at)
-        behind = noted(behind, at, change.request)
+            return ReplayResult(cib=cib, lineages=lineages, reached=reached, problem=str(error))
+        if problem := apply_stored_change(cib, change):
+            return ReplayResult(cib=cib, lineages=lineages, reached=reached, problem=problem)
+        reached = position if reached is None else max(reached, position)
+        lineages = with_change(lineages, position, change.request)
     forget_all_but_holders(cib)  # A change may have brought status entries with it.
     cib.touch()
-    return Replayed(cib=cib, lineages=behind, reached=reached)
+    return ReplayResult(cib=cib, lineages=lineages, reached=reached)
 
 
-def carry_out(cib: Cib, change: entries.Change, *, is_new: bool = False) -> str:
+def apply_stored_change(cib: Cib, change: entries.Change, *, is_new: bool = False) -> str:
     """Apply a change to `cib` as the cluster did. Return why it is rejected, or "" on success.
 
     With `is_new`, the change has not been accepted before, and is validated as the cluster would validate it.
     """
-    outcome = guarded(cib, operation_of(change, accepted=not is_new))
+    outcome = apply_guarded(cib, operation_of(change, accepted=not is_new))
     return "" if outcome.rc == 0 else outcome.message or f"it is refused with {outcome.rc}"
 
 
-def is_own(element: etree._Element) -> bool:
+def is_internal_set(element: etree._Element) -> bool:
     """Return whether the element is one of the cluster's internal property sets, which are stored but never shown to
     clients.
     """
-    return element.get("id") in OWN
+    return element.get("id") in INTERNAL_SETS
 
 
-def as_read(cib: Cib) -> Cib:
+def without_internal_sets(cib: Cib) -> Cib:
     """Return a copy of a stored configuration as a running cluster would show it to clients."""
-    shown = cib.copy()
-    options = shown.section("crm_config")
+    visible = cib.copy()
+    options = visible.section("crm_config")
     if options is not None:
-        options[:] = [each for each in options if not is_own(each)]
-    shown.touch()
-    return shown
+        options[:] = [element for element in options if not is_internal_set(element)]
+    visible.touch()
+    return visible

@@ -32,11 +32,11 @@ from quorate.model.cib.status_marks import (
     HERE,
     RESTING,
     UNSEEN,
-    never_seen,
-    served_elsewhere,
+    is_never_seen,
+    is_served_elsewhere,
 )
 from quorate.model.entries import COUNTED_QUESTIONS, UNSEEN_FAILURES, ActionRequest, ActionResult, Hello
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 from .state import NodeRecord
 
@@ -46,21 +46,21 @@ ASKED_META = "asked_again"
 
 
 def is_followed(cib: Cib, node: str) -> bool:
-    found = status.find_node_state(cib, node)
-    return found is not None and FOLLOWED in found.attrib
+    node_state = status.find_node_state(cib, node)
+    return node_state is not None and FOLLOWED in node_state.attrib
 
 
-def set_followed(cib: Cib, node: str, yes: bool) -> None:
+def set_followed(cib: Cib, node: str, followed: bool) -> None:
     state = status.find_node_state(cib, node)
     if state is None:
         return
-    if yes:
+    if followed:
         state.set(FOLLOWED, "true")
     elif FOLLOWED in state.attrib:
         del state.attrib[FOLLOWED]
 
 
-def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], needs: Collection[str]) -> None:
+def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], recipients: Collection[str]) -> None:
     """Convert the never-seen marks to a form that all members treat alike. This is called when a view (membership)
     begins, before the state is sent.
 
@@ -71,14 +71,14 @@ def agree_on_marks(cib: Cib, rules: int, hellos: Collection[Hello], needs: Colle
     them; otherwise they would disagree from then on about what is running. Members with version 7 of the rules obey the
     marks, but know only one of their two attribute names.
     """
-    earlier = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
+    older_members = {hello.node: hello.rules for hello in hellos if hello.rules < COUNTED_QUESTIONS}
     if rules < UNSEEN_FAILURES:
-        follow_nobody(cib)
-    if earlier.keys() <= set(needs):
-        rest(cib) if earlier and max(earlier.values()) < UNSEEN_FAILURES else go_on(cib)
+        unfollow_all_nodes(cib)
+    if older_members.keys() <= set(recipients):
+        suspend_marks(cib) if older_members and max(older_members.values()) < UNSEEN_FAILURES else resume_marks(cib)
 
 
-def follow_nobody(cib: Cib) -> None:
+def unfollow_all_nodes(cib: Cib) -> None:
     """Mark all nodes as not followed, before a member of an older release receives the state.
 
     That member would keep the unknown attribute without acting on it, so its state would diverge.
@@ -87,46 +87,53 @@ def follow_nobody(cib: Cib) -> None:
         set_followed(cib, name, False)
 
 
-def rest(cib: Cib) -> None:
+def suspend_marks(cib: Cib) -> None:
     """Rename the marks so that only the scheduler obeys them. It then still stops no running service because of a
     never-seen resource.
     """
     _rename_marks(cib, UNSEEN, RESTING)
 
 
-def go_on(cib: Cib) -> None:
+def resume_marks(cib: Cib) -> None:
     """Restore the marks once all members support them again. Anything else that was recorded in the meantime takes
     precedence.
     """
     _rename_marks(cib, RESTING, UNSEEN)
 
 
-def _rename_marks(cib: Cib, former: str, name: str) -> None:
-    for record in cib.status.iterfind(f"node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op[@{former}]"):
-        record.set(name, record.attrib.pop(former))
+def _rename_marks(cib: Cib, old_name: str, new_name: str) -> None:
+    for record in cib.status.iterfind(f"node_state/lrm/lrm_resources/lrm_resource/lrm_rsc_op[@{old_name}]"):
+        record.set(new_name, record.attrib.pop(old_name))
 
 
-def still_followed(cib: Cib, known: NodeRecord, hello: Hello, *, has_own_history: bool) -> bool:
+def is_still_followed(cib: Cib, record: NodeRecord, hello: Hello, *, has_own_history: bool) -> bool:
     """Return whether the log has followed a joining member ever since its boot.
 
     `record` is the node's record before this hello. `has_own_history` is true if the history in the hello replaces the
     one in the log.
     """
-    is_new = known.boot_id != hello.boot_id
+    is_new = record.boot_id != hello.boot_id
     if is_new and hello.status is None:
         return not hello.synced and not hello.active
     if is_new or has_own_history:
-        own = parse_fragment(hello.status) if hello.status is not None else None
-        return own is not None and FOLLOWED in own.attrib and (has_own_history or not _has_begun_something(own))
-    return is_present(known.presence) and is_followed(cib, hello.node)
+        node_state = parse_fragment(hello.status) if hello.status is not None else None
+        return (
+            node_state is not None
+            and FOLLOWED in node_state.attrib
+            and (has_own_history or not _may_run_resources(node_state))
+        )
+    return is_present(record.presence) and is_followed(cib, hello.node)
 
 
-def _has_begun_something(own: Element) -> bool:
+def _may_run_resources(node_state: Element) -> bool:
     """Return whether a node's own history, which is about to be discarded, shows that a resource may run there."""
-    return any(may_run(each) and not never_seen(each) for each in own.iterfind("lrm/lrm_resources/lrm_resource"))
+    return any(
+        may_run(history) and not is_never_seen(history)
+        for history in node_state.iterfind("lrm/lrm_resources/lrm_resource")
+    )
 
 
-def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts: bool) -> Marks:
+def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts_probes: bool) -> Marks:
     """Return the marks for the records of a probe or a stop. Call this before the entry is recorded.
 
     The mark of a failed stop is carried over to later probes, so that no stop is retried until the agent has given a
@@ -137,33 +144,39 @@ def marks_of(cib: Cib, entry: ActionRequest | ActionResult, *, counts: bool) -> 
     history = status.find_history(cib, entry.node, entry.resource)
     if history is None:
         return {UNSEEN: HERE} if entry.operation == "monitor" and is_followed(cib, entry.node) else {}
-    if not never_seen(history):
+    if not is_never_seen(history):
         return {}
-    is_served = served_elsewhere(history) or entry.operation == "stop" and _serves(cib, entry.resource, but=entry.node)
+    runs_elsewhere = (
+        is_served_elsewhere(history)
+        or entry.operation == "stop"
+        and _runs_elsewhere(cib, entry.resource, except_node=entry.node)
+    )
     has_failed = any(record.get(NEVER_BEGUN) == "true" for record in history)
-    marks = {UNSEEN: ELSEWHERE if is_served else HERE, **({NEVER_BEGUN: "true"} if has_failed else {})}
-    return marks | (_questions(history, entry) if counts and has_failed else {})
+    marks = {UNSEEN: ELSEWHERE if runs_elsewhere else HERE, **({NEVER_BEGUN: "true"} if has_failed else {})}
+    return marks | (_probe_count_marks(history, entry) if counts_probes and has_failed else {})
 
 
-def _questions(history: Element, entry: ActionRequest | ActionResult) -> Marks:
+def _probe_count_marks(history: Element, entry: ActionRequest | ActionResult) -> Marks:
     """Return the marks that count repeated probes.
 
     `ASKED` counts all probes, including this one, whatever their reason. `ASKED_AT` is the time of the last probe that
     was planned as such a repeat (`ASKED_META`).
     """
-    known = next((record for record in history if ASKED in record.attrib), None)
-    times, at = (known.get(ASKED, ""), known.get(ASKED_AT)) if known is not None else ("", None)
+    counted_record = next((record for record in history if ASKED in record.attrib), None)
+    count, planned_at = (
+        (counted_record.get(ASKED, ""), counted_record.get(ASKED_AT)) if counted_record is not None else ("", None)
+    )
     if isinstance(entry, ActionRequest) and entry.operation == "monitor":
-        times, at = str(whole(times) + 1 if times.isdecimal() else 1), entry.meta.get(ASKED_META)
-    return ({ASKED: times} if times else {}) | ({ASKED_AT: at} if at else {})
+        count, planned_at = str(parse_digits(count) + 1 if count.isdecimal() else 1), entry.meta.get(ASKED_META)
+    return ({ASKED: count} if count else {}) | ({ASKED_AT: planned_at} if planned_at else {})
 
 
-def _serves(cib: Cib, resource: str, but: str) -> bool:
+def _runs_elsewhere(cib: Cib, resource: str, except_node: str) -> bool:
     """Return whether the resource was seen active on another node and may still run there."""
-    return any(_has(cib, node, resource) for node in status.node_names(cib) if node != but)
+    return any(_runs_on(cib, node, resource) for node in status.node_names(cib) if node != except_node)
 
 
-def _has(cib: Cib, node: str, resource: str) -> bool:
+def _runs_on(cib: Cib, node: str, resource: str) -> bool:
     history = status.find_history(cib, node, resource)
     return (
         history is not None
@@ -173,7 +186,7 @@ def _has(cib: Cib, node: str, resource: str) -> bool:
     )
 
 
-def mark(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
+def apply_marks(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
     """Put the marks on a resource's history, after the entry was recorded.
 
     A definite result from the agent removes the doubt instead: the records of the earlier failures are deleted.
@@ -181,7 +194,7 @@ def mark(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
     history = status.find_history(cib, entry.node, entry.resource) if marks else None
     if history is None:
         return
-    if isinstance(entry, ActionResult) and _is_answer(entry):
+    if isinstance(entry, ActionResult) and _is_definite_result(entry):
         for record in [record for record in history if record.get("id") != f"{entry.resource}_last_0"]:
             history.remove(record)
         return
@@ -190,7 +203,7 @@ def mark(cib: Cib, entry: ActionRequest | ActionResult, marks: Marks) -> None:
             record.set(name, value)
 
 
-def _is_answer(result: ActionResult) -> bool:
+def _is_definite_result(result: ActionResult) -> bool:
     if result.operation == "stop":
         return (result.rc, result.status) == (0, status.COMPLETE)
     if result.status == status.COMPLETE and result.rc in (*ACTIVE_CODES, RC_NOT_RUNNING):
@@ -206,5 +219,5 @@ def forget_served_elsewhere(cib: Cib, node: str) -> None:
     state = status.find_node_state(cib, node)
     for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
         parent = history.getparent()
-        if parent is not None and served_elsewhere(history):
+        if parent is not None and is_served_elsewhere(history):
             parent.remove(history)

@@ -17,12 +17,12 @@ from .working_set import WorkingSet
 from .working_set.reasons import Ledger
 
 if TYPE_CHECKING:
-    from .facts.under_way import Place
+    from .facts.under_way import OperationKey
     from .graph.futility import Bans
     from .pipeline import Schedule
     from .placement.doubts import Holds
 
-LOOKS_MAX = 4  # One pass finds the nodes where clone instances would wait forever; later passes ban them there.
+BAN_PASSES_MAX = 4  # One pass finds the nodes where clone instances would wait forever; later passes ban them there.
 
 __all__ = ["WorkingSet", "refused_resources", "schedule", "schedule_bytes", "unpack"]
 
@@ -31,14 +31,14 @@ def unpack(cib: etree._Element, now: int) -> WorkingSet:
     """Return the working set for the configuration and status of a `cib` element, which is not modified. `now` is
     wall-clock seconds.
     """
-    from .facts.bundles import rest
+    from .facts.bundles import disable_unsupported_bundles
     from .facts.configuration import unpack_configuration
     from .facts.status import unpack_status
 
     ws = WorkingSet(now=now, cib=cib)
     unpack_configuration(ws)
     unpack_status(ws)
-    rest(ws)
+    disable_unsupported_bundles(ws)
     return ws
 
 
@@ -55,28 +55,28 @@ def schedule(
 
     With `explained`, the cause of each score change is recorded in the working set's ledger.
     """
-    from .actions.under_way import lasting
-    from .graph.futility import vain
+    from .actions.under_way import lasting_activations
+    from .graph.futility import futile_placements
     from .pipeline import run
     from .placement.doubts import tightened_holds
 
-    def look(bans: Bans, begun: frozenset[Place] = frozenset()) -> Schedule:
+    def plan_with_holds(bans: Bans, in_flight: frozenset[OperationKey] = frozenset()) -> Schedule:
         """Plan repeatedly until no start or promotion conflicts with a node that may still run the service
         (`placement/doubts`).
         """
         holds: Holds = {}
         while True:  # This terminates: holds only get tighter, and each has two steps.
-            planned = plan(bans, begun, holds)
+            planned = plan(bans, in_flight, holds)
             assert planned.working_set is not None
             tighter = tightened_holds(planned.working_set, planned.graph)
             if tighter == holds:
                 return planned
             holds = tighter
 
-    def plan(bans: Bans, begun: frozenset[Place], holds: Holds) -> Schedule:
+    def plan(bans: Bans, in_flight: frozenset[OperationKey], holds: Holds) -> Schedule:
         ws = unpack(cib, now)
-        ws.vain, ws.holds = bans, holds
-        ws.extra["lasting"] = begun
+        ws.futile_bans, ws.holds = bans, holds
+        ws.extra["lasting"] = in_flight
         if show_scores:
             ws.score_lines = []
         if explained:
@@ -86,18 +86,18 @@ def schedule(
         return run(ws)
 
     bans: Bans = ()
-    done = look(bans)
-    for _ in range(LOOKS_MAX - 1):
-        assert done.working_set is not None
-        more = tuple(ban for ban in vain(done.working_set, done.graph) if ban not in bans)
-        if not more:
+    result = plan_with_holds(bans)
+    for _ in range(BAN_PASSES_MAX - 1):
+        assert result.working_set is not None
+        new_bans = tuple(ban for ban in futile_placements(result.working_set, result.graph) if ban not in bans)
+        if not new_bans:
             break
-        bans = (*bans, *more)
-        done = look(bans)
-    assert done.working_set is not None
-    if begun := lasting(done.working_set):
-        done = look(bans, begun)
-    return done
+        bans = (*bans, *new_bans)
+        result = plan_with_holds(bans)
+    assert result.working_set is not None
+    if in_flight := lasting_activations(result.working_set):
+        result = plan_with_holds(bans, in_flight)
+    return result
 
 
 def schedule_bytes(data: bytes, now: int) -> Schedule:
@@ -110,7 +110,7 @@ def refused_resources(cib: etree._Element, now: int) -> tuple[str, ...]:
     """Return the resources that are not started because a two-node cluster has no split-brain protection. Only the
     configuration is used.
     """
-    from .constraints.defence import note_refused
+    from .constraints.defence import mark_refused
     from .constraints.structure import internal_constraints
     from .facts.configuration import unpack_configuration
     from .pipeline import unpack_constraints
@@ -123,5 +123,5 @@ def refused_resources(cib: etree._Element, now: int) -> tuple[str, ...]:
     unpack_constraints(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)
-    note_refused(ws)
+    mark_refused(ws)
     return tuple(dict.fromkeys(rsc.top_with_bundle.id for rsc in ws.all_resources if rsc.index in ws.refused))

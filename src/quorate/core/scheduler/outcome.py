@@ -48,24 +48,26 @@ def will_run(rsc: Resource) -> bool:
     return any(start.flags & RUNNABLE for start in starts)
 
 
-def unmanaged(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
+def unmanaged_by_node(cib: etree._Element, now: int) -> dict[str, tuple[str, ...]]:
     """Return, by node name, the history IDs of the unmanaged resources that run or may be running there.
 
     A resource that is blocked by a failure counts as managed.
     """
-    found: dict[str, list[str]] = {}
+    by_node: dict[str, list[str]] = {}
     for rsc in unpack(cib, now).all_resources:
         if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.managed and not rsc.blocked and not rsc.is_fencing_device:
             for node in rsc.running_on:
-                found.setdefault(node.name, []).append(rsc.history_id)
-    return {name: tuple(sorted(resources)) for name, resources in found.items()}
+                by_node.setdefault(node.name, []).append(rsc.history_id)
+    return {name: tuple(sorted(resources)) for name, resources in by_node.items()}
 
 
-def left_alone(cib: etree._Element, now: int, node: str, resources: Iterable[str]) -> tuple[str, ...]:
+def filter_unmanaged(cib: etree._Element, now: int, node: str, resources: Iterable[str]) -> tuple[str, ...]:
     """Return those of `resources` (history IDs) that the configuration leaves unmanaged on the node."""
     ws = unpack(cib, now)
-    here = ws.node_by_name.get(node)
-    if ws.maintenance_mode or (here is not None and (here.maintenance or is_true(here.attributes.get("maintenance")))):
+    cluster_node = ws.node_by_name.get(node)
+    if ws.maintenance_mode or (
+        cluster_node is not None and (cluster_node.maintenance or is_true(cluster_node.attributes.get("maintenance")))
+    ):
         return tuple(resources)
     unmanaged = {
         name for rsc in ws.all_resources if not rsc.managed and not rsc.blocked for name in (rsc.id, rsc.history_id)

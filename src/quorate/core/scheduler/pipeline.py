@@ -21,15 +21,15 @@ from .actions.collectives import (
     primitive_flags,
 )
 from .actions.fencing import schedule_fencing_and_shutdowns
-from .actions.parameter_changes import check_history, clear_removed_fail_counts, deferred_checks
+from .actions.parameter_changes import check_history, clear_removed_fail_counts, run_deferred_checks
 from .actions.primitive import create_primitive_actions
 from .actions.probes import probe_bundle, probe_clone, probe_group, probe_primitive, schedule_probes
 from .actions.relations import apply_orderings
 from .actions.remote import order_connection_actions
 from .constraints import loops
 from .constraints.colocations import unpack_colocation
-from .constraints.defence import note_refused
-from .constraints.locations import apply_health, unpack_location, unpack_trials
+from .constraints.defence import mark_refused
+from .constraints.locations import apply_health, unpack_location, unpack_update_preferences
 from .constraints.new_actions import demote_action, new_action, stop_action
 from .constraints.orders import unpack_order
 from .constraints.structure import (
@@ -48,8 +48,8 @@ from .placement.assignment import (
     assign,
     assign_primitive,
     attract_to_primitive,
-    follow_nobody,
     follow_primary,
+    ignore_colocation,
     sort_nodes,
 )
 from .placement.collectives import (
@@ -69,12 +69,12 @@ from .placement.criteria import (
     apply_locations,
     apply_shutdown_locks,
     apply_stickiness,
+    ban_remotes_while_frozen,
     clear_fail_count,
-    give_up_waiting,
-    keep_off_remotes,
+    fence_for_unseen_resources,
 )
 from .placement.doubts import guard_doubts
-from .working_set import Message, Node, Resource, Room, WorkingSet
+from .working_set import Message, Node, Resource, UtilizationRecord, WorkingSet
 from .working_set.actions import order
 from .working_set.parts import METHODS, Methods, current_node
 from .working_set.reasons import Reason
@@ -86,7 +86,7 @@ class Schedule(msgspec.Struct, kw_only=True):
 
     graph: Graph
     scores: list[str]  # Score lines as crm_simulate prints them, if requested.
-    rooms: list[Room] = msgspec.field(default_factory=list)  # Utilization records, if requested.
+    rooms: list[UtilizationRecord] = msgspec.field(default_factory=list)  # Utilization records, if requested.
     reasons: dict[str, list[Reason]] = msgspec.field(default_factory=dict)  # By resource ID.
     messages: list[Message] = msgspec.field(default_factory=list)
     working_set: WorkingSet | None = None
@@ -94,25 +94,25 @@ class Schedule(msgspec.Struct, kw_only=True):
 
 def run(ws: WorkingSet) -> Schedule:
     """Apply the constraints, assign the resources, schedule and order the actions, and build the graph."""
-    _early_actions(ws)
+    _create_early_actions(ws)
     ws.acting = True
     apply_health(ws)
     unpack_constraints(ws)
     apply_node_criteria(ws)
-    give_up_waiting(ws)
+    fence_for_unseen_resources(ws)
     guard_doubts(ws)
     for rsc in ws.resources:
         internal_constraints(ws, rsc)
-    note_refused(ws)
+    mark_refused(ws)
     check_history(ws)
     assign_resources(ws)
-    under_way.take_back(ws)
+    under_way.take_back_in_flight(ws)
     schedule_actions(ws)
     order_connection_actions(ws)
     schedule_fencing_and_shutdowns(ws)
     apply_orderings(ws)
-    under_way.adopt(ws)
-    graph = under_way.marked(ws, build_graph(ws))
+    under_way.adopt_in_flight(ws)
+    graph = under_way.mark_adopted(ws, build_graph(ws))
     return Schedule(
         graph=graph,
         scores=ws.score_lines or [],
@@ -123,24 +123,24 @@ def run(ws: WorkingSet) -> Schedule:
     )
 
 
-def _early_actions(ws: WorkingSet) -> None:
+def _create_early_actions(ws: WorkingSet) -> None:
     """Create the actions that were requested while the status section was unpacked, in the order of the requests."""
-    for what, rsc, node, detail in ws.early_actions:
-        if what == "fence":
+    for task, rsc, node, detail in ws.early_actions:
+        if task == "fence":
             fence_action(ws, node, None, True, node.fence_reason)
         elif rsc is None:
             continue
-        elif what in ("stop", "may_stop"):
-            stop_action(ws, rsc, node, what == "may_stop")
-        elif what == "demote":
+        elif task in ("stop", "may_stop"):
+            stop_action(ws, rsc, node, task == "may_stop")
+        elif task == "demote":
             demote_action(ws, rsc, node, False)
-        elif what == "clear_failcount":
+        elif task == "clear_failcount":
             cleared = clear_fail_count(ws, rsc, node, detail)
             remote = ws.node_by_name.get(rsc.id)
             if ws.fencing_enabled and rsc.remote_reconnect_ms and remote is not None:
                 order(fence_action(ws, remote, None, True, None), cleared, FIRST_IMPLIES_THEN)
         else:
-            new_action(ws, rsc, detail, what, node, True)
+            new_action(ws, rsc, detail, task, node, True)
 
 
 def unpack_constraints(ws: WorkingSet) -> None:
@@ -157,7 +157,7 @@ def unpack_constraints(ws: WorkingSet) -> None:
             unpack_order(ws, element)
         elif tag == "rsc_ticket":
             unpack_ticket(ws, element)
-    unpack_trials(ws)
+    unpack_update_preferences(ws)
     loops.check_loops(ws)
     configuration.check_values(ws)
 
@@ -170,14 +170,14 @@ def apply_node_criteria(ws: WorkingSet) -> None:
         apply_stickiness(ws, rsc)
     apply_fail_limits(ws)
     apply_bans(ws)
-    keep_off_remotes(ws)
+    ban_remotes_while_frozen(ws)
     for rsc in ws.resources:
         apply_exclusive_discovery(ws, rsc)
 
 
 def assign_resources(ws: WorkingSet) -> None:
     """Assign every resource to a node, starting with the remote connections."""
-    utilization.prepare(ws)
+    utilization.init_capacities(ws)
     if ws.placement_strategy != "default":
         _sort_resources(ws)
     if ws.have_remote_nodes:
@@ -187,7 +187,7 @@ def assign_resources(ws: WorkingSet) -> None:
     for rsc in ws.resources:
         if not rsc.is_remote_connection:
             assign(ws, rsc)
-    utilization.tell_capacities(ws, "Remaining")
+    utilization.record_capacities(ws, "Remaining")
 
 
 def _sort_resources(ws: WorkingSet) -> None:
@@ -199,14 +199,14 @@ def _sort_resources(ws: WorkingSet) -> None:
     def key(rsc: Resource) -> tuple[int, ...]:
         scores = add_colocated_scores(ws, rsc, None, None, None, 1.0, SELECT_THIS_WITH) or rsc.allowed
         current: Node | None = current_node(rsc)
-        here = scores.get(current.index, -1_000_000) if current is not None else -1_000_000
-        return (-rsc.priority, -here, *(-scores.get(index, -1_000_000) for index in order))
+        current_score = scores.get(current.index, -1_000_000) if current is not None else -1_000_000
+        return (-rsc.priority, -current_score, *(-scores.get(index, -1_000_000) for index in order))
 
     ws.resources.sort(key=key)
 
 
 def schedule_actions(ws: WorkingSet) -> None:
-    deferred_checks(ws)
+    run_deferred_checks(ws)
     if ws.enable_startup_probes:
         schedule_probes(ws)
     if ws.stop_removed_resources:
@@ -240,7 +240,7 @@ METHODS[:] = [
     Methods(  # clone
         internal_constraints=clone_constraints,
         assign=assign_clone,
-        follow=follow_nobody,
+        follow=ignore_colocation,
         attract=attract_to_clone,
         create_actions=create_clone_actions,
         action_flags=clone_flags,
@@ -249,7 +249,7 @@ METHODS[:] = [
     Methods(  # bundle
         internal_constraints=bundle_constraints,
         assign=assign_bundle,
-        follow=follow_nobody,
+        follow=ignore_colocation,
         attract=attract_to_bundle,
         create_actions=create_bundle_actions,
         action_flags=bundle_flags,

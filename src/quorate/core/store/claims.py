@@ -43,19 +43,19 @@ def holder_of(row: KeyValue) -> ClaimHolder:
         return ClaimHolder("?", "")
 
 
-def taken(name: str, mine: bytes, lease: int) -> Transaction:
+def acquire_transaction(name: str, holder_value: bytes, lease: int) -> Transaction:
     """Return the transaction that acquires a claim. If the holder has the claim already, it gets the new lease, which
     restarts its TTL.
     """
-    own = Transaction((Compare(key(name), "value", mine),), (Put(key(name), mine, lease),))
-    return Transaction((Compare(key(name), "created", 0),), (Put(key(name), mine, lease),), (own,))
+    refresh = Transaction((Compare(key(name), "value", holder_value),), (Put(key(name), holder_value, lease),))
+    return Transaction((Compare(key(name), "created", 0),), (Put(key(name), holder_value, lease),), (refresh,))
 
 
-def released(name: str, mine: bytes) -> Transaction:
+def release_transaction(name: str, holder_value: bytes) -> Transaction:
     """Return the transaction that deletes the claim if this holder has it."""
-    return Transaction((Compare(key(name), "value", mine),), (Delete(key(name)),))
+    return Transaction((Compare(key(name), "value", holder_value),), (Delete(key(name)),))
 
 
-def told(name: str, row: KeyValue | None, *, is_mine: bool) -> Claimed:
+def claim_reply(name: str, row: KeyValue | None, *, is_mine: bool) -> Claimed:
     """Return the reply that names the claim's holder. `row` is the claim's row, or None if the claim is free."""
     return Claimed(name, "" if row is None else holder_of(row).node, is_mine=row is not None and is_mine)

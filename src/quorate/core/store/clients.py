@@ -49,18 +49,18 @@ from quorate.model.store.requests import (
 
 from . import claims
 from .effects import Answer
-from .events import Asked
+from .events import ClientRequest
 from .leases import Leases
 from .log import StoreLog
 from .table import leases_of
 
-PATIENCE_NS = 3 * SECOND
-BLINK_NS = 500 * MILLISECOND  # The other node's process may just be restarting.
+REQUEST_TIMEOUT_NS = 3 * SECOND
+PEER_GRACE_NS = 500 * MILLISECOND  # The other node's process may just be restarting.
 OPEN_MAX = 200  # The maximum number of pending changes.
 PER_SECOND_MAX = 100  # The rate limit for changes.
 
 
-class OpenChange(msgspec.Struct):
+class PendingChange(msgspec.Struct):
     """A change that is not committed yet."""
 
     client: int  # The number of the client's request, or 0 if no client is waiting.
@@ -70,7 +70,7 @@ class OpenChange(msgspec.Struct):
     is_answered: bool = False
 
 
-class Able(Protocol):
+class Availability(Protocol):
     """The kinds of request that the state machine can answer now.
 
     `closed_reason` is why it can answer nothing, or "" if it can answer now or shortly.
@@ -81,7 +81,7 @@ class Able(Protocol):
     @property
     def is_renewable(self) -> bool: ...
     @property
-    def closed(self) -> str: ...
+    def closed_reason(self) -> str: ...
 
 
 class StoreClients:
@@ -90,38 +90,38 @@ class StoreClients:
     A change moves from `waiting` to `proposed` to `logged`. `seed` is a random number from which lease IDs are derived.
     """
 
-    def __init__(self, node: str, boot: str, log: StoreLog, leases: Leases, fresh: int) -> None:
+    def __init__(self, node: str, boot: str, log: StoreLog, leases: Leases, seed: int) -> None:
         self._node, self._boot, self._log, self._leases = node, boot, log, leases
-        self._fresh, self._granted = fresh, 0
-        self._endless = 0  # The lease shared by all claims without a TTL.
-        self.waiting: deque[OpenChange] = deque()  # Not proposed yet.
-        self.proposed: dict[int, OpenChange] = {}  # Proposed but not delivered yet, by proposal number.
-        self.logged: dict[int, OpenChange] = {}  # In the log but not committed yet, by log position.
+        self._seed, self._grant_count = seed, 0
+        self._no_ttl_lease_id = 0  # The lease shared by all claims without a TTL.
+        self.waiting: deque[PendingChange] = deque()  # Not proposed yet.
+        self.proposed: dict[int, PendingChange] = {}  # Proposed but not delivered yet, by proposal number.
+        self.logged: dict[int, PendingChange] = {}  # In the log but not committed yet, by log position.
         # (required commit count, client, request, arrival time)
         self._reads: list[tuple[int, int, Read | Claims, int]] = []
-        self.unsure: set[str] = set()  # Claims whose release may be in the other node's log.
+        self.uncertain_releases: set[str] = set()  # Claims whose release may be in the other node's log.
         self._budget, self._filled_at = float(PER_SECOND_MAX), 0  # A token bucket for the rate limit.
 
     @property
-    def claims(self) -> int:
+    def claim_count(self) -> int:
         """The number of claims that are held."""
-        return len(self._log.table.found(claims.PREFIX, claims.END))
+        return len(self._log.table.read_range(claims.PREFIX, claims.END))
 
-    def ask(self, asked: Asked, now: int, can: Able) -> Iterator[Answer]:
+    def on_request(self, event: ClientRequest, now: int, availability: Availability) -> Iterator[Answer]:
         """Answer a client's request at once, or queue it."""
-        request, client = asked.request, asked.number
-        is_known = (
-            can.is_renewable
+        request, client = event.request, event.number
+        can_answer = (
+            availability.is_renewable
             if isinstance(request, Renew | Grant)
-            else can.is_readable or not isinstance(request, Read | Claims)
+            else availability.is_readable or not isinstance(request, Read | Claims)
         )
-        if can.closed or not is_known:
-            yield Answer(client, Unavailable(can.closed or "starting"))
+        if availability.closed_reason or not can_answer:
+            yield Answer(client, Unavailable(availability.closed_reason or "starting"))
             return
         match request:
             case Renew():
                 yield Answer(client, self._renew(request.lease))
-            case Grant() if len(self._leases.counted) >= LEASES_MAX:
+            case Grant() if len(self._leases.tracked) >= LEASES_MAX:
                 yield Answer(client, Refused(code="many-leases"))
             case Grant():
                 yield Answer(client, self._grant(request.ttl_ms))
@@ -131,87 +131,102 @@ class StoreClients:
                 yield Answer(client, self._read(request))
             case Read() | Claims():
                 self._reads.append((self._log.length, client, request, now))
-            case Claim() if request.ttl_ms == 0 and can.is_readable and self._has(request):
+            case Claim() if request.ttl_ms == 0 and availability.is_readable and self._holds_without_ttl(request):
                 yield Answer(client, Claimed(request.name, self._node, is_mine=True))
             case Do() | Claim() | Release() | Revoke() | Restore():
-                found = self._change(request, client, now)
-                if isinstance(found, OpenChange):
-                    self.waiting.append(found)
+                result = self._build_change(request, client, now)
+                if isinstance(result, PendingChange):
+                    self.waiting.append(result)
                 else:
-                    yield Answer(client, found)
+                    yield Answer(client, result)
 
     def _renew(self, number: int) -> Reply:
-        found = self._leases.renew(number)
-        if found is None or found.is_gone:
+        tracked = self._leases.renew(number)
+        if tracked is None or tracked.is_gone:
             return Granted(number, -1)
-        return Unavailable("lease-ending") if found.is_ending else Granted(number, found.lease.ttl_ms)
+        return Unavailable("lease-ending") if tracked.is_ending else Granted(number, tracked.lease.ttl_ms)
 
     def _grant(self, ttl_ms: int) -> Granted:
         """Grant a new lease, which only this node knows until a change uses it.
 
         Anyone who knows a lease's ID can revoke it, so an ID must not be predictable from other IDs.
         """
-        self._granted += 1
-        number = int.from_bytes(hashlib.blake2b(b"%d %d" % (self._fresh, self._granted), digest_size=8).digest()) >> 2
+        self._grant_count += 1
+        number = (
+            int.from_bytes(hashlib.blake2b(b"%d %d" % (self._seed, self._grant_count), digest_size=8).digest()) >> 2
+        )
         self._leases.add(Lease(number, ttl_ms, self._node, self._boot))
         return Granted(number, ttl_ms)
 
     def _read(self, request: Read | Claims) -> Reply:
         table = self._log.table
         if isinstance(request, Read):
-            return Found(revision=table.revision, rows=table.found(request.key, request.end))
+            return Found(revision=table.revision, rows=table.read_range(request.key, request.end))
         start, end = (claims.key(request.name), b"") if request.name else (claims.PREFIX, claims.END)
-        rows = table.found(start, end)
-        told = [
-            claims.told(key[len(claims.PREFIX) :].decode(errors="replace"), row, is_mine=self._is_here(row))
+        rows = table.read_range(start, end)
+        replies = [
+            claims.claim_reply(
+                key[len(claims.PREFIX) :].decode(errors="replace"), row, is_mine=self._is_held_by_this_boot(row)
+            )
             for key, row in rows
         ]
-        return Held(tuple(told))
+        return Held(tuple(replies))
 
-    def _is_here(self, row: KeyValue) -> bool:
+    def _is_held_by_this_boot(self, row: KeyValue) -> bool:
         holder = claims.holder_of(row)
         return (holder.node, holder.boot) == (self._node, self._boot)
 
-    def _value(self, request: Claim | Release) -> bytes:
+    def _holder_value(self, request: Claim | Release) -> bytes:
         """Return the value that the claim has when the requester holds it."""
         row = self._log.table.rows.get(claims.key(request.name))
-        if request.holder is None and row is not None and self._is_here(row):
+        if request.holder is None and row is not None and self._is_held_by_this_boot(row):
             return row.value
         return claims.value(claims.ClaimHolder(self._node, self._boot, request.holder or ""))
 
-    def _has(self, request: Claim) -> bool:
+    def _holds_without_ttl(self, request: Claim) -> bool:
         """Return whether the requester already holds this claim without a TTL. Only this node could take such a claim
         away.
         """
         name, row = request.name, self._log.table.rows.get(claims.key(request.name))
-        lease = self._leases.counted.get(row.lease) if row is not None and row.value == self._value(request) else None
+        lease = (
+            self._leases.tracked.get(row.lease)
+            if row is not None and row.value == self._holder_value(request)
+            else None
+        )
         return lease is not None and not lease.is_ending and lease.lease.ttl_ms == 0 and not self._is_releasing(name)
 
     def _is_releasing(self, name: str) -> bool:
-        return name in self.unsure or any(
-            isinstance(each.about, Release) and each.about.name == name for each in self.open()
+        return name in self.uncertain_releases or any(
+            isinstance(change.about, Release) and change.about.name == name for change in self.pending_changes()
         )
 
-    def open(self) -> Iterator[OpenChange]:
+    def pending_changes(self) -> Iterator[PendingChange]:
         yield from self.waiting
         yield from self.proposed.values()
         yield from self.logged.values()
 
-    def ending(self) -> set[int]:
+    def ending_leases(self) -> set[int]:
         """Return the IDs of the leases that a pending change will end."""
-        return {number for each in self.open() if isinstance(each.entry, LeasesEnded) for number in each.entry.numbers}
+        return {
+            number
+            for change in self.pending_changes()
+            if isinstance(change.entry, LeasesEnded)
+            for number in change.entry.numbers
+        }
 
-    def _change(self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int) -> OpenChange | Reply:
+    def _build_change(
+        self, request: Do | Claim | Release | Revoke | Restore, client: int, now: int
+    ) -> PendingChange | Reply:
         """Validate and rate-limit a write request. Return the change to queue, or the reply that refuses it."""
         self._budget = min(PER_SECOND_MAX, self._budget + (now - self._filled_at) * PER_SECOND_MAX / SECOND)
         self._filled_at = now
-        if self._budget < 1 or sum(1 for _ in self.open()) >= OPEN_MAX:
+        if self._budget < 1 or sum(1 for _ in self.pending_changes()) >= OPEN_MAX:
             return Unavailable("too-many")
         match request:
             case Revoke():
-                if (found := self._leases.counted.get(request.lease)) is None or found.is_gone:
+                if (tracked := self._leases.tracked.get(request.lease)) is None or tracked.is_gone:
                     return Refused(code="no-lease")
-                self._leases.ends(request.lease)
+                self._leases.mark_ending(request.lease)
                 entry: Entry = LeasesEnded((request.lease,))
             case Do() if is_too_complex(request.do):
                 return Refused(code="too-complex")
@@ -220,48 +235,54 @@ class StoreClients:
             case Restore():
                 entry = request.part
             case Release():
-                entry = Transacted(claims.released(request.name, self._value(request)))
+                entry = Transacted(claims.release_transaction(request.name, self._holder_value(request)))
             case Claim():
-                lease = self._grant(request.ttl_ms).lease if request.ttl_ms else self._endless_lease()
-                entry = Transacted(claims.taken(request.name, self._value(request), lease))
+                lease = self._grant(request.ttl_ms).lease if request.ttl_ms else self._no_ttl_lease()
+                entry = Transacted(claims.acquire_transaction(request.name, self._holder_value(request), lease))
         if isinstance(entry, Transacted):
-            used = [self._leases.counted.get(number) for number in sorted(leases_of(entry.do))]
-            if any(each is None or each.is_ending for each in used):
+            used = [self._leases.tracked.get(number) for number in sorted(leases_of(entry.do))]
+            if any(used_lease is None or used_lease.is_ending for used_lease in used):
                 return Refused(code="no-lease")
-            entry = Transacted(entry.do, tuple(each.lease for each in used if each is not None))
+            entry = Transacted(entry.do, tuple(used_lease.lease for used_lease in used if used_lease is not None))
         if len(encode(entry)) > REQUEST_BYTES_MAX:
             return Refused(code="too-large")
         self._budget -= 1
-        return OpenChange(client, entry, now, None if isinstance(request, Do | Restore) else request)
+        return PendingChange(client, entry, now, None if isinstance(request, Do | Restore) else request)
 
-    def _endless_lease(self) -> int:
-        if self._endless not in self._leases.counted:
-            known = [each for each in self._leases.counted.values() if not each.lease.ttl_ms and not each.is_ending]
-            self._endless = known[0].lease.number if known else self._grant(0).lease
-        return self._endless
+    def _no_ttl_lease(self) -> int:
+        if self._no_ttl_lease_id not in self._leases.tracked:
+            known = [
+                tracked
+                for tracked in self._leases.tracked.values()
+                if not tracked.lease.ttl_ms and not tracked.is_ending
+            ]
+            self._no_ttl_lease_id = known[0].lease.number if known else self._grant(0).lease
+        return self._no_ttl_lease_id
 
-    def committed(self, place: int, done: TransactionDone | Refused) -> Iterator[Answer]:
+    def on_committed(self, position: int, result: TransactionDone | Refused) -> Iterator[Answer]:
         """Answer the client whose entry at this log position has been committed."""
-        owed = self.logged.pop(place, None)
-        if owed is not None:
-            self._forget_lease(owed)
-        if owed is None or owed.is_answered or not owed.client:
+        change = self.logged.pop(position, None)
+        if change is not None:
+            self._drop_unused_lease(change)
+        if change is None or change.is_answered or not change.client:
             return
-        is_claim = isinstance(owed.about, Claim | Release) and isinstance(done, TransactionDone)
-        yield Answer(owed.client, self._claimed(owed.about) if is_claim else done)  # type: ignore[arg-type]
+        is_claim = isinstance(change.about, Claim | Release) and isinstance(result, TransactionDone)
+        yield Answer(change.client, self._claim_reply(change.about) if is_claim else result)  # type: ignore[arg-type]
 
-    def _forget_lease(self, owed: OpenChange) -> None:
+    def _drop_unused_lease(self, change: PendingChange) -> None:
         """Drop the lease that was granted only for this claim, if the table does not use it."""
-        if isinstance(owed.about, Claim) and owed.about.ttl_ms and isinstance(owed.entry, Transacted):
-            for lease in owed.entry.leases:
+        if isinstance(change.about, Claim) and change.about.ttl_ms and isinstance(change.entry, Transacted):
+            for lease in change.entry.leases:
                 if lease.number not in self._log.table.leases:
                     self._leases.drop(lease.number)
 
-    def _claimed(self, request: Claim | Release) -> Claimed:
+    def _claim_reply(self, request: Claim | Release) -> Claimed:
         row = self._log.table.rows.get(claims.key(request.name))
-        return claims.told(request.name, row, is_mine=row is not None and row.value == self._value(request))
+        return claims.claim_reply(
+            request.name, row, is_mine=row is not None and row.value == self._holder_value(request)
+        )
 
-    def settle(self, now: int, why: str, lost_since: int | None) -> Iterator[Answer]:
+    def answer_due_requests(self, now: int, reason: str, lost_since: int | None) -> Iterator[Answer]:
         """Answer the reads that can be served now, and fail the requests that have timed out.
 
         `reason` explains why nothing can be changed now. `lost_since` is the time at which the other node was lost, or
@@ -270,25 +291,25 @@ class StoreClients:
         due = [read for read in self._reads if read[0] <= self._log.count]
         for _, client, request, _ in due:
             yield Answer(client, self._read(request))
-        late = [read for read in self._reads if read not in due and now - read[3] >= PATIENCE_NS]
+        late = [read for read in self._reads if read not in due and now - read[3] >= REQUEST_TIMEOUT_NS]
         for _, client, _, _ in late:
-            yield Answer(client, Unavailable(why or "slow"))
+            yield Answer(client, Unavailable(reason or "slow"))
         self._reads = [read for read in self._reads if read not in due and read not in late]
-        is_over = lost_since is not None and now - lost_since >= BLINK_NS
-        while self.waiting and (is_over or now - self.waiting[0].since >= PATIENCE_NS):
+        is_grace_over = lost_since is not None and now - lost_since >= PEER_GRACE_NS
+        while self.waiting and (is_grace_over or now - self.waiting[0].since >= REQUEST_TIMEOUT_NS):
             dropped = self.waiting.popleft()
-            self._forget_lease(dropped)
+            self._drop_unused_lease(dropped)
             if isinstance(dropped.entry, LeasesEnded):
-                for lease in {*dropped.entry.numbers} - self.ending():
-                    self._leases.goes_on(lease)
+                for lease in {*dropped.entry.numbers} - self.ending_leases():
+                    self._leases.cancel_ending(lease)
             if dropped.client:
-                yield Answer(dropped.client, Unavailable(why or "slow"))
-        for each in (*self.proposed.values(), *self.logged.values()):
-            if each.client and not each.is_answered and now - each.since >= PATIENCE_NS:
-                each.is_answered = True
-                yield Answer(each.client, Unavailable(why or "slow", may_count=True))
+                yield Answer(dropped.client, Unavailable(reason or "slow"))
+        for change in (*self.proposed.values(), *self.logged.values()):
+            if change.client and not change.is_answered and now - change.since >= REQUEST_TIMEOUT_NS:
+                change.is_answered = True
+                yield Answer(change.client, Unavailable(reason or "slow", may_count=True))
 
-    def lose(self, number: int, now: int) -> Iterator[Answer]:
+    def abandon_proposal(self, number: int, now: int) -> Iterator[Answer]:
         """Give up on a proposal whose outcome is unknown. If it ends a lease, queue it again, because no other node
         will end that lease.
         """
@@ -296,21 +317,21 @@ class StoreClients:
         if lost is None:
             return
         if isinstance(lost.about, Release):
-            self.unsure.add(lost.about.name)
+            self.uncertain_releases.add(lost.about.name)
         if isinstance(lost.entry, LeasesEnded):
-            self.waiting.append(OpenChange(0, lost.entry, now))
+            self.waiting.append(PendingChange(0, lost.entry, now))
         if lost.client and not lost.is_answered:
             yield Answer(lost.client, Unavailable("lost", may_count=True))
 
-    def forget_ends(self) -> None:
+    def drop_internal_changes(self) -> None:
         """Drop the queued lease expiries that no client requested. They may be wrong in the new view, and are queued
         again otherwise.
         """
-        self.waiting = deque(each for each in self.waiting if each.client)
+        self.waiting = deque(change for change in self.waiting if change.client)
 
-    def forget_places(self) -> Iterator[Answer]:
+    def abandon_logged_changes(self) -> Iterator[Answer]:
         """Fail the logged changes with an unknown outcome, because the other node's log has replaced this one."""
         logged, self.logged = self.logged, {}
-        for each in logged.values():
-            if each.client and not each.is_answered:
-                yield Answer(each.client, Unavailable("lost", may_count=True))
+        for change in logged.values():
+            if change.client and not change.is_answered:
+                yield Answer(change.client, Unavailable("lost", may_count=True))

@@ -1,6 +1,6 @@
 """Pure functions that decide when a store node may continue alone, and whose state wins when the two nodes reconnect.
 
-A `Crew` is the in-sync replica set: the disks that must have every acknowledged change. A node is *unbroken* if, during
+A `ReplicaSet` is the in-sync replica set: the disks that must have every acknowledged change. A node is *unbroken* if, during
 its current boot, it has had the complete state and the two-disk replica set on its disk. A node may continue alone only
 once the other is powered off. An unbroken node has been up the whole time, so it knows that the other did not continue
 without it.
@@ -18,44 +18,44 @@ without it.
 from __future__ import annotations
 
 from quorate.model.store.between import StoreHello
-from quorate.model.store.entries import Crew
+from quorate.model.store.entries import ReplicaSet
 
 
-def may_go_on_alone(disk: str, crew: Crew, *, is_unbroken: bool) -> bool:
+def can_continue_alone(disk: str, replica_set: ReplicaSet, *, is_unbroken: bool) -> bool:
     """Return whether this disk has every acknowledged change, given that the other node is off or has withdrawn from
     the store.
     """
-    return crew.disks == (disk,) or (is_unbroken and disk in crew.disks)
+    return replica_set.disks == (disk,) or (is_unbroken and disk in replica_set.disks)
 
 
-def alone(disk: str, crew: Crew) -> Crew:
+def solo_replica_set(disk: str, replica_set: ReplicaSet) -> ReplicaSet:
     """Return the next replica set, with only this disk. It must be saved before the first change that the other node
     does not have.
     """
-    return Crew(crew.generation + 1, (disk,))
+    return ReplicaSet(replica_set.generation + 1, (disk,))
 
 
-def both(one: StoreHello, other: StoreHello, crew: Crew) -> Crew:
+def joint_replica_set(first: StoreHello, other: StoreHello, replica_set: ReplicaSet) -> ReplicaSet:
     """Return the replica set of both nodes. The generation grows only if the set changes."""
-    disks = pair(one, other)
-    return crew if crew.disks == disks else Crew(crew.generation + 1, disks)
+    disks = disk_pair(first, other)
+    return replica_set if replica_set.disks == disks else ReplicaSet(replica_set.generation + 1, disks)
 
 
-def pair(one: StoreHello, other: StoreHello) -> tuple[str, ...]:
-    return tuple(sorted((one.disk, other.disk)))
+def disk_pair(first: StoreHello, other: StoreHello) -> tuple[str, ...]:
+    return tuple(sorted((first.disk, other.disk)))
 
 
-def source(one: StoreHello, other: StoreHello) -> StoreHello:
+def choose_source(first: StoreHello, other: StoreHello) -> StoreHello:
     """Return the hello of the node whose state wins. Both nodes compute the same result."""
-    return max(one, other, key=_rank)
+    return max(first, other, key=_rank)
 
 
 def _rank(hello: StoreHello) -> tuple[bool, int, bool, int, str]:
-    crew = hello.crew
-    return bool(crew.disks), crew.generation, hello.disk in crew.disks, hello.length, hello.node
+    replica_set = hello.crew
+    return bool(replica_set.disks), replica_set.generation, hello.disk in replica_set.disks, hello.length, hello.node
 
 
-def is_whole(hello: StoreHello, other: StoreHello) -> bool:
+def has_all_changes(hello: StoreHello, other: StoreHello) -> bool:
     """Return whether the source `hello` has every acknowledged change. Two empty disks start a new store."""
     if not hello.crew.disks:
         return True

@@ -12,13 +12,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.store.between import ClaimReleased, ReleaseClaim, StoreHello
-from quorate.model.store.entries import REQUEST_BYTES_MAX, RULES, Crew, Image
+from quorate.model.store.entries import REQUEST_BYTES_MAX, RULES, Image, ReplicaSet
 from quorate.model.store.requests import Claim, Claimed, Refused, Release, Request, Unavailable
 from quorate.model.store.won import DISABLED
 
-from .clients import OPEN_MAX, PATIENCE_NS
+from .clients import OPEN_MAX, REQUEST_TIMEOUT_NS
 from .effects import Answer, Effect, Send
-from .events import Asked, Event, MessageHeard, Viewed
+from .events import ClientRequest, Event, MessageDelivered, ViewStarted
 from .machine import Store
 
 
@@ -28,8 +28,8 @@ class DisabledStore(Store):
     `disk` and `replica_set` (the in-sync disks) are the last values that the failed store knew.
     """
 
-    def __init__(self, node: str, other: str, boot: str, disk: str, crew: Crew, now: int) -> None:
-        super().__init__(node, other, boot, disk, Image(crew=crew), None, 0, now, broken=DISABLED)
+    def __init__(self, node: str, other: str, boot: str, disk: str, replica_set: ReplicaSet, now: int) -> None:
+        super().__init__(node, other, boot, disk, Image(crew=replica_set), None, 0, now, broken=DISABLED)
         self._forwarded: dict[
             int, tuple[Release, int]
         ] = {}  # Releases sent to the other node, by request number, with their arrival times.
@@ -37,17 +37,17 @@ class DisabledStore(Store):
     def handle(self, event: Event, now: int) -> list[Effect]:
         effects: list[Effect] = []
         match event:
-            case Viewed():
+            case ViewStarted():
                 self._view, self._is_both = event.view, event.is_both
                 if event.is_both:
                     effects.append(Send(self._build_hello()))
-            case MessageHeard(message=ClaimReleased() as message) if message.view == self._view:
+            case MessageDelivered(message=ClaimReleased() as message) if message.view == self._view:
                 effects += self._on_released(message)
-            case Asked():
+            case ClientRequest():
                 effects.append(self._on_request(event.number, event.request, now))
             case _:
                 pass
-        for number in [number for number, (_, since) in self._forwarded.items() if now - since >= PATIENCE_NS]:
+        for number in [number for number, (_, since) in self._forwarded.items() if now - since >= REQUEST_TIMEOUT_NS]:
             del self._forwarded[number]
             effects.append(Answer(number, Unavailable(DISABLED, may_count=True)))
         return effects

@@ -52,7 +52,7 @@ class Changed(msgspec.Struct, frozen=True):
     events: tuple[Event, ...]
 
 
-class StartedAnew(msgspec.Struct, frozen=True):
+class StateReplaced(msgspec.Struct, frozen=True):
     """Notify watchers that the other node's state has replaced the local one, so they must read everything again."""
 
 
@@ -80,4 +80,4 @@ class Answer(msgspec.Struct, frozen=True):
     answer: Reply
 
 
-Effect = Union[Send, Save, Replace, SetMark, Rejoin, Changed, StartedAnew, KeepValues, Note, Answer]
+Effect = Union[Send, Save, Replace, SetMark, Rejoin, Changed, StateReplaced, KeepValues, Note, Answer]

@@ -10,14 +10,14 @@ from quorate.model.store.between import Message, View
 from quorate.model.store.requests import Request
 
 
-class Viewed(msgspec.Struct, frozen=True):
+class ViewStarted(msgspec.Struct, frozen=True):
     """A new view (membership) of the store's process group has started."""
 
     view: View = ()  # Empty if this process is in no group.
     is_both: bool = False  # The other node is in the view.
 
 
-class MessageHeard(msgspec.Struct, frozen=True):
+class MessageDelivered(msgspec.Struct, frozen=True):
     """A message has been delivered in the group's total order."""
 
     message: Message
@@ -44,7 +44,7 @@ class NotSaved(msgspec.Struct, frozen=True):
     code: str = "disk"  # The reason, as the code of a `store` message.
 
 
-class ManagerKnows(msgspec.Struct, frozen=True, kw_only=True):
+class ManagerReport(msgspec.Struct, frozen=True, kw_only=True):
     """The cluster manager's current knowledge about the other node."""
 
     boot: str = ""  # The other node's latest boot ID.
@@ -69,11 +69,13 @@ class AcceptLoss(msgspec.Struct, frozen=True):
     at_ms: int  # Wall-clock time.
 
 
-class Asked(msgspec.Struct, frozen=True):
+class ClientRequest(msgspec.Struct, frozen=True):
     """A client on this node has sent a request. The `Answer` carries the same number."""
 
     number: int
     request: Request
 
 
-Event = Union[Viewed, MessageHeard, NotSent, Saved, NotSaved, ManagerKnows, Tick, StoreLeaves, AcceptLoss, Asked]
+Event = Union[
+    ViewStarted, MessageDelivered, NotSent, Saved, NotSaved, ManagerReport, Tick, StoreLeaves, AcceptLoss, ClientRequest
+]

@@ -17,7 +17,7 @@ from quorate.model.store.entries import Lease
 STEP_NS_MAX = SECOND
 
 
-class Counted(msgspec.Struct):
+class TrackedLease(msgspec.Struct):
     """A lease whose TTL this node tracks."""
 
     lease: Lease
@@ -32,50 +32,50 @@ class Leases:
     def __init__(self, now: int) -> None:
         self.age = 0
         self._seen_at = now
-        self.counted: dict[int, Counted] = {}
+        self.tracked: dict[int, TrackedLease] = {}
 
-    def pass_time(self, now: int) -> None:
+    def advance_clock(self, now: int) -> None:
         self.age += min(max(0, now - self._seen_at), STEP_NS_MAX)
         self._seen_at = now
 
     def add(self, lease: Lease) -> None:
-        if lease.number not in self.counted:
-            self.counted[lease.number] = Counted(lease, self.age)
+        if lease.number not in self.tracked:
+            self.tracked[lease.number] = TrackedLease(lease, self.age)
 
-    def renew(self, number: int) -> Counted | None:
-        found = self.counted.get(number)
-        if found is not None and not found.is_ending:
-            found.renewed_at = self.age
-        return found
+    def renew(self, number: int) -> TrackedLease | None:
+        tracked_lease = self.tracked.get(number)
+        if tracked_lease is not None and not tracked_lease.is_ending:
+            tracked_lease.renewed_at = self.age
+        return tracked_lease
 
-    def due(self) -> list[int]:
+    def expired_leases(self) -> list[int]:
         return [
             number
-            for number, each in self.counted.items()
-            if each.lease.ttl_ms
-            and not each.is_ending
-            and self.age - each.renewed_at >= each.lease.ttl_ms * MILLISECOND
+            for number, tracked_lease in self.tracked.items()
+            if tracked_lease.lease.ttl_ms
+            and not tracked_lease.is_ending
+            and self.age - tracked_lease.renewed_at >= tracked_lease.lease.ttl_ms * MILLISECOND
         ]
 
-    def ends(self, number: int) -> None:
+    def mark_ending(self, number: int) -> None:
         """Record that this node has requested the end of a lease. It can no longer be renewed."""
-        if number in self.counted:
-            self.counted[number].is_ending = True
+        if number in self.tracked:
+            self.tracked[number].is_ending = True
 
-    def goes_on(self, number: int) -> None:
+    def cancel_ending(self, number: int) -> None:
         """Make a lease renewable again, because the request to end it will never reach the log."""
-        if number in self.counted:
-            self.counted[number].is_ending = self.counted[number].is_gone
+        if number in self.tracked:
+            self.tracked[number].is_ending = self.tracked[number].is_gone
 
-    def is_gone(self, number: int) -> None:
+    def mark_ended(self, number: int) -> None:
         """Record that the entry that ends a lease is in the log."""
-        if number in self.counted:
-            self.counted[number].is_ending = self.counted[number].is_gone = True
+        if number in self.tracked:
+            self.tracked[number].is_ending = self.tracked[number].is_gone = True
 
-    def go_on(self, except_for: Container[int] = ()) -> None:
+    def cancel_unlogged_endings(self, except_for: Container[int] = ()) -> None:
         """Cancel all requests to end a lease that have not reached the log, except for the leases in `except_for`."""
-        for number, each in self.counted.items():
-            each.is_ending = each.is_gone or number in except_for
+        for number, tracked_lease in self.tracked.items():
+            tracked_lease.is_ending = tracked_lease.is_gone or number in except_for
 
     def drop(self, number: int) -> None:
-        self.counted.pop(number, None)
+        self.tracked.pop(number, None)

@@ -11,7 +11,16 @@ from collections.abc import Iterable
 
 import msgspec
 
-from quorate.model.store.entries import Added, Crew, Entry, Event, Image, Manned, chained, decode
+from quorate.model.store.entries import (
+    Entry,
+    EntryRecord,
+    Event,
+    Image,
+    ReplicaSet,
+    ReplicaSetRecord,
+    decode,
+    extend_digest,
+)
 from quorate.model.store.requests import Refused, TransactionDone
 
 from .effects import Replace, Save
@@ -21,12 +30,12 @@ JOURNAL_BYTES_MAX = 4 * 1024 * 1024  # A larger journal is compacted by rewritin
 _RECORD_BYTES = 16
 
 
-class Saving(msgspec.Struct, frozen=True, kw_only=True):
+class PendingWrite(msgspec.Struct, frozen=True, kw_only=True):
     """A disk write that is in flight."""
 
     length: int  # The length of the log including this write.
     began_at: int
-    crew: Crew | None = None  # The in-sync replica set that the write saves.
+    crew: ReplicaSet | None = None  # The in-sync replica set that the write saves.
     image: Image | None = None  # A state that replaces this node's, usually the other node's.
     is_all: bool = False  # The write is a `Replace`.
 
@@ -41,10 +50,10 @@ class StoreLog:
     def __init__(self, image: Image) -> None:
         self._number = 0
         self.journal_bytes_max = JOURNAL_BYTES_MAX
-        self.saves: dict[int, Saving] = {}
-        self._take(image)
+        self.saves: dict[int, PendingWrite] = {}
+        self._load_image(image)
 
-    def _take(self, image: Image) -> None:
+    def _load_image(self, image: Image) -> None:
         self.table = KeyTable(image)
         self.cluster, self.crew, self.accepted = image.cluster, image.crew, image.accepted
         self.count, self.digest = image.count, image.digest
@@ -57,80 +66,86 @@ class StoreLog:
         return self.count + len(self._tail)
 
     @property
-    def waits_since(self) -> int | None:
+    def oldest_write_started_at(self) -> int | None:
         """The start time of the oldest write in flight, or None."""
-        return next((saving.began_at for saving in self.saves.values()), None)
+        return next((write.began_at for write in self.saves.values()), None)
 
     @property
-    def has_crew_under_way(self) -> bool:
+    def is_saving_replica_set(self) -> bool:
         """Whether a replica set is being saved. If so, `crew` is about to change, and the next set cannot be derived
         from it.
         """
-        return any(saving.crew is not None for saving in self.saves.values())
+        return any(write.crew is not None for write in self.saves.values())
 
     def image(self) -> Image:
         return self.table.image(
             cluster=self.cluster,
-            crew=self.crew,
+            replica_set=self.crew,
             count=self.count,
             digest=self.digest,
             tail=tuple(self._tail),
             accepted=self.accepted,
         )
 
-    def uncommitted(self) -> Iterable[Entry]:
+    def uncommitted_entries(self) -> Iterable[Entry]:
         return map(decode, self._tail)
 
     def append(self, entry: bytes, now: int) -> Save:
         self._tail.append(entry)
-        self.digest = chained(self.digest, entry)
+        self.digest = extend_digest(self.digest, entry)
         self._journal_bytes += len(entry) + _RECORD_BYTES
-        number = self._begin(Saving(length=self.length, began_at=now))
-        return Save(number, (Added(self.length, entry),))
+        number = self._register_write(PendingWrite(length=self.length, began_at=now))
+        return Save(number, (EntryRecord(self.length, entry),))
 
-    def man(self, crew: Crew, now: int) -> Save:
+    def save_replica_set(self, replica_set: ReplicaSet, now: int) -> Save:
         """Start saving a new in-sync replica set. It takes effect once it is on disk."""
-        return Save(self._begin(Saving(length=self.length, began_at=now, crew=crew)), (Manned(crew),))
+        return Save(
+            self._register_write(PendingWrite(length=self.length, began_at=now, crew=replica_set)),
+            (ReplicaSetRecord(replica_set),),
+        )
 
-    def join(self, image: Image, now: int) -> Replace:
+    def replace_state(self, image: Image, now: int) -> Replace:
         """Start saving `image` in place of this node's state. It takes effect once it is on disk."""
         length = image.count + len(image.tail)
         return Replace(
-            self._begin(Saving(length=length, began_at=now, image=image, crew=image.crew, is_all=True)), image
+            self._register_write(PendingWrite(length=length, began_at=now, image=image, crew=image.crew, is_all=True)),
+            image,
         )
 
     def rewrite(self, now: int) -> Replace:
         """Start writing the whole state to new files, including the data of all writes in flight."""
-        crew = next((saving.crew for saving in reversed(self.saves.values()) if saving.crew is not None), None)
+        replica_set = next((write.crew for write in reversed(self.saves.values()) if write.crew is not None), None)
         self.saves.clear()
         self._journal_bytes = 0
-        image = self.image() if crew is None else msgspec.structs.replace(self.image(), crew=crew)
-        return Replace(self._begin(Saving(length=self.length, began_at=now, crew=crew, is_all=True)), image)
+        image = self.image() if replica_set is None else msgspec.structs.replace(self.image(), crew=replica_set)
+        return Replace(
+            self._register_write(PendingWrite(length=self.length, began_at=now, crew=replica_set, is_all=True)), image
+        )
 
     @property
-    def is_long(self) -> bool:
+    def needs_compaction(self) -> bool:
         """Whether the journal has exceeded its size limit and no write is in flight."""
         return self._journal_bytes > self.journal_bytes_max and not self.saves
 
-    def give_up(self) -> None:
+    def abandon_writes(self) -> None:
         """Forget the writes in flight. They are ignored even if they complete."""
         self.saves.clear()
 
-    def done(self, number: int) -> Saving | None:
+    def on_write_completed(self, number: int) -> PendingWrite | None:
         """Record that a write has reached the disk, and return it. Return None if the write was abandoned."""
-        saving = self.saves.pop(number, None)
-        if saving is None:
+        write = self.saves.pop(number, None)
+        if write is None:
             return None
-        if saving.image is not None:
-            self._take(saving.image)
-        elif saving.crew is not None:
-            self.crew = saving.crew
-        self.saved = max(self.saved, saving.length)
-        return saving
+        if write.image is not None:
+            self._load_image(write.image)
+        elif write.crew is not None:
+            self.crew = write.crew
+        self.saved = max(self.saved, write.length)
+        return write
 
-    def _begin(self, saving: Saving) -> int:
+    def _register_write(self, write: PendingWrite) -> int:
         self._number += 1
-        self.saves[self._number] = saving
+        self.saves[self._number] = write
         return self._number
 
     def commit(self) -> tuple[Entry, TransactionDone | Refused, list[Event]]:

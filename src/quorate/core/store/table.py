@@ -24,7 +24,6 @@ from quorate.model.store.entries import (
     KEYS_MAX,
     LEASES_MAX,
     Compare,
-    Crew,
     Delete,
     Entry,
     Event,
@@ -32,6 +31,7 @@ from quorate.model.store.entries import (
     KeyValue,
     Put,
     Refill,
+    ReplicaSet,
     Transacted,
     Transaction,
     is_within,
@@ -41,7 +41,7 @@ from quorate.model.store.won import Won
 
 from . import claims
 
-_KEY_BYTES = 64  # Approximate, in addition to key and value.
+_ROW_OVERHEAD_BYTES = 64  # Approximate, in addition to key and value.
 
 
 class KeyTable:
@@ -58,17 +58,24 @@ class KeyTable:
         for key, row in self.rows.items():
             self._keys_of[row.lease].add(key)
         # A restore in progress: its ID, the number of parts received, and their rows.
-        self.restore, self.parts, self.coming = image.restore, image.parts, dict(image.coming)
-        self._coming_bytes = sum(_size(*row) for row in self.coming.items())
+        self.restore, self.parts, self.restored_rows = image.restore, image.parts, dict(image.coming)
+        self._restore_bytes = sum(_size(*row) for row in self.restored_rows.items())
         # Leased keys that were created in a race, such as leader keys and claims.
         self._won = {key for key, row in self.rows.items() if row.is_won}
 
     def image(
-        self, *, cluster: int, crew: Crew, count: int, digest: int, tail: tuple[bytes, ...], accepted: int = 0
+        self,
+        *,
+        cluster: int,
+        replica_set: ReplicaSet,
+        count: int,
+        digest: int,
+        tail: tuple[bytes, ...],
+        accepted: int = 0,
     ) -> Image:
         return Image(
             cluster=cluster,
-            crew=crew,
+            crew=replica_set,
             count=count,
             digest=digest,
             tail=tail,
@@ -78,10 +85,10 @@ class KeyTable:
             accepted=accepted,
             restore=self.restore,
             parts=self.parts,
-            coming=dict(self.coming),
+            coming=dict(self.restored_rows),
         )
 
-    def found(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
+    def read_range(self, key: bytes, end: bytes = b"") -> tuple[tuple[bytes, KeyValue], ...]:
         """Return the rows from `key` up to but excluding `end`. An empty `end` selects only `key`, and a zero byte all
         keys from there on.
         """
@@ -96,13 +103,13 @@ class KeyTable:
         """The approximate size of the table in bytes."""
         return self._bytes
 
-    def in_use(self, node: str) -> str:
+    def leased_key_of(self, node: str) -> str:
         """Return a key that a program on `node` holds with a lease, or "" if there is none."""
-        mine = {lease.number for lease in self.leases.values() if lease.node == node}
-        found = min((key for key, row in self.rows.items() if row.lease in mine), default=b"")
-        return found.decode(errors="replace")
+        node_leases = {lease.number for lease in self.leases.values() if lease.node == node}
+        first_key = min((key for key, row in self.rows.items() if row.lease in node_leases), default=b"")
+        return first_key.decode(errors="replace")
 
-    def won(self, node: str) -> Won:
+    def won_counts(self, node: str) -> Won:
         """Return how many contested keys a node holds by its leases, and whether it holds any claim (0 or 1)."""
         claimed = sum(is_within(key, claims.PREFIX, claims.END) for key in self._won_by(node))
         return Won(len(self._won_by(node)) - claimed, min(claimed, 1))
@@ -112,8 +119,8 @@ class KeyTable:
         return [key for key in self._won_by(node) if not is_within(key, claims.PREFIX, claims.END)]
 
     def _won_by(self, node: str) -> list[bytes]:
-        mine = {lease.number for lease in self.leases.values() if lease.node == node}
-        return [key for key in self._won if self.rows[key].lease in mine]
+        node_leases = {lease.number for lease in self.leases.values() if lease.node == node}
+        return [key for key in self._won if self.rows[key].lease in node_leases]
 
     def apply(self, entry: Entry) -> tuple[TransactionDone | Refused, list[Event]]:
         """Apply an entry deterministically, and return its result and change events. An entry that changes nothing uses
@@ -121,107 +128,111 @@ class KeyTable:
         """
         events: list[Event] = []
         if isinstance(entry, Transacted):
-            if why := self._objection(entry):
-                return Refused(code=why), []
+            if reason := self._refusal_reason(entry):
+                return Refused(code=reason), []
             for lease in entry.leases:
                 self.leases[lease.number] = lease
-            done = self._do(entry.do, self.revision + 1, events)
+            result = self._execute(entry.do, self.revision + 1, events)
             self.leases = {number: lease for number, lease in self.leases.items() if number in self._keys_of}
         elif isinstance(entry, Refill):
-            if why := self._refill(entry, events):
-                return Refused(code=why), []
-            done = TransactionDone(revision=0, succeeded=True)
+            if reason := self._apply_restore_part(entry, events):
+                return Refused(code=reason), []
+            result = TransactionDone(revision=0, succeeded=True)
         else:
-            gone = {number for number in entry.numbers if number in self.leases}
-            gone |= {
+            ended_leases = {number for number in entry.numbers if number in self.leases}
+            ended_leases |= {
                 lease.number
                 for lease in self.leases.values()
                 if entry.boot and (lease.node, lease.boot) == (entry.node, entry.boot)
             }
-            for number in sorted(gone):
+            for number in sorted(ended_leases):
                 del self.leases[number]
-            for key in sorted(key for number in gone for key in self._keys_of.get(number, ())):
+            for key in sorted(key for number in ended_leases for key in self._keys_of.get(number, ())):
                 self._delete(key, self.revision + 1, events)
-            done = TransactionDone(revision=0, succeeded=True)
+            result = TransactionDone(revision=0, succeeded=True)
         if events:
             self.revision += 1
-        return msgspec.structs.replace(done, revision=self.revision), events
+        return msgspec.structs.replace(result, revision=self.revision), events
 
-    def _refill(self, part: Refill, events: list[Event]) -> str:
+    def _apply_restore_part(self, part: Refill, events: list[Event]) -> str:
         """Apply one part of a restore. Return the reason if it is refused, otherwise "".
 
         Keys with a lease belong to running programs, so they are kept whatever the backup contains.
         """
         if part.place == 0:
-            self.restore, self.parts, self.coming, self._coming_bytes = part.restore, 0, {}, 0
+            self.restore, self.parts, self.restored_rows, self._restore_bytes = part.restore, 0, {}, 0
         elif (part.restore, part.place) != (self.restore, self.parts):
             return "other-restore"
         self.parts += 1
         for key, value in part.rows:
-            self._coming_bytes += _size(key, value) - (_size(key, self.coming[key]) if key in self.coming else 0)
-            self.coming[key] = value
+            self._restore_bytes += _size(key, value) - (
+                _size(key, self.restored_rows[key]) if key in self.restored_rows else 0
+            )
+            self.restored_rows[key] = value
         unleased = self._keys_of.get(0, set())
         if (
-            len(self.rows) - len(unleased) + len(self.coming) > KEYS_MAX
-            or self._leased_bytes + self._coming_bytes > BYTES_MAX
+            len(self.rows) - len(unleased) + len(self.restored_rows) > KEYS_MAX
+            or self._leased_bytes + self._restore_bytes > BYTES_MAX
         ):
-            self.restore, self.coming, self._coming_bytes = 0, {}, 0
+            self.restore, self.restored_rows, self._restore_bytes = 0, {}, 0
             return "full"
         if part.is_last:
-            coming, self.restore, self.coming, self._coming_bytes = self.coming, 0, {}, 0
-            new = [Put(key, value) for key, value in sorted(coming.items()) if self._is_restorable(key, value)]
-            gone = [Delete(key) for key in sorted(unleased.difference(coming))]
-            self._do(Transaction((), (*gone, *new)), self.revision + 1, events)
+            restored_rows, self.restore, self.restored_rows, self._restore_bytes = self.restored_rows, 0, {}, 0
+            puts = [Put(key, value) for key, value in sorted(restored_rows.items()) if self._is_restorable(key, value)]
+            deletes = [Delete(key) for key in sorted(unleased.difference(restored_rows))]
+            self._execute(Transaction((), (*deletes, *puts)), self.revision + 1, events)
         return ""
 
     def _is_restorable(self, key: bytes, value: bytes) -> bool:
         row = self.rows.get(key)
         return row is None or (not row.lease and row.value != value)
 
-    def _objection(self, change: Transacted) -> str:
+    def _refusal_reason(self, change: Transacted) -> str:
         known = {*self.leases, *(lease.number for lease in change.leases)}
         puts = list(_puts(change.do))
         if any(put.lease and put.lease not in known for put in puts):
             return "no-lease"
         keys = {put.key for put in puts if put.key not in self.rows}
-        more = sum(
+        added_bytes = sum(
             len(put.value) - len(self.rows[put.key].value) if put.key in self.rows else _size(put.key, put.value)
             for put in puts
         )
-        is_full = keys and len(self.rows) + len(keys) > KEYS_MAX or more > 0 and self._bytes + more > BYTES_MAX
+        is_full = (
+            keys and len(self.rows) + len(keys) > KEYS_MAX or added_bytes > 0 and self._bytes + added_bytes > BYTES_MAX
+        )
         return "full" if is_full or len(known) > max(LEASES_MAX, len(self.leases)) else ""
 
-    def _do(self, do: Transaction, at: int, events: list[Event]) -> TransactionDone:
-        holds = all(map(self._holds, do.compare))
-        absent = {each.key for each in do.compare if each.what == "created" and each.wanted == 0}
+    def _execute(self, transaction: Transaction, revision: int, events: list[Event]) -> TransactionDone:
+        succeeded = all(map(self._is_satisfied, transaction.compare))
+        absent = {compare.key for compare in transaction.compare if compare.what == "created" and compare.wanted == 0}
         steps: list[TransactionDone | int | None] = []
-        for step in do.then if holds else do.otherwise:
+        for step in transaction.then if succeeded else transaction.otherwise:
             match step:
                 case Put():
                     former = self.rows.get(step.key)
-                    created, version = (former.created, former.version + 1) if former is not None else (at, 1)
-                    is_won = step.lease != 0 and (_is_raced_for(step.key, absent) if former is None else former.is_won)
-                    row = self.rows[step.key] = KeyValue(step.value, created, at, version, step.lease, is_won)
+                    created, version = (former.created, former.version + 1) if former is not None else (revision, 1)
+                    is_won = step.lease != 0 and (_is_contested(step.key, absent) if former is None else former.is_won)
+                    row = self.rows[step.key] = KeyValue(step.value, created, revision, version, step.lease, is_won)
                     if former is None:
                         insort(self._sorted_keys, step.key)
                     else:
                         self._unindex(step.key, former)
                     self._index(step.key, row)
-                    events.append(Event(at, step.key, row))
+                    events.append(Event(revision, step.key, row))
                     steps.append(None)
                 case Delete():
-                    keys = [key for key, _ in self.found(step.key, step.end)]
+                    keys = [key for key, _ in self.read_range(step.key, step.end)]
                     for key in keys:
-                        self._delete(key, at, events)
+                        self._delete(key, revision, events)
                     steps.append(len(keys))
                 case Transaction():
-                    steps.append(self._do(step, at, events))
-        return TransactionDone(revision=at, succeeded=holds, steps=tuple(steps))
+                    steps.append(self._execute(step, revision, events))
+        return TransactionDone(revision=revision, succeeded=succeeded, steps=tuple(steps))
 
-    def _delete(self, key: bytes, at: int, events: list[Event]) -> None:
+    def _delete(self, key: bytes, revision: int, events: list[Event]) -> None:
         self._unindex(key, self.rows.pop(key))
         del self._sorted_keys[bisect_left(self._sorted_keys, key)]
-        events.append(Event(at, key, None))
+        events.append(Event(revision, key, None))
 
     def _index(self, key: bytes, row: KeyValue) -> None:
         size = _size(key, row.value)
@@ -240,7 +251,7 @@ class KeyTable:
             del self._keys_of[row.lease]
         self._won.discard(key)
 
-    def _holds(self, compare: Compare) -> bool:
+    def _is_satisfied(self, compare: Compare) -> bool:
         row = self.rows.get(compare.key)
         match compare.what:
             case "value":
@@ -251,7 +262,7 @@ class KeyTable:
                 return (row.changed if row is not None else 0) == compare.wanted
 
 
-def _is_raced_for(key: bytes, absent: Container[bytes]) -> bool:
+def _is_contested(key: bytes, absent: Container[bytes]) -> bool:
     """Return whether clients compete for this key: it is created only if absent, or it is a leader key.
 
     Patroni's first primary writes its leader key unconditionally, after it has created the database.
@@ -259,8 +270,8 @@ def _is_raced_for(key: bytes, absent: Container[bytes]) -> bool:
     return key in absent or key.endswith(b"/leader")
 
 
-def _puts(do: Transaction) -> Iterator[Put]:
-    pending = [do]
+def _puts(root: Transaction) -> Iterator[Put]:
+    pending = [root]
     while pending:
         transaction = pending.pop()
         for step in (*transaction.then, *transaction.otherwise):
@@ -270,10 +281,10 @@ def _puts(do: Transaction) -> Iterator[Put]:
                 pending.append(step)
 
 
-def leases_of(do: Transaction) -> set[int]:
+def leases_of(transaction: Transaction) -> set[int]:
     """Return the IDs of the leases that the transaction uses."""
-    return {put.lease for put in _puts(do) if put.lease}
+    return {put.lease for put in _puts(transaction) if put.lease}
 
 
 def _size(key: bytes, value: bytes) -> int:
-    return _KEY_BYTES + len(key) + len(value)
+    return _ROW_OVERHEAD_BYTES + len(key) + len(value)

@@ -11,13 +11,13 @@ import msgspec
 from quorate.core.quorum.conditions import is_present
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.cib import Cib, options_at
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from quorate.model.cib.private import known_attribute
 from quorate.model.cib.remotes import is_connected, remote_nodes
-from quorate.model.update import DAY_MINUTES, WORD, OrderResult, read_word
+from quorate.model.update import DAY_MINUTES, RESULT_ATTRIBUTE, OrderResult, parse_order_result
 from quorate.model.zones import zone_of
 
-_FAILURES = "fail-count-"
+_FAIL_COUNT_PREFIX = "fail-count-"
 
 
 class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,23 +45,25 @@ class UpdateFacts(msgspec.Struct, frozen=True, kw_only=True):
 
 def failures_in(cib: Cib) -> tuple[tuple[str, str], ...]:
     """Return the (node, primitive) pairs that have a fail count, for resources that are still configured."""
-    found = {
-        (state.get("uname", ""), name.removeprefix(_FAILURES).partition("#")[0].partition(":")[0])
+    failures = {
+        (state.get("uname", ""), name.removeprefix(_FAIL_COUNT_PREFIX).partition("#")[0].partition(":")[0])
         for state in cib.status.iterchildren("node_state")
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
-        if (name := pair.get("name", "")).startswith(_FAILURES) and pair.get("value", "0") != "0"
+        if (name := pair.get("name", "")).startswith(_FAIL_COUNT_PREFIX) and pair.get("value", "0") != "0"
     }
-    return tuple(sorted(each for each in found if cib.find_id(each[1]) is not None))
+    return tuple(sorted(failure for failure in failures if cib.find_id(failure[1]) is not None))
 
 
-def words_in(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderResult]:
+def updater_results(state: ReplicatedState, nodes: Collection[str]) -> dict[str, OrderResult]:
     """Return the result that each node's updater has reported during the node's current boot."""
     boots = state.boot_ids
-    told = {name: read_word(known_attribute(state.cib, name, WORD)) for name in nodes}
-    return {name: word for name, word in told.items() if word is not None and word.boot_id == boots.get(name)}
+    results = {name: parse_order_result(known_attribute(state.cib, name, RESULT_ATTRIBUTE)) for name in nodes}
+    return {
+        name: result for name, result in results.items() if result is not None and result.boot_id == boots.get(name)
+    }
 
 
-def sight_of(
+def collect_facts(
     state: ReplicatedState,
     members: Collection[str],
     online: Collection[str],
@@ -79,16 +81,18 @@ def sight_of(
     cib, boots = state.cib, state.boot_ids
     remotes = remote_nodes(cib)
     present = [name for name in members if is_present(state.presence(name))]
-    here = present + [name for name in remotes if is_connected(cib, name)]
-    names = [each.get("uname", "") for each in cib.status.iterchildren("node_state")]
+    reachable = present + [name for name in remotes if is_connected(cib, name)]
+    names = [node_state.get("uname", "") for node_state in cib.status.iterchildren("node_state")]
     return UpdateFacts(
         nodes=(*members, *remotes),
-        boots={name: boots.get(name, "") for name in here},
+        boots={name: boots.get(name, "") for name in reachable},
         remotes=remotes,
         fenced=tuple(sorted(state.being_fenced)),
-        active={name: tuple(each.partition(":")[0] for each in held(cib, name)) for name in names},
+        active={
+            name: tuple(resource_id.partition(":")[0] for resource_id in possibly_active(cib, name)) for name in names
+        },
         failures=failures_in(cib),
-        words=words_in(state, here),
+        words=updater_results(state, reachable),
         is_maintained=options_at(cib, now).maintenance_mode,
         is_idle=is_idle and all(name in online for name in present),
         waited_s=waited_s,

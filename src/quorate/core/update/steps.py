@@ -20,9 +20,9 @@ from msgspec.structs import replace
 
 from quorate.model.sentences import Said, say
 from quorate.model.update import (
-    AT_REST,
     DAY_MINUTES,
     EARLIER_MAX,
+    PAUSED_STEPS,
     STOPS_MAX,
     TEXT_MAX,
     OrderResult,
@@ -36,26 +36,26 @@ from quorate.model.update import (
 
 from .sight import UpdateFacts
 
-ANSWER_S = 90  # An updater polls every few seconds.
-PLAN_S = 1800  # A plan that has not been confirmed by then is dropped.
-REBOOT_S = 900  # After this time, a reboot that the system requested no longer blocks others.
+ANSWER_TIMEOUT_S = 90  # An updater polls every few seconds.
+PLAN_TIMEOUT_S = 1800  # A plan that has not been confirmed by then is dropped.
+REBOOT_TIMEOUT_S = 900  # After this time, a reboot that the system requested no longer blocks others.
 TURN_MINUTES_MIN = 5  # The part of the maintenance window that one node needs at least.
 NOTES_MAX = 10
 
 
-def following(updates: Updates, sight: UpdateFacts) -> Updates | None:
+def next_state(updates: Updates, facts: UpdateFacts) -> Updates | None:
     """Return the update state after the next step, with its serial unchanged, or None while the DC waits."""
     if updates.rebooting is not None:
-        return _rebooted(updates, updates.rebooting, sight)
-    if (granted := _reboot_turn(updates, sight)) is not None:
+        return _finish_reboot(updates, updates.rebooting, facts)
+    if (granted := _grant_reboot(updates, facts)) is not None:
         return granted
     run = updates.run
     if run is None:
         return None
     if run.step in (UpdateStep.PLANNED, UpdateStep.STOPPED) and not run.is_agreed:
-        return replace(updates, run=None) if sight.waited_s > PLAN_S else None
-    after = _STEPS[run.step](run, sight) if run.step in _STEPS else None
-    return None if after is None else with_run(updates, after)
+        return replace(updates, run=None) if facts.waited_s > PLAN_TIMEOUT_S else None
+    next_run = _STEPS[run.step](run, facts) if run.step in _STEPS else None
+    return None if next_run is None else with_run(updates, next_run)
 
 
 def with_run(updates: Updates, run: UpdateRun) -> Updates:
@@ -68,138 +68,138 @@ def with_run(updates: Updates, run: UpdateRun) -> Updates:
     )
 
 
-def enter(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
+def enter_step(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
     """Return the run in a new step, with a new order number."""
     return replace(run, step=step, order=run.order + 1, step_at=wall, **changes)
 
 
-def _turned(run: UpdateRun, **changes: Any) -> UpdateRun:
+def _with_turn(run: UpdateRun, **changes: Any) -> UpdateRun:
     """Return the run with these changes applied to the current node's turn."""
     return replace(run, turns=tuple(replace(turn, **changes) if turn.node == run.node else turn for turn in run.turns))
 
 
-def _stop(run: UpdateRun, sight: UpdateFacts, cause: Said, *, keeps_empty: bool = False) -> UpdateRun:
+def _stop(run: UpdateRun, facts: UpdateFacts, cause: Said, *, keep_drained: bool = False) -> UpdateRun:
     """Return the run stopped for this cause, or abandoned if it was already ending. Set `keep_drained` if the node
     itself has the problem.
     """
     stops = (*run.stops, cause)[-STOPS_MAX:]
-    if run.is_ending and not keeps_empty:
-        return enter(run, UpdateStep.ABANDONED, sight.wall, stops=stops)
-    return enter(
+    if run.is_ending and not keep_drained:
+        return enter_step(run, UpdateStep.ABANDONED, facts.wall, stops=stops)
+    return enter_step(
         run,
         UpdateStep.STOPPED,
-        sight.wall,
+        facts.wall,
         stops=stops,
-        emptied=run.node if keeps_empty else "",
+        emptied=run.node if keep_drained else "",
         doubt="",
         is_ending=False,
     )
 
 
-def _word(run: UpdateRun, sight: UpdateFacts, node: str) -> OrderResult | None:
+def _order_result(run: UpdateRun, facts: UpdateFacts, node: str) -> OrderResult | None:
     """Return the node's result for the current order, or None."""
-    word = sight.words.get(node)
-    return word if word is not None and word.key == run.key else None
+    result = facts.words.get(node)
+    return result if result is not None and result.key == run.key else None
 
 
-def _is_late(run: UpdateRun, sight: UpdateFacts) -> bool:
-    return sight.waited_s > run.options.timeout_s
+def _is_late(run: UpdateRun, facts: UpdateFacts) -> bool:
+    return facts.waited_s > run.options.timeout_s
 
 
-def _problem(word: OrderResult) -> str:
-    return word.problem[:TEXT_MAX]
+def _problem(result: OrderResult) -> str:
+    return result.problem[:TEXT_MAX]
 
 
-def trouble(sight: UpdateFacts, boots: Mapping[str, str] | None = None, but: str = "") -> Said:
+def cluster_problem(facts: UpdateFacts, boots: Mapping[str, str] | None = None, except_node: str = "") -> Said:
     """Return the first problem in the cluster, or "" if there is none.
 
     `boots` are the expected boot IDs. `except_node` is checked elsewhere. A missing remote node counts only once the
     cluster is idle, because its connection may be down briefly while it moves.
     """
-    for name in sight.nodes:
-        if name == but:
+    for name in facts.nodes:
+        if name == except_node:
             continue
-        if name in sight.fenced:
+        if name in facts.fenced:
             return say("update.fenced", node=name)
-        if name not in sight.boots and (sight.is_idle or name not in sight.remotes):
+        if name not in facts.boots and (facts.is_idle or name not in facts.remotes):
             return say("update.missing", node=name)
-        if boots and name in sight.boots and boots.get(name, sight.boots[name]) != sight.boots[name]:
+        if boots and name in facts.boots and boots.get(name, facts.boots[name]) != facts.boots[name]:
             return say("update.booted", node=name)
-    for node, resource in sight.failures:
-        if but not in (node, resource):
+    for node, resource in facts.failures:
+        if except_node not in (node, resource):
             return say("update.failed", service=resource, node=node)
-    return say("update.maintained") if sight.is_maintained else ""
+    return say("update.maintained") if facts.is_maintained else ""
 
 
-def _down(run: UpdateRun, sight: UpdateFacts) -> tuple[str, ...]:
+def _lost_services(run: UpdateRun, facts: UpdateFacts) -> tuple[str, ...]:
     """Return the services that ran when the turn began and run nowhere now that the cluster is idle."""
-    serving = {*sight.serving, *run.options.may_stop, run.node}
-    return tuple(name for name in run.serving if name not in serving) if sight.is_idle else ()
+    serving = {*facts.serving, *run.options.may_stop, run.node}
+    return tuple(name for name in run.serving if name not in serving) if facts.is_idle else ()
 
 
-def _of_the_node(run: UpdateRun, sight: UpdateFacts) -> Said:
+def _node_problem(run: UpdateRun, facts: UpdateFacts) -> Said:
     """Return the problem with the updated node since it rejoined, or ""."""
-    if sight.boots.get(run.node) != run.boots.get(run.node) and (sight.is_idle or run.node not in sight.remotes):
+    if facts.boots.get(run.node) != run.boots.get(run.node) and (facts.is_idle or run.node not in facts.remotes):
         return say("update.lost-again", node=run.node)
-    failed = next((resource for node, resource in sight.failures if node == run.node), "")
+    failed = next((resource for node, resource in facts.failures if node == run.node), "")
     return say("update.fails-there", service=failed, node=run.node) if failed else ""
 
 
-def _doubted(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _with_first_problem(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Return the run with its first problem on another node recorded, or None if there is nothing new to record."""
-    doubt = "" if run.doubt else trouble(sight, run.boots, but=run.node)
+    doubt = "" if run.doubt else cluster_problem(facts, run.boots, except_node=run.node)
     return replace(run, doubt=doubt) if doubt else None
 
 
-def _answers(run: UpdateRun, sight: UpdateFacts) -> dict[str, OrderResult] | UpdateRun | None:
+def _collect_results(run: UpdateRun, facts: UpdateFacts) -> dict[str, OrderResult] | UpdateRun | None:
     """Return the results of all remaining nodes once all have completed the step.
 
     Return the stopped run if a node has failed, or None while results are outstanding.
     """
-    words = {}
+    results = {}
     for turn in run.left:
-        word = _word(run, sight, turn.node)
-        if turn.node not in sight.boots and sight.is_idle:
-            return _stop(run, sight, say("update.missing", node=turn.node), keeps_empty=bool(run.emptied))
-        if cause := _unanswered(run, sight, turn.node, word):
-            return _stop(run, sight, cause, keeps_empty=bool(run.emptied))
-        if word is not None and word.outcome == "done":
-            words[turn.node] = word
-    return words if len(words) == len(run.left) else None
+        result = _order_result(run, facts, turn.node)
+        if turn.node not in facts.boots and facts.is_idle:
+            return _stop(run, facts, say("update.missing", node=turn.node), keep_drained=bool(run.emptied))
+        if cause := _order_problem(run, facts, turn.node, result):
+            return _stop(run, facts, cause, keep_drained=bool(run.emptied))
+        if result is not None and result.outcome == "done":
+            results[turn.node] = result
+    return results if len(results) == len(run.left) else None
 
 
-def _unanswered(run: UpdateRun, sight: UpdateFacts, node: str, word: OrderResult | None) -> Said:
+def _order_problem(run: UpdateRun, facts: UpdateFacts, node: str, result: OrderResult | None) -> Said:
     """Return why an order has failed or timed out on a node that stays in the cluster, or "" if it has not."""
-    if word is None:
-        return say("update.silent", node=node) if sight.waited_s > ANSWER_S else ""
-    if word.outcome == "failed":
-        return say("update.told", node=node, problem=_problem(word))
+    if result is None:
+        return say("update.silent", node=node) if facts.waited_s > ANSWER_TIMEOUT_S else ""
+    if result.outcome == "failed":
+        return say("update.told", node=node, problem=_problem(result))
     return (
         say("update.slow", node=node, seconds=run.options.timeout_s)
-        if word.outcome != "done" and _is_late(run, sight)
+        if result.outcome != "done" and _is_late(run, facts)
         else ""
     )
 
 
-def _surveying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_surveying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until every node has reported its available package updates."""
-    words = _answers(run, sight)
-    if not isinstance(words, dict):
-        return words
-    found = {node: word.survey for node, word in words.items() if word.survey is not None}
+    results = _collect_results(run, facts)
+    if not isinstance(results, dict):
+        return results
+    surveys = {node: result.survey for node, result in results.items() if result.survey is not None}
     turns = tuple(
-        replace(turn, packages=found[turn.node].count, has_work=has_work(found[turn.node], run.options))
-        if turn.node in found
+        replace(turn, packages=surveys[turn.node].count, has_work=has_work(surveys[turn.node], run.options))
+        if turn.node in surveys
         else turn
         for turn in run.turns
     )
-    return enter(run, UpdateStep.FETCHING if run.is_agreed else UpdateStep.PLANNED, sight.wall, turns=turns)
+    return enter_step(run, UpdateStep.FETCHING if run.is_agreed else UpdateStep.PLANNED, facts.wall, turns=turns)
 
 
-def _fetching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_fetching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until every node has downloaded its packages."""
-    words = _answers(run, sight)
-    return enter(run, UpdateStep.WAITING, sight.wall, is_fetched=True) if isinstance(words, dict) else words
+    results = _collect_results(run, facts)
+    return enter_step(run, UpdateStep.WAITING, facts.wall, is_fetched=True) if isinstance(results, dict) else results
 
 
 def minutes_left(between: tuple[int, int], minute: int) -> int:
@@ -218,45 +218,45 @@ def _minutes_needed(run: UpdateRun) -> int:
     return min(max(TURN_MINUTES_MIN, longest // 60 + 1), minutes_left(run.options.between, run.options.between[0]) - 1)
 
 
-def _waiting(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_waiting(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Start the next node's turn once the window is open and the cluster is healthy and idle, or finish the run."""
-    turn = next((each for each in run.left if each.is_suspect), None) or next(
-        (each for each in run.left if each.has_work), None
+    turn = next((candidate for candidate in run.left if candidate.is_suspect), None) or next(
+        (candidate for candidate in run.left if candidate.has_work), None
     )
     if turn is None:
-        turns = tuple(replace(each, is_done=True) for each in run.turns)
-        return enter(
+        turns = tuple(replace(entry, is_done=True) for entry in run.turns)
+        return enter_step(
             run,
             UpdateStep.FINISHING,
-            sight.wall,
+            facts.wall,
             turns=turns,
             node="",
             emptied="",
-            serving=sight.serving,
-            boots=sight.boots,
+            serving=facts.serving,
+            boots=facts.boots,
         )
-    keeps_empty = bool(run.emptied)
-    if run.options.between is not None and minutes_left(run.options.between, sight.minute) < _minutes_needed(run):
+    keep_drained = bool(run.emptied)
+    if run.options.between is not None and minutes_left(run.options.between, facts.minute) < _minutes_needed(run):
         return (
-            _stop(run, sight, say("update.window-over", node=turn.node), keeps_empty=keeps_empty)
+            _stop(run, facts, say("update.window-over", node=turn.node), keep_drained=keep_drained)
             if run.has_begun
             else None
         )
-    if cause := trouble(sight):
-        return _stop(run, sight, cause, keeps_empty=keeps_empty)
-    if turn.node not in sight.nodes:
-        return _stop(run, sight, say("update.missing", node=turn.node))
-    if not sight.is_idle:
-        is_late = run.options.between is None and _is_late(run, sight)
+    if cause := cluster_problem(facts):
+        return _stop(run, facts, cause, keep_drained=keep_drained)
+    if turn.node not in facts.nodes:
+        return _stop(run, facts, say("update.missing", node=turn.node))
+    if not facts.is_idle:
+        is_late = run.options.between is None and _is_late(run, facts)
         return (
-            _stop(run, sight, say("update.restless", seconds=run.options.timeout_s), keeps_empty=keeps_empty)
+            _stop(run, facts, say("update.restless", seconds=run.options.timeout_s), keep_drained=keep_drained)
             if is_late
             else None
         )
-    begun = enter(
-        run, UpdateStep.CLEARING, sight.wall, node=turn.node, boots=sight.boots, serving=sight.serving, has_begun=True
+    clearing = enter_step(
+        run, UpdateStep.CLEARING, facts.wall, node=turn.node, boots=facts.boots, serving=facts.serving, has_begun=True
     )
-    return _turned(begun, began_at=sight.wall, is_tried=False, interruptions=0)
+    return _with_turn(clearing, began_at=facts.wall, is_tried=False, interruptions=0)
 
 
 def _is_suspect(run: UpdateRun) -> bool:
@@ -264,171 +264,174 @@ def _is_suspect(run: UpdateRun) -> bool:
     return run.turn is not None and run.turn.is_suspect
 
 
-def _clearing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_clearing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node's updater reports that the node may be drained."""
-    word = _word(run, sight, run.node)
-    if cause := trouble(sight, run.boots) or _unanswered(run, sight, run.node, word):
-        return _stop(run, sight, cause, keeps_empty=bool(run.emptied))
+    result = _order_result(run, facts, run.node)
+    if cause := cluster_problem(facts, run.boots) or _order_problem(run, facts, run.node, result):
+        return _stop(run, facts, cause, keep_drained=bool(run.emptied))
     return (
-        enter(run, UpdateStep.EMPTYING, sight.wall, emptied=run.node)
-        if word is not None and word.outcome == "done"
+        enter_step(run, UpdateStep.EMPTYING, facts.wall, emptied=run.node)
+        if result is not None and result.outcome == "done"
         else None
     )
 
 
-def _emptying(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_emptying(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the node is drained and its services run elsewhere."""
-    cause = trouble(sight, run.boots)
-    if not cause and (down := _down(run, sight)):
+    cause = cluster_problem(facts, run.boots)
+    if not cause and (down := _lost_services(run, facts)):
         cause = say("update.no-place", services=down, node=run.node)
-    if not cause and sight.is_idle and not sight.active.get(run.node):
-        return _turned(enter(run, UpdateStep.INSTALLING, sight.wall), is_suspect=True, is_installed=False)
-    if not cause and _is_late(run, sight):
+    if not cause and facts.is_idle and not facts.active.get(run.node):
+        return _with_turn(enter_step(run, UpdateStep.INSTALLING, facts.wall), is_suspect=True, is_installed=False)
+    if not cause and _is_late(run, facts):
         cause = say("update.not-empty", node=run.node, seconds=run.options.timeout_s)
-    return _stop(run, sight, cause, keeps_empty=_is_suspect(run)) if cause else None
+    return _stop(run, facts, cause, keep_drained=_is_suspect(run)) if cause else None
 
 
-def is_back(run: UpdateRun, word: OrderResult) -> bool:
+def is_back(run: UpdateRun, result: OrderResult) -> bool:
     """Return whether the node is back. If it has rebooted, the result must come from a newer boot than the order."""
-    return not word.has_rebooted or word.boot_id != run.boots.get(run.node)
+    return not result.has_rebooted or result.boot_id != run.boots.get(run.node)
 
 
-def _installing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_installing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait for the result of the installation and of any reboot."""
-    node, word = run.node, _word(run, sight, run.node)
-    outcome = word.outcome if word is not None else ""
-    if word is not None and outcome == "done" and is_back(run, word):
-        checking = enter(run, UpdateStep.CHECKING, sight.wall, boots={**run.boots, node: word.boot_id})
-        notes = tuple(note[:TEXT_MAX] for note in word.notes[:NOTES_MAX])
-        return _turned(checking, is_installed=True, has_rebooted=word.has_rebooted, notes=notes)
-    if word is not None and outcome == "failed":
-        return _stop(run, sight, say("update.not-installed", node=node, problem=_problem(word)), keeps_empty=True)
-    if word is not None and outcome == "interrupted":
-        return _once_more(run, sight, word)
+    node, result = run.node, _order_result(run, facts, run.node)
+    outcome = result.outcome if result is not None else ""
+    if result is not None and outcome == "done" and is_back(run, result):
+        checking = enter_step(run, UpdateStep.CHECKING, facts.wall, boots={**run.boots, node: result.boot_id})
+        notes = tuple(note[:TEXT_MAX] for note in result.notes[:NOTES_MAX])
+        return _with_turn(checking, is_installed=True, has_rebooted=result.has_rebooted, notes=notes)
+    if result is not None and outcome == "failed":
+        return _stop(run, facts, say("update.not-installed", node=node, problem=_problem(result)), keep_drained=True)
+    if result is not None and outcome == "interrupted":
+        return _retry_install(run, facts, result)
     if outcome == "skipped":
-        is_whole = (
+        is_untouched = (
             not run.stops and run.turn is not None and not run.turn.interruptions
         )  # Otherwise an earlier attempt may have left changes behind.
-        untouched = _turned(run, is_suspect=False) if is_whole else run
+        untouched = _with_turn(run, is_suspect=False) if is_untouched else run
         cause = run.doubt or say("update.was-abandoned" if run.is_ending else "update.booted", node=node)
-        return _stop(untouched, sight, cause, keeps_empty=not is_whole)
-    if _is_late(run, sight):
-        return late(run, sight)
-    return _doubted(run, sight)
+        return _stop(untouched, facts, cause, keep_drained=not is_untouched)
+    if _is_late(run, facts):
+        return stop_as_late(run, facts)
+    return _with_first_problem(run, facts)
 
 
-def late(run: UpdateRun, sight: UpdateFacts) -> UpdateRun:
+def stop_as_late(run: UpdateRun, facts: UpdateFacts) -> UpdateRun:
     """Stop the run because its node has timed out. The node stays drained if it returns later."""
-    return _stop(run, sight, say("update.late", node=run.node, seconds=run.options.timeout_s), keeps_empty=True)
+    return _stop(run, facts, say("update.late", node=run.node, seconds=run.options.timeout_s), keep_drained=True)
 
 
-def _once_more(run: UpdateRun, sight: UpdateFacts, word: OrderResult) -> UpdateRun | None:
+def _retry_install(run: UpdateRun, facts: UpdateFacts, result: OrderResult) -> UpdateRun | None:
     """Repeat an interrupted installation once, with a new order for the node's current boot, so that the package
     manager completes it.
     """
     assert run.turn is not None
     if run.turn.interruptions or run.doubt or run.is_ending:
-        return _stop(run, sight, say("update.interrupted", node=run.node), keeps_empty=True)
-    if not sight.is_idle and not _is_late(run, sight):
-        return _doubted(run, sight)
-    return _turned(
-        enter(run, UpdateStep.INSTALLING, sight.wall, boots={**run.boots, run.node: word.boot_id}), interruptions=1
+        return _stop(run, facts, say("update.interrupted", node=run.node), keep_drained=True)
+    if not facts.is_idle and not _is_late(run, facts):
+        return _with_first_problem(run, facts)
+    return _with_turn(
+        enter_step(run, UpdateStep.INSTALLING, facts.wall, boots={**run.boots, run.node: result.boot_id}),
+        interruptions=1,
     )
 
 
-def _checking(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_checking(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait for the checks on the updated node, then let it run resources again."""
-    word = _word(run, sight, run.node)
-    if cause := _of_the_node(run, sight) or _unanswered(run, sight, run.node, word):
-        return _stop(run, sight, cause, keeps_empty=True)
-    if word is None or word.outcome != "done":
-        return _doubted(run, sight)
-    return _turned(
-        enter(run, UpdateStep.RETURNING, sight.wall, emptied=""), is_tried=not run.doubt and not run.is_ending
+    result = _order_result(run, facts, run.node)
+    if cause := _node_problem(run, facts) or _order_problem(run, facts, run.node, result):
+        return _stop(run, facts, cause, keep_drained=True)
+    if result is None or result.outcome != "done":
+        return _with_first_problem(run, facts)
+    return _with_turn(
+        enter_step(run, UpdateStep.RETURNING, facts.wall, emptied=""), is_tried=not run.doubt and not run.is_ending
     )
 
 
-def _returning(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_returning(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Wait until the cluster is idle after the node's return."""
-    if cause := _of_the_node(run, sight):
-        return _stop(run, sight, cause, keeps_empty=True)
-    if sight.is_idle:
-        return enter(run, UpdateStep.WATCHING, sight.wall)
-    if _is_late(run, sight):
-        return _stop(run, sight, run.doubt or say("update.restless", seconds=run.options.timeout_s))
-    return _doubted(run, sight)
+    if cause := _node_problem(run, facts):
+        return _stop(run, facts, cause, keep_drained=True)
+    if facts.is_idle:
+        return enter_step(run, UpdateStep.WATCHING, facts.wall)
+    if _is_late(run, facts):
+        return _stop(run, facts, run.doubt or say("update.restless", seconds=run.options.timeout_s))
+    return _with_first_problem(run, facts)
 
 
-def _watching(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_watching(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Watch the node and the services for the configured time, then complete the turn."""
-    word = _word(run, sight, run.node)
-    if cause := _of_the_node(run, sight) or (_unanswered(run, sight, run.node, word) if run.options.check else ""):
-        return _stop(run, sight, cause, keeps_empty=True)
-    down = _down(run, sight)
-    if cause := run.doubt or trouble(sight, run.boots) or (say("update.down", services=down) if down else ""):
-        return _stop(run, sight, cause)
+    result = _order_result(run, facts, run.node)
+    if cause := _node_problem(run, facts) or (
+        _order_problem(run, facts, run.node, result) if run.options.check else ""
+    ):
+        return _stop(run, facts, cause, keep_drained=True)
+    down = _lost_services(run, facts)
+    if cause := run.doubt or cluster_problem(facts, run.boots) or (say("update.down", services=down) if down else ""):
+        return _stop(run, facts, cause)
     if run.is_ending:
-        return enter(run, UpdateStep.ABANDONED, sight.wall)
-    if run.options.check and (word is None or word.outcome != "done"):
+        return enter_step(run, UpdateStep.ABANDONED, facts.wall)
+    if run.options.check and (result is None or result.outcome != "done"):
         return None
-    if sight.active.get(run.node) and sight.waited_s < run.options.watch_s:
+    if facts.active.get(run.node) and facts.waited_s < run.options.watch_s:
         return None
-    if not sight.is_idle and not _is_late(run, sight):
+    if not facts.is_idle and not _is_late(run, facts):
         return None
-    done = _turned(run, is_done=True, is_suspect=False, ended_at=sight.wall)
+    done = _with_turn(run, is_done=True, is_suspect=False, ended_at=facts.wall)
     is_held = sum(turn.is_done for turn in done.turns) == run.options.hold_after and any(
         turn.has_work for turn in done.left
     )
-    return enter(done, UpdateStep.HELD if is_held else UpdateStep.WAITING, sight.wall, node="")
+    return enter_step(done, UpdateStep.HELD if is_held else UpdateStep.WAITING, facts.wall, node="")
 
 
-def _finishing(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_finishing(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Complete the run once the cluster is idle and all services still run."""
-    down = _down(run, sight)
-    if cause := trouble(sight, run.boots) or (say("update.down", services=down) if down else ""):
-        return _stop(replace(run, turns=tuple(map(_untried, run.turns))), sight, cause)
-    return enter(run, UpdateStep.DONE, sight.wall) if sight.is_idle or _is_late(run, sight) else None
+    down = _lost_services(run, facts)
+    if cause := cluster_problem(facts, run.boots) or (say("update.down", services=down) if down else ""):
+        return _stop(replace(run, turns=tuple(map(_without_trial, run.turns))), facts, cause)
+    return enter_step(run, UpdateStep.DONE, facts.wall) if facts.is_idle or _is_late(run, facts) else None
 
 
-def _untried(turn: Turn) -> Turn:
+def _without_trial(turn: Turn) -> Turn:
     return replace(turn, is_tried=False)
 
 
-def _stopped(run: UpdateRun, sight: UpdateFacts) -> UpdateRun | None:
+def _on_stopped(run: UpdateRun, facts: UpdateFacts) -> UpdateRun | None:
     """Put a drained node back in service if its packages are fully installed and a service is down without it."""
-    is_usable = run.emptied in sight.boots and run.turn is not None and run.turn.is_installed
-    return _turned(replace(run, emptied=""), is_tried=False) if is_usable and _down(run, sight) else None
+    is_usable = run.emptied in facts.boots and run.turn is not None and run.turn.is_installed
+    return _with_turn(replace(run, emptied=""), is_tried=False) if is_usable and _lost_services(run, facts) else None
 
 
 _STEPS: dict[UpdateStep, Callable[[UpdateRun, UpdateFacts], UpdateRun | None]] = {
-    UpdateStep.SURVEYING: _surveying,
-    UpdateStep.FETCHING: _fetching,
-    UpdateStep.WAITING: _waiting,
-    UpdateStep.CLEARING: _clearing,
-    UpdateStep.EMPTYING: _emptying,
-    UpdateStep.INSTALLING: _installing,
-    UpdateStep.CHECKING: _checking,
-    UpdateStep.RETURNING: _returning,
-    UpdateStep.WATCHING: _watching,
-    UpdateStep.FINISHING: _finishing,
-    UpdateStep.STOPPED: _stopped,
+    UpdateStep.SURVEYING: _on_surveying,
+    UpdateStep.FETCHING: _on_fetching,
+    UpdateStep.WAITING: _on_waiting,
+    UpdateStep.CLEARING: _on_clearing,
+    UpdateStep.EMPTYING: _on_emptying,
+    UpdateStep.INSTALLING: _on_installing,
+    UpdateStep.CHECKING: _on_checking,
+    UpdateStep.RETURNING: _on_returning,
+    UpdateStep.WATCHING: _on_watching,
+    UpdateStep.FINISHING: _on_finishing,
+    UpdateStep.STOPPED: _on_stopped,
 }
 
 
-def _reboot_turn(updates: Updates, sight: UpdateFacts) -> Updates | None:
+def _grant_reboot(updates: Updates, facts: UpdateFacts) -> Updates | None:
     """Allow one node to reboot on its own request, if all nodes are online and the run has not taken any out of
     service.
     """
     run = updates.run
-    if run is not None and (run.emptied or run.step not in (*AT_REST, UpdateStep.WAITING, UpdateStep.PLANNED)):
+    if run is not None and (run.emptied or run.step not in (*PAUSED_STEPS, UpdateStep.WAITING, UpdateStep.PLANNED)):
         return None
-    node = next((name for name, word in sorted(sight.words.items()) if word.wants_reboot), None)
-    if node is None or not sight.is_idle or sight.fenced or any(name not in sight.boots for name in sight.nodes):
+    node = next((name for name, result in sorted(facts.words.items()) if result.wants_reboot), None)
+    if node is None or not facts.is_idle or facts.fenced or any(name not in facts.boots for name in facts.nodes):
         return None
-    return replace(updates, rebooting=Rebooting(node=node, boot_id=sight.boots[node]))
+    return replace(updates, rebooting=Rebooting(node=node, boot_id=facts.boots[node]))
 
 
-def _rebooted(updates: Updates, rebooting: Rebooting, sight: UpdateFacts) -> Updates | None:
+def _finish_reboot(updates: Updates, rebooting: Rebooting, facts: UpdateFacts) -> Updates | None:
     """Clear the reboot permission once the node is back or has timed out. Return None until then."""
-    is_here = sight.boots.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and sight.is_idle
-    return replace(updates, rebooting=None) if is_here or sight.waited_s > REBOOT_S else None
+    has_returned = facts.boots.get(rebooting.node, rebooting.boot_id) != rebooting.boot_id and facts.is_idle
+    return replace(updates, rebooting=None) if has_returned or facts.waited_s > REBOOT_TIMEOUT_S else None

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.update import OF_ONE, UpdateRun, Updates, UpdateStep, clock_of
-from quorate.model.words import readable
+from quorate.model.update import PER_NODE_STEPS, UpdateRun, Updates, UpdateStep, format_window
+from quorate.model.words import message_or_fallback
 
 
 def cause_of(run: UpdateRun) -> Said:
@@ -12,14 +12,14 @@ def cause_of(run: UpdateRun) -> Said:
     its code.
     """
     last = run.stops[-1] if run.stops else ""
-    return readable(last, last if isinstance(last, str) else last.code)
+    return message_or_fallback(last, last if isinstance(last, str) else last.code)
 
 
-def standing(run: UpdateRun) -> Sentence:
+def format_status(run: UpdateRun) -> Sentence:
     """Return a message that says what the run is doing or waiting for."""
     done, count = sum(turn.is_done for turn in run.turns), len(run.turns)
     if run.step is UpdateStep.STOPPED:
-        return say("update.is-stopped", cause=cause_of(run), left=_left(run))
+        return say("update.is-stopped", cause=cause_of(run), left=_format_unfinished(run))
     if run.step is UpdateStep.HELD:
         return say("update.is-held", done=done, count=count)
     if run.step is UpdateStep.DONE:
@@ -27,14 +27,14 @@ def standing(run: UpdateRun) -> Sentence:
     if run.step is UpdateStep.ABANDONED:
         return say("update.is-abandoned", done=done, count=count)
     if run.step is UpdateStep.WAITING and run.options.between is not None and not run.has_begun:
-        return say("update.awaits-window", window=clock_of(run.options.between))
-    doing = _doing(run)
-    if run.step in OF_ONE and (run.doubt or run.is_ending):
-        doing = say("update.and-then-ends", doing=doing, node=run.node)
-    return say("update.runs", doing=doing, done=done, count=count)
+        return say("update.awaits-window", window=format_window(run.options.between))
+    activity = _format_step(run)
+    if run.step in PER_NODE_STEPS and (run.doubt or run.is_ending):
+        activity = say("update.and-then-ends", doing=activity, node=run.node)
+    return say("update.runs", doing=activity, done=done, count=count)
 
 
-def _doing(run: UpdateRun) -> Sentence:
+def _format_step(run: UpdateRun) -> Sentence:
     node = run.node
     return {
         UpdateStep.SURVEYING: say("update.surveying"),
@@ -50,15 +50,15 @@ def _doing(run: UpdateRun) -> Sentence:
     }.get(run.step, say("update.finishing"))
 
 
-def _left(run: UpdateRun) -> Said:
+def _format_unfinished(run: UpdateRun) -> Said:
     """Return a message about the node that a stopped run has left drained or unverified, or ""."""
     if run.emptied:
         return say("update.stays-empty", node=run.emptied)
     return say("update.unchecked", node=run.node) if run.turn is not None and run.turn.is_suspect else ""
 
 
-def banner(updates: Updates) -> Sentence | None:
+def format_banner(updates: Updates) -> Sentence | None:
     """Return the status line for a reboot or a confirmed run, or None if there is neither."""
     if updates.rebooting is not None:
         return say("update.is-rebooting", node=updates.rebooting.node)
-    return standing(updates.run) if updates.run is not None and updates.run.is_agreed else None
+    return format_status(updates.run) if updates.run is not None and updates.run.is_agreed else None

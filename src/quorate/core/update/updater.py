@@ -17,8 +17,8 @@ import msgspec
 from msgspec.structs import replace
 
 from quorate.model.update import (
+    ALL_NODE_STEPS,
     LISTED_MAX,
-    OF_ALL,
     TEXT_MAX,
     Options,
     OrderResult,
@@ -80,7 +80,7 @@ class UpdateJob(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     notes: tuple[str, ...] = ()
 
 
-class ClusterWord(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterUpdateState(msgspec.Struct, frozen=True, kw_only=True):
     """The update state as read from the cluster."""
 
     updates: Updates
@@ -92,10 +92,10 @@ class Updater:
 
     def __init__(self, node: str, boot_id: str, job: UpdateJob) -> None:
         self.node, self._boot_id = node, boot_id
-        self.job = self._recovered(job)
+        self.job = self._recover_job(job)
         self.wants_reboot = False  # The operating system has requested a reboot and is waiting for permission.
 
-    def _recovered(self, job: UpdateJob) -> UpdateJob:
+    def _recover_job(self, job: UpdateJob) -> UpdateJob:
         """Return the saved job, adjusted for a reboot or a restart of this program in the middle of a task."""
         has_booted = job.boot_id != self._boot_id
         job = replace(job, boot_id=self._boot_id)
@@ -108,18 +108,18 @@ class Updater:
         # The task changed nothing, and runs again if it is still ordered.
         return replace(job, key="", task=None)
 
-    def due(self, seen: ClusterWord | None) -> Task | None:
+    def next_task(self, state: ClusterUpdateState | None) -> Task | None:
         """Accept a new order if there is one, and return the task to run. `state` is None if the cluster cannot be
         reached from this node.
         """
-        if self.job.task is None and seen is not None and seen.stands:
-            run = seen.updates.run
-            if run is not None and run.key != self.job.key and self._is_meant(run):
-                self.job = self._taken(run)
+        if self.job.task is None and state is not None and state.stands:
+            run = state.updates.run
+            if run is not None and run.key != self.job.key and self._is_for_this_node(run):
+                self.job = self._new_job(run)
         return self.job.task
 
-    def _is_meant(self, run: UpdateRun) -> bool:
-        if run.step in OF_ALL:
+    def _is_for_this_node(self, run: UpdateRun) -> bool:
+        if run.step in ALL_NODE_STEPS:
             return any(turn.node == self.node for turn in run.left)
         return (
             run.node == self.node
@@ -127,35 +127,35 @@ class Updater:
             and (run.step is not UpdateStep.WATCHING or bool(run.options.check))
         )
 
-    def _taken(self, run: UpdateRun) -> UpdateJob:
+    def _new_job(self, run: UpdateRun) -> UpdateJob:
         survey = self.job.survey if self.job.run == run.id else None
         job = UpdateJob(
             key=run.key, run=run.id, boot_id=self._boot_id, options=run.options, survey=survey, outcome="working"
         )
-        if run.step is UpdateStep.INSTALLING and self._is_void(run):
+        if run.step is UpdateStep.INSTALLING and self._must_skip_install(run):
             return replace(job, outcome="skipped")
         if run.step in (UpdateStep.FETCHING, UpdateStep.INSTALLING) and survey is None:
             return replace(job, outcome="failed", problem="it has lost the list of its packages")
         return replace(job, task=FIRST_TASKS[run.step])
 
-    def _is_void(self, run: UpdateRun) -> bool:
+    def _must_skip_install(self, run: UpdateRun) -> bool:
         return run.boots.get(self.node) != self._boot_id or bool(run.doubt) or run.is_ending or self.wants_reboot
 
-    def done(self, task: Task, result: TaskResult) -> None:
+    def on_task_done(self, task: Task, result: TaskResult) -> None:
         """Advance the job after a task has finished."""
         job = replace(self.job, notes=(*self.job.notes, *result.notes))
         if result.problem:
-            is_out = task in (Task.LEAVE, Task.INSTALL, Task.REBOOT, Task.CONFIRM)
+            has_left_cluster = task in (Task.LEAVE, Task.INSTALL, Task.REBOOT, Task.CONFIRM)
             self.job = replace(
                 job,
-                task=Task.JOIN if is_out else None,
+                task=Task.JOIN if has_left_cluster else None,
                 outcome="failed",
                 problem=job.problem or result.problem[:TEXT_MAX],
             )
         elif task is Task.LEAVE:
             self.job = replace(job, task=Task.INSTALL)
         elif task is Task.INSTALL:
-            self.job = self._installed(job, result)
+            self.job = self._job_after_install(job, result)
         elif task is Task.CONFIRM:
             self.job = replace(job, task=Task.JOIN)
         elif task is Task.SURVEY:
@@ -163,20 +163,20 @@ class Updater:
         else:
             self.job = replace(job, task=None, outcome="done" if job.outcome == "working" else job.outcome)
 
-    def _installed(self, job: UpdateJob, result: TaskResult) -> UpdateJob:
+    def _job_after_install(self, job: UpdateJob, result: TaskResult) -> UpdateJob:
         if job.options.reboot == "always" or (job.options.reboot == "when-needed" and result.reboot):
             return replace(job, task=Task.REBOOT, kernel=result.kernel)
         notes = (f"it needs a reboot: {result.reboot}",) if result.reboot else ()
         return replace(job, task=Task.JOIN, notes=(*job.notes, *notes))
 
-    def may_reboot(self, seen: ClusterWord | None) -> bool:
+    def may_reboot(self, state: ClusterUpdateState | None) -> bool:
         """Return whether the cluster has granted the reboot that the operating system requested."""
-        turn = seen.updates.rebooting if seen is not None and seen.stands else None
-        return turn is not None and (turn.node, turn.boot_id) == (self.node, self._boot_id)
+        grant = state.updates.rebooting if state is not None and state.stands else None
+        return grant is not None and (grant.node, grant.boot_id) == (self.node, self._boot_id)
 
-    def word(self, seen: ClusterWord) -> OrderResult | None:
+    def order_result(self, state: ClusterUpdateState) -> OrderResult | None:
         """Return this node's progress report, or None if there is nothing to report."""
-        job, run = self.job, seen.updates.run
+        job, run = self.job, state.updates.run
         if run is None or run.id != job.run:
             return OrderResult(boot_id=self._boot_id, wants_reboot=True) if self.wants_reboot else None
         survey = job.survey if job.tells_survey else None

@@ -13,7 +13,7 @@ import msgspec
 
 from quorate.model.ids import SECOND
 
-SETTLED_NS = 6 * SECOND  # Longer than a request can be stuck before its path fails.
+FORGET_AFTER_NS = 6 * SECOND  # Longer than a request can be stuck before its path fails.
 GAP_NS = 3 * SECOND  # A longer gap between two polls means that this node was stalled.
 
 
@@ -32,17 +32,17 @@ class Clients:
         self._silent_ns = silent_ns
         self._known: dict[str, _Client] = {}
         self._flows_since = 0
-        self._looked_at = 0
+        self._polled_at = 0
 
-    def look(self, connections: Mapping[str, int], now: int, *, flows: bool) -> bool:
+    def poll(self, connections: Mapping[str, int], now: int, *, flows: bool) -> bool:
         """Update the connection states, and return whether any client is lost.
 
         `connections` maps each established connection to the nanoseconds for which it has been silent. `flows` is
         whether I/O is passing through the export.
         """
-        if not flows or now - self._looked_at > GAP_NS:
+        if not flows or now - self._polled_at > GAP_NS:
             self._flows_since = now
-        self._looked_at = now
+        self._polled_at = now
         for name in connections:
             self._known.setdefault(name, _Client())
         for name, client in list(self._known.items()):
@@ -50,7 +50,7 @@ class Clients:
                 client.lost_at = None
             elif client.lost_at is None:
                 client.lost_at = now
-            elif flows and now - max(client.lost_at, self._flows_since) >= SETTLED_NS:
+            elif flows and now - max(client.lost_at, self._flows_since) >= FORGET_AFTER_NS:
                 del self._known[name]
         return any(client.lost_at is not None for client in self._known.values())
 

@@ -70,7 +70,7 @@ class Facts(msgspec.Struct, frozen=True, kw_only=True):
 # stalled.
 
 
-class Asked(msgspec.Struct, frozen=True, kw_only=True):
+class AgentRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The resource agent has forwarded an action, and waits for the `AgentAnswer` with this number."""
 
     number: int
@@ -80,7 +80,7 @@ class Asked(msgspec.Struct, frozen=True, kw_only=True):
     notice: Notice | None = None
 
 
-class Looked(msgspec.Struct, frozen=True, kw_only=True):
+class PollResult(msgspec.Struct, frozen=True, kw_only=True):
     """The supervisor has polled the export."""
 
     flows: bool | None = None  # As in `Facts`, or None if a step was changing the table.
@@ -107,7 +107,7 @@ class TimerFired(msgspec.Struct, frozen=True, kw_only=True):
     name: str
 
 
-Event = Union[Asked, Looked, Done, Resized, TimerFired]
+Event = Union[AgentRequest, PollResult, Done, Resized, TimerFired]
 
 
 # Steps. Only one runs at a time, and the supervisor reports its end with `Done`.
@@ -232,10 +232,10 @@ def notice_in(environment: Mapping[str, str]) -> Notice | None:
 
 def nodes_in(environment: Mapping[str, str], name: str) -> tuple[str, ...]:
     """Return the nodes in a notification variable such as `promoted_uname`."""
-    given = environment.get(f"{_PREFIX}notify_{name}")
-    if given is None:
-        given = environment.get(f"{_PREFIX}notify_{_OLD_NAMES.get(name, name)}", "")
-    return tuple(given.split())
+    value = environment.get(f"{_PREFIX}notify_{name}")
+    if value is None:
+        value = environment.get(f"{_PREFIX}notify_{_OLD_NAMES.get(name, name)}", "")
+    return tuple(value.split())
 
 
 def successor_in(environment: Mapping[str, str]) -> str:

@@ -34,7 +34,7 @@ from quorate.model.reports import ExitCode
 
 from .interface import (
     AgentAnswer,
-    Asked,
+    AgentRequest,
     Done,
     Effect,
     Event,
@@ -43,7 +43,7 @@ from .interface import (
     LogIn,
     LogLine,
     LogOut,
-    Looked,
+    PollResult,
     Put,
     Resized,
     SetTimer,
@@ -53,21 +53,21 @@ from .interface import (
     TakeBack,
     TimerFired,
 )
-from .steps import Goal, Known, Waiting, Want, is_reached, monitored, next_step
+from .steps import Goal, GoalKind, Observations, PendingAction, is_reached, monitor_result, next_step
 
 HOLD_LIMIT_NS = 20 * SECOND
-STILL_NS = 3 * SECOND  # This long without an event means that this node was stalled, and others may have acted.
+STALL_NS = 3 * SECOND  # This long without an event means that this node was stalled, and others may have acted.
 # The time after a stall in which the kernel forwards, or fails to forward, the requests that arrived meanwhile.
-DOUBT_NS = 6 * SECOND
+AFTER_STALL_NS = 6 * SECOND
 RETRY_NS, RETRY_NS_MAX = SECOND, 10 * SECOND
-SOON_NS = SECOND // 4  # Used while the next owner starts to lend.
+QUICK_RETRY_NS = SECOND // 4  # Used while the next owner starts to lend.
 RETURN_NS = 4 * SECOND  # If a switchover is proceeding, the old owner has stopped lending by then.
 RETURN, LIMIT, AGAIN = "return", "limit", "again"  # Timer names.
-_ATTACHING = (Find, LogIn)
-_ENDING = ("stop", "demote")  # These do not fail at once, because a failed stop leads to fencing.
+_ATTACH_STEPS = (Find, LogIn)
+_RETRIED_ACTIONS = ("stop", "demote")  # These do not fail at once, because a failed stop leads to fencing.
 
 
-class Front:
+class VolumeExport:
     """The state machine of one volume export. `handle` takes an event and returns the effects to execute.
 
     `facts` is the kernel state when the supervisor process starts. Requests that are queued at that time have an
@@ -81,265 +81,277 @@ class Front:
         self._peers = deque(peers)  # The first one is asked next.
         self.facts = facts
         self.goal = _goal_of(me, facts)
-        self.known = Known(must_close=facts.may_wait)
+        self.known = Observations(must_close=facts.may_wait)
         self.fault = ""  # Why a promoted export does not serve.
         self.step: Step | None = None  # The step in flight.
         self._limit_ns = hold_limit_ns
-        self._heard_at = now
+        self._last_event_at = now
         self._held_since: int | None = None
-        self._doubts_until = now
-        self._former: Goal | None = None  # The goal that a hold may return to.
-        self._waiting: Waiting | None = None
-        self._rests_until = 0
+        self._after_stall_until = now
+        self._previous_goal: Goal | None = None  # The goal that a hold may return to.
+        self._waiting: PendingAction | None = None
+        self._retry_at = 0
         self._pause_ns = RETRY_NS
-        self._is_spent = False  # The session's device has failed, so a new session is needed.
-        self._out: list[Effect] = []
+        self._is_session_broken = False  # The session's device has failed, so a new session is needed.
+        self._effects: list[Effect] = []
         if not facts.flows:
-            self._path_lost()
+            self._on_path_lost()
 
     @property
     def state(self) -> State:
         return self.facts.state
 
     def handle(self, event: Event, now: int) -> list[Effect]:
-        if now - self._heard_at > STILL_NS:
-            self._wake(now - self._heard_at, now)
-        self._heard_at = now
+        if now - self._last_event_at > STALL_NS:
+            self._on_stall(now - self._last_event_at, now)
+        self._last_event_at = now
         match event:
-            case Asked():
-                self._asked(event)
-            case Looked():
-                self._looked(event)
+            case AgentRequest():
+                self._on_agent_request(event)
+            case PollResult():
+                self._on_poll(event)
             case Done():
-                self._done(event, now)
+                self._on_step_done(event, now)
             case Resized():
                 if self.step is None and self.state in (State.REAL, State.REMOTE):
                     self.facts = msgspec.structs.replace(self.facts, is_sized=False)
             case TimerFired():
                 pass  # Nothing to do here: `_limit_hold` and `_advance` read the clock.
-        self._go_on(now, is_seen=isinstance(event, Looked) and event.flows is True)
-        out, self._out = self._out, []
-        return out
+        self._advance(now, is_flow_confirmed=isinstance(event, PollResult) and event.flows is True)
+        effects, self._effects = self._effects, []
+        return effects
 
-    def _asked(self, event: Asked) -> None:
+    def _on_agent_request(self, event: AgentRequest) -> None:
         if event.action == "monitor":
-            code, reason = monitored(self.facts, self.goal, self.fault, is_attached=self._pause_ns == RETRY_NS)
-            self._out.append(AgentAnswer(number=event.number, code=code, reason=reason))
+            code, reason = monitor_result(self.facts, self.goal, self.fault, is_attached=self._pause_ns == RETRY_NS)
+            self._effects.append(AgentAnswer(number=event.number, code=code, reason=reason))
             return
         goal = self._goal_after(event)
         if goal is None:
-            self._out.append(AgentAnswer(number=event.number, code=ExitCode.OK))
+            self._effects.append(AgentAnswer(number=event.number, code=ExitCode.OK))
             return
         if self._waiting is not None:
             self._answer(ExitCode.ERROR, f"a later action came: {event.action}")
-        self._waiting = Waiting(number=event.number, action=event.action)
+        self._waiting = PendingAction(number=event.number, action=event.action)
         if self.state is not State.HELD:
             self._held_since = None
-        self._turn_to(goal)
+        self._set_goal(goal)
 
-    def _goal_after(self, event: Asked) -> Goal | None:
+    def _goal_after(self, event: AgentRequest) -> Goal | None:
         """Return the goal after an agent's action, or None if the action changes nothing on this node."""
         match event.action:
             case "start":
                 if (
                     self.facts.exists
-                    and (self.goal.want is Want.REAL or not event.owner)
-                    and self.goal.want is not Want.GONE
+                    and (self.goal.want is GoalKind.REAL or not event.owner)
+                    and self.goal.want is not GoalKind.GONE
                 ):
                     return self.goal  # It is already running.
-                return Goal(Want.REMOTE, event.owner) if event.owner else Goal(Want.CLOSED)
+                return Goal(GoalKind.REMOTE, event.owner) if event.owner else Goal(GoalKind.CLOSED)
             case "stop":
-                return Goal(Want.GONE)
+                return Goal(GoalKind.GONE)
             case "promote":
-                return Goal(Want.REAL)
+                return Goal(GoalKind.REAL)
             case "demote":
-                if self.goal.want is Want.REMOTE:  # It has no local volume to give up.
-                    self._former = self.goal
-                return Goal(Want.HOLD, event.successor if event.successor != self.me else "")
+                if self.goal.want is GoalKind.REMOTE:  # It has no local volume to give up.
+                    self._previous_goal = self.goal
+                return Goal(GoalKind.HOLD, event.successor if event.successor != self.me else "")
         notice = event.notice
-        if notice is None or not notice.nodes or self.me in notice.nodes or self.goal.want is Want.GONE:
+        if notice is None or not notice.nodes or self.me in notice.nodes or self.goal.want is GoalKind.GONE:
             return None
         if notice.operation == "promote" and not notice.is_before:
-            return Goal(Want.REMOTE, notice.nodes[0])
-        if notice.operation == "demote" and notice.is_before and self.goal == Goal(Want.REMOTE, notice.nodes[0]):
-            self._former = self.goal
-            return Goal(Want.HOLD, self.me if event.successor == self.me else "")
+            return Goal(GoalKind.REMOTE, notice.nodes[0])
+        if notice.operation == "demote" and notice.is_before and self.goal == Goal(GoalKind.REMOTE, notice.nodes[0]):
+            self._previous_goal = self.goal
+            return Goal(GoalKind.HOLD, self.me if event.successor == self.me else "")
         return None
 
-    def _turn_to(self, goal: Goal) -> None:
-        if goal.want is not Want.HOLD:
-            self._former = None
+    def _set_goal(self, goal: Goal) -> None:
+        if goal.want is not GoalKind.HOLD:
+            self._previous_goal = None
         if goal != self.goal:
             self.known.found = False
         self.goal, self.fault = goal, ""
-        self._rests_until, self._pause_ns = 0, RETRY_NS
+        self._retry_at, self._pause_ns = 0, RETRY_NS
 
     def _answer(self, code: int, reason: str = "") -> None:
         if self._waiting is not None:
-            self._out.append(AgentAnswer(number=self._waiting.number, code=code, reason=reason))
+            self._effects.append(AgentAnswer(number=self._waiting.number, code=code, reason=reason))
             self._waiting = None
 
-    def _wake(self, slept_ns: int, now: int) -> None:
+    def _on_stall(self, stalled_ns: int, now: int) -> None:
         """Recover after this node was stalled.
 
         Meanwhile another node may have taken the disks. Clients may have retried the requests that are queued here, or
         those that this node's kernel is forwarding right now and the owner will refuse.
         """
-        self._doubts_until = now + DOUBT_NS
-        self._former = None
-        if self.goal.want is Want.REAL and self.state is not State.REAL:
+        self._after_stall_until = now + AFTER_STALL_NS
+        self._previous_goal = None
+        if self.goal.want is GoalKind.REAL and self.state is not State.REAL:
             self._answer(ExitCode.ERROR, "this node stood still, and its disks may be another's by now")
-            self.goal = Goal(Want.HOLD)
+            self.goal = Goal(GoalKind.HOLD)
         if self.state is State.HELD:
-            self._close(f"this node stood still for {slept_ns / SECOND:.0f} s")
+            self._request_close(f"this node stood still for {stalled_ns / SECOND:.0f} s")
 
-    def _looked(self, event: Looked) -> None:
+    def _on_poll(self, event: PollResult) -> None:
         self.known.copies, self.known.borrower_silent = event.copies, event.borrower_silent
         if event.flows is not None and not isinstance(self.step, Put) and event.flows is not self.facts.flows:
             self.facts = msgspec.structs.replace(self.facts, flows=event.flows)
             if not event.flows:
-                self._path_lost()
+                self._on_path_lost()
         if event.client_lost and self.state is State.HELD:
-            self._close("a client was lost, and has perhaps sent its requests by its other path")
+            self._request_close("a client was lost, and has perhaps sent its requests by its other path")
 
-    def _path_lost(self) -> None:
+    def _on_path_lost(self) -> None:
         if self.facts.table is Table.REMOTE:
-            self._is_spent, self.known.found = True, False
+            self._is_session_broken, self.known.found = True, False
             self.facts = msgspec.structs.replace(self.facts, session_works=False)
-            self._out.append(
+            self._effects.append(
                 LogLine(severity="warning", text=f"the way to the volume on {self.facts.session or 'the peer'} is lost")
             )
         elif self.facts.table is Table.REAL:
             self.fault = "the volume gives errors: look at its RAID set, and at who has the right to its disks"
-            self._out.append(LogLine(severity="error", text=self.fault))
-            self.goal = Goal(Want.CLOSED)
+            self._effects.append(LogLine(severity="error", text=self.fault))
+            self.goal = Goal(GoalKind.CLOSED)
             self._answer(ExitCode.ERROR, self.fault)
 
-    def _done(self, event: Done, now: int) -> None:
+    def _on_step_done(self, event: Done, now: int) -> None:
         step, self.step = self.step, None
         before, self.facts = self.facts, event.facts
         if isinstance(step, LogOut | LogIn) and not event.why:
-            self._is_spent = False
+            self._is_session_broken = False
         elif isinstance(step, TakeBack):
             self.known.borrower_silent = False  # There is no borrower any more.
         if before.flows and not self.facts.flows:
-            self._path_lost()
-        if self._is_spent:
+            self._on_path_lost()
+        if self._is_session_broken:
             self.facts = msgspec.structs.replace(self.facts, session_works=False)
         if event.client_lost:
-            self._close("a client was lost while its requests waited")
+            self._request_close("a client was lost while its requests waited")
         elif event.why:
-            self._failed(step, event.why, now)
+            self._on_step_failed(step, event.why, now)
         elif event.facts == before and not isinstance(step, Find):
-            self._failed(
+            self._on_step_failed(
                 step, f"the step {step} has changed nothing", now
             )  # Otherwise the step would be repeated without a pause.
         elif isinstance(step, Find):
-            if self._former is not None and self._former.owner == step.owner:
-                self._out.append(
+            if self._previous_goal is not None and self._previous_goal.owner == step.owner:
+                self._effects.append(
                     LogLine(severity="warning", text=f"{step.owner} has kept the volume: requests go there again")
                 )
-                self._turn_to(self._former)
-            elif self.goal.want in (Want.CLOSED, Want.HOLD) and self.facts.is_closed and not self.fault:
-                self._turn_to(Goal(Want.REMOTE, step.owner))
-            self.known.found = self.goal in (Goal(Want.REMOTE, step.owner), Goal(Want.HOLD, step.owner))
+                self._set_goal(self._previous_goal)
+            elif self.goal.want in (GoalKind.CLOSED, GoalKind.HOLD) and self.facts.is_closed and not self.fault:
+                self._set_goal(Goal(GoalKind.REMOTE, step.owner))
+            self.known.found = self.goal in (Goal(GoalKind.REMOTE, step.owner), Goal(GoalKind.HOLD, step.owner))
         elif self.facts.state is State.REMOTE:
             self._pause_ns = RETRY_NS
 
-    def _failed(self, step: Step | None, why: str, now: int) -> None:
+    def _on_step_failed(self, step: Step | None, reason: str, now: int) -> None:
         """Schedule a retry with backoff, and answer the waiting agent unless its action is still being retried."""
         is_seeking = (
-            isinstance(step, Find) and self.goal.want in (Want.CLOSED, Want.HOLD) and step.owner != self.goal.owner
+            isinstance(step, Find)
+            and self.goal.want in (GoalKind.CLOSED, GoalKind.HOLD)
+            and step.owner != self.goal.owner
         )
-        if is_seeking and self._former is not None:
+        if is_seeking and self._previous_goal is not None:
             self._pause_ns = RETRY_NS  # The owner may be back at any moment.
         if not is_seeking and step != next_step(self.me, self.goal, self.facts, self.known):
             return  # The goal has changed in the meantime.
-        if self.goal.want is Want.HOLD and isinstance(step, _ATTACHING) and not is_seeking:
+        if self.goal.want is GoalKind.HOLD and isinstance(step, _ATTACH_STEPS) and not is_seeking:
             self.known.found = False
-            self._rests_until = now + SOON_NS
-            self._out.append(SetTimer(name=AGAIN, at=self._rests_until))
+            self._retry_at = now + QUICK_RETRY_NS
+            self._effects.append(SetTimer(name=AGAIN, at=self._retry_at))
             return
-        is_attaching = isinstance(step, _ATTACHING) or (isinstance(step, Put) and step.table is Table.REMOTE)
+        is_attaching = isinstance(step, _ATTACH_STEPS) or (isinstance(step, Put) and step.table is Table.REMOTE)
         if is_attaching:
             self.known.found = False
             if isinstance(step, Put) and self.facts.table is not Table.REMOTE:  # The session provided no disk.
-                self._is_spent, self.facts = True, msgspec.structs.replace(self.facts, session_works=False)
+                self._is_session_broken, self.facts = True, msgspec.structs.replace(self.facts, session_works=False)
         elif isinstance(step, Put) and step.table is Table.REAL:
-            serves = self.state is State.REMOTE
-            self.goal, self._former = Goal(Want.REMOTE, self.facts.session) if serves else Goal(Want.HOLD), None
+            is_forwarding = self.state is State.REMOTE
+            self.goal, self._previous_goal = (
+                Goal(GoalKind.REMOTE, self.facts.session) if is_forwarding else Goal(GoalKind.HOLD),
+                None,
+            )
         if self._pause_ns == RETRY_NS and not is_seeking:
-            self._out.append(LogLine(severity="warning", text=why))
-        is_patient = self._waiting is not None and self._waiting.action in _ENDING and self._pause_ns < RETRY_NS_MAX
-        if self._waiting is not None and not is_seeking and not is_patient:
+            self._effects.append(LogLine(severity="warning", text=reason))
+        keeps_agent_waiting = (
+            self._waiting is not None and self._waiting.action in _RETRIED_ACTIONS and self._pause_ns < RETRY_NS_MAX
+        )
+        if self._waiting is not None and not is_seeking and not keeps_agent_waiting:
             # Attaching is retried until it succeeds.
-            may_follow = is_attaching and self._waiting.action in ("start", "notify")
-            self._answer(ExitCode.OK if may_follow else ExitCode.ERROR, why)
-        self._rests_until = now + self._pause_ns
+            can_attach_later = is_attaching and self._waiting.action in ("start", "notify")
+            self._answer(ExitCode.OK if can_attach_later else ExitCode.ERROR, reason)
+        self._retry_at = now + self._pause_ns
         self._pause_ns = min(2 * self._pause_ns, RETRY_NS_MAX)
-        self._out.append(SetTimer(name=AGAIN, at=self._rests_until))
+        self._effects.append(SetTimer(name=AGAIN, at=self._retry_at))
 
-    def _close(self, why: str) -> None:
+    def _request_close(self, reason: str) -> None:
         """Have the next steps close the clients' sessions and fail the queued requests."""
         if not self.known.must_close:
             self.known.must_close = True
-            self._out.append(
-                LogLine(severity="warning", text=f"the clients' sessions are closed, and what waits fails: {why}")
+            self._effects.append(
+                LogLine(severity="warning", text=f"the clients' sessions are closed, and what waits fails: {reason}")
             )
-        self._rests_until = 0
+        self._retry_at = 0
 
-    def _go_on(self, now: int, *, is_seen: bool) -> None:
+    def _advance(self, now: int, *, is_flow_confirmed: bool) -> None:
         """Answer the agent if the goal is reached, and start the next step. This runs after every event."""
-        self._watch_hold(now, is_seen=is_seen)
+        self._limit_hold(now, is_flow_confirmed=is_flow_confirmed)
         if self.facts.is_closed or self.state in (State.REAL, State.REMOTE):
             self.known.must_close = False
         if self._waiting is not None and is_reached(self._waiting.action, self.me, self.goal, self.facts):
             self._answer(ExitCode.OK)
-        if self.step is None and now >= self._rests_until:
-            self.step = next_step(self.me, self.goal, self.facts, self.known) or self._seek(now)
+        if self.step is None and now >= self._retry_at:
+            self.step = next_step(self.me, self.goal, self.facts, self.known) or self._find_owner_step(now)
             if self.step is not None:
-                self._out.append(self.step)
+                self._effects.append(self.step)
 
-    def _seek(self, now: int) -> Step | None:
+    def _find_owner_step(self, now: int) -> Step | None:
         """Return the step that searches for the volume's owner, which is whichever peer lends it, or None.
 
         The search is needed if no notification named the owner, or if this supervisor process was not running to
         receive it.
         """
-        if self._former is not None and self._held_since is not None and self._waiting is None:
-            return Find(owner=self._former.owner) if now - self._held_since >= RETURN_NS else None
-        if not self.facts.is_closed or self.fault or self.goal.want not in (Want.CLOSED, Want.HOLD) or not self._peers:
+        if self._previous_goal is not None and self._held_since is not None and self._waiting is None:
+            return Find(owner=self._previous_goal.owner) if now - self._held_since >= RETURN_NS else None
+        if (
+            not self.facts.is_closed
+            or self.fault
+            or self.goal.want not in (GoalKind.CLOSED, GoalKind.HOLD)
+            or not self._peers
+        ):
             return None
         self._peers.rotate(-1)
         return Find(owner=self._peers[-1])
 
-    def _watch_hold(self, now: int, *, is_seen: bool) -> None:
+    def _limit_hold(self, now: int, *, is_flow_confirmed: bool) -> None:
         """Enforce the time limit of a hold.
 
         A hold ends when the export is closed, or when a poll confirms that I/O flows. A new table is not enough,
         because a path may fail on the first request.
         """
         if self.state is not State.HELD:
-            if self.state is State.CLOSED or is_seen:
+            if self.state is State.CLOSED or is_flow_confirmed:
                 self._held_since = None
             return
         if self._held_since is None:
             self._held_since = now
-            if now < self._doubts_until:
-                self._close("this node stood still a moment ago")
-            self._out.append(SetTimer(name=RETURN, at=now + RETURN_NS))
-            self._out.append(SetTimer(name=LIMIT, at=now + self._limit_ns))
+            if now < self._after_stall_until:
+                self._request_close("this node stood still a moment ago")
+            self._effects.append(SetTimer(name=RETURN, at=now + RETURN_NS))
+            self._effects.append(SetTimer(name=LIMIT, at=now + self._limit_ns))
         held_ns = now - self._held_since
         if held_ns >= self._limit_ns:
-            self._close(f"requests have waited for {held_ns / SECOND:.0f} s")
+            self._request_close(f"requests have waited for {held_ns / SECOND:.0f} s")
 
 
 def _goal_of(me: str, facts: Facts) -> Goal:
     """Recover an export's goal from the kernel state. The node that clients were told to prefer is the owner."""
     if not facts.exists:
-        return Goal(Want.GONE)
+        return Goal(GoalKind.GONE)
     if facts.table is Table.REAL:
-        return Goal(Want.REAL)
+        return Goal(GoalKind.REAL)
     if facts.best and facts.best != me:
-        return Goal(Want.REMOTE, facts.best)
-    return Goal(Want.HOLD if facts.table is Table.WAIT else Want.CLOSED)
+        return Goal(GoalKind.REMOTE, facts.best)
+    return Goal(GoalKind.HOLD if facts.table is Table.WAIT else GoalKind.CLOSED)

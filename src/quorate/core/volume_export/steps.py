@@ -42,7 +42,7 @@ from .interface import (
 COPIES_FOR_WRITE_BACK = 2
 
 
-class Want(enum.Enum):
+class GoalKind(enum.Enum):
     """What an export should become: removed, closed to clients, holding, serving the local volume, or forwarding to the
     peer.
     """
@@ -57,11 +57,11 @@ class Want(enum.Enum):
 class Goal(msgspec.Struct, frozen=True):
     """The state that an export should reach."""
 
-    want: Want
+    want: GoalKind
     owner: str = ""  # For REMOTE, the owner. For HOLD, the next owner, or "" if it is unknown.
 
 
-class Known(msgspec.Struct, kw_only=True):
+class Observations(msgspec.Struct, kw_only=True):
     """What the state machine knows beyond the kernel state in `Facts`."""
 
     must_close: bool = False  # The queued requests must not be forwarded, or have waited too long.
@@ -72,22 +72,22 @@ class Known(msgspec.Struct, kw_only=True):
     copies: int | None = None
 
 
-def next_step(me: str, goal: Goal, facts: Facts, known: Known) -> Step | None:
+def next_step(me: str, goal: Goal, facts: Facts, known: Observations) -> Step | None:
     """Return the next step towards the goal, or None if the export has reached it."""
-    if goal.want is Want.GONE:
-        return _to_end(facts)
+    if goal.want is GoalKind.GONE:
+        return _to_remove(facts)
     if not facts.exists:
         return Create()
     if known.must_close and not facts.is_closed:
         return _to_close(facts)
     match goal.want:
-        case Want.CLOSED:
-            return _to_close(facts) or _to_part(facts)
-        case Want.HOLD:
+        case GoalKind.CLOSED:
+            return _to_close(facts) or _to_detach(facts)
+        case GoalKind.HOLD:
             return _to_hold(me, goal.owner, facts, known)
-        case Want.REAL:
+        case GoalKind.REAL:
             return _to_real(me, facts, known)
-        case Want.REMOTE:
+        case GoalKind.REMOTE:
             return _to_remote(goal.owner, facts, known)
 
 
@@ -97,18 +97,18 @@ def _to_close(facts: Facts) -> Step | None:
     return None if facts.table is Table.FAIL else Put(table=Table.FAIL)
 
 
-def _to_part(facts: Facts) -> Step | None:
+def _to_detach(facts: Facts) -> Step | None:
     """Return the next step that disconnects from the peer, or None."""
     if facts.lends:
         return TakeBack()
     return LogOut() if facts.session else None
 
 
-def _to_end(facts: Facts) -> Step | None:
-    return _to_close(facts) or _to_part(facts) or (Remove() if facts.exists else None)
+def _to_remove(facts: Facts) -> Step | None:
+    return _to_close(facts) or _to_detach(facts) or (Remove() if facts.exists else None)
 
 
-def _to_hold(me: str, successor: str, facts: Facts, known: Known) -> Step | None:
+def _to_hold(me: str, successor: str, facts: Facts, known: Observations) -> Step | None:
     if facts.lends and successor != me:
         return TakeBack()
     if facts.table in (Table.REAL, Table.REMOTE):
@@ -122,7 +122,7 @@ def _to_hold(me: str, successor: str, facts: Facts, known: Known) -> Step | None
     return LogOut() if facts.session else LogIn(owner=successor)
 
 
-def _to_real(me: str, facts: Facts, known: Known) -> Step | None:
+def _to_real(me: str, facts: Facts, known: Observations) -> Step | None:
     if facts.state is not State.REAL or not facts.is_sized:
         return Put(table=Table.REAL, checked=facts.state is State.HELD)
     may_write_back = known.copies is not None and known.copies >= COPIES_FOR_WRITE_BACK
@@ -142,7 +142,7 @@ def _to_real(me: str, facts: Facts, known: Known) -> Step | None:
     return SetWriteBack(on=True) if may_write_back and not facts.write_back else None
 
 
-def _to_remote(owner: str, facts: Facts, known: Known) -> Step | None:
+def _to_remote(owner: str, facts: Facts, known: Observations) -> Step | None:
     if facts.lends:
         return TakeBack()
     if facts.table is Table.REAL:
@@ -166,7 +166,7 @@ def _to_remote(owner: str, facts: Facts, known: Known) -> Step | None:
 # Completion of agent actions, and monitor results. The codes are OCF exit codes.
 
 
-class Waiting(msgspec.Struct, frozen=True, kw_only=True):
+class PendingAction(msgspec.Struct, frozen=True, kw_only=True):
     """An agent action that is waiting for its answer."""
 
     number: int
@@ -180,16 +180,16 @@ def is_reached(action: str, me: str, goal: Goal, facts: Facts) -> bool:
     if not facts.exists:
         return False
     match goal.want:
-        case Want.REAL:
+        case GoalKind.REAL:
             return facts.state is State.REAL and facts.is_open and facts.best == me and facts.lends
-        case Want.REMOTE:
+        case GoalKind.REMOTE:
             return facts.state is State.REMOTE and facts.session == goal.owner and facts.is_open
-        case Want.HOLD:
+        case GoalKind.HOLD:
             return facts.table in (Table.WAIT, Table.FAIL) and (not facts.lends or goal.owner == me)
     return facts.is_closed
 
 
-def monitored(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
+def monitor_result(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -> tuple[int, str]:
     """Return a monitor's exit code and reason. `is_attached` is False if connecting to the owner has been failing for a
     while.
     """
@@ -199,9 +199,9 @@ def monitored(facts: Facts, goal: Goal, fault: str, *, is_attached: bool) -> tup
         return ExitCode.FAILED_PROMOTED, fault
     if facts.state is State.REAL:
         return ExitCode.PROMOTED, ""
-    if goal.want is Want.REAL:
+    if goal.want is GoalKind.REAL:
         return ExitCode.FAILED_PROMOTED, "the volume is not served"
-    if goal.want is Want.REMOTE and not is_attached and facts.state is not State.REMOTE:
+    if goal.want is GoalKind.REMOTE and not is_attached and facts.state is not State.REMOTE:
         return (
             ExitCode.DEGRADED,
             f"there is no way to the volume on {goal.owner}: look at the network between the controllers",

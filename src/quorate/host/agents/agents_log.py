@@ -33,7 +33,7 @@ _fallocate = getattr(_LIBC, "fallocate64", None) or _LIBC.fallocate
 READ_BYTES_MAX = 16 * 1024  # Only this much is read, from the end of what an action has logged.
 # The first line of an entry: "nginx(web)[12]:", a tab, "Dec 23 00:00:00 ERROR: text". The pattern allows no parentheses
 # in program and resource names. Otherwise a long line of parentheses would block the manager for minutes.
-_BEGIN = re.compile(r"^[^\t(]*\((?P<resource>[^\t()]*)\)\[\d+\]:\t.*?\b(?P<level>[A-Z]+): (?P<text>.*)$")
+_ENTRY_START = re.compile(r"^[^\t(]*\((?P<resource>[^\t()]*)\)\[\d+\]:\t.*?\b(?P<level>[A-Z]+): (?P<text>.*)$")
 _LEVELS = {"CRIT": "ERROR", "CRITICAL": "ERROR", "ERROR": "ERROR", "WARN": "WARNING", "WARNING": "WARNING"}
 
 
@@ -52,7 +52,7 @@ class AgentsLog:
             self.path.unlink(missing_ok=True)
             os.close(os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
 
-    def end(self) -> int:
+    def end_offset(self) -> int:
         """Return the offset at which the next line will be written. Empty the file first if it has grown too large."""
         try:
             size = os.stat(self.path).st_size
@@ -83,27 +83,27 @@ class AgentsLog:
                     return True
                 if ctypes.get_errno() != errno.EOPNOTSUPP:
                     return False
-                room = os.fstatvfs(file.fileno())
-                return not room.f_blocks or room.f_bavail * room.f_frsize >= AHEAD_BYTES
+                stats = os.fstatvfs(file.fileno())
+                return not stats.f_blocks or stats.f_bavail * stats.f_frsize >= AHEAD_BYTES
         except OSError:
             return False
 
-    def complaints(self, begun: int, resource: str, *, late: bool) -> str:
+    def logged_errors(self, offset: int, resource: str, *, late: bool) -> str:
         """Return the errors and warnings that the resource's agent has logged since `offset`, one per line as "ERROR:
         text".
 
         If there are none and the action timed out (`late`), return the last line of any level, which shows what the
         agent was waiting for.
         """
-        said = [(level, text) for name, level, text in _entries(self._since(begun)) if name == resource]
-        found = [f"{_LEVELS[level]}: {text}" for level, text in said if level in _LEVELS]
-        return "".join(f"{line}\n" for line in found or [text for _, text in said if late][-1:])
+        entries = [(level, text) for name, level, text in _entries(self._read_since(offset)) if name == resource]
+        errors = [f"{_LEVELS[level]}: {text}" for level, text in entries if level in _LEVELS]
+        return "".join(f"{line}\n" for line in errors or [text for _, text in entries if late][-1:])
 
-    def _since(self, begun: int) -> str:
+    def _read_since(self, offset: int) -> str:
         try:
             with open(self.path, "rb") as file:
                 size = os.fstat(file.fileno()).st_size
-                file.seek(max(begun if begun <= size else 0, size - READ_BYTES_MAX))
+                file.seek(max(offset if offset <= size else 0, size - READ_BYTES_MAX))
                 return file.read(READ_BYTES_MAX).decode("utf-8", "replace")
         except OSError:
             return ""
@@ -115,13 +115,13 @@ def _entries(text: str) -> Iterator[tuple[str, str, str]]:
     """
     entry: list[str] = []
     for line in text.splitlines():
-        begin = _BEGIN.match(line)
-        if begin is None:
+        header = _ENTRY_START.match(line)
+        if header is None:
             entry[2:] = [f"{part} {line.strip()}" for part in entry[2:]]
             continue
         if entry:
             yield entry[0], entry[1], entry[2]
-        entry = [begin["resource"], begin["level"], begin["text"]]
+        entry = [header["resource"], header["level"], header["text"]]
     if entry:
         yield entry[0], entry[1], entry[2]
 
@@ -130,7 +130,7 @@ def _entries(text: str) -> Iterator[tuple[str, str, str]]:
 
 
 JOURNAL_LINES_MAX = 5
-JOURNAL_PATIENCE_S = 1.0  # This delays the start on another node. A journal in memory answers within milliseconds.
+JOURNAL_TIMEOUT_S = 1.0  # This delays the start on another node. A journal in memory answers within milliseconds.
 
 
 async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, since: int) -> str:
@@ -141,7 +141,7 @@ async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, s
     program = shutil.which("journalctl", path=environment.get("PATH"))
     if program is None:
         return ""
-    ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
+    exit_future: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
     argv = (
         program,
         "--quiet",
@@ -157,13 +157,13 @@ async def journal_lines(loop: Loop, environment: Mapping[str, str], unit: str, s
             argv,
             environment,
             directory=Path("/"),
-            timeout_s=JOURNAL_PATIENCE_S,
-            on_exit=lambda exit: None if ended.done() else ended.set_result(exit),
+            timeout_s=JOURNAL_TIMEOUT_S,
+            on_exit=lambda exit: None if exit_future.done() else exit_future.set_result(exit),
         )
     except SpawnError:
         return ""
     try:
-        exit = await ended
+        exit = await exit_future
     except asyncio.CancelledError:
         process.kill()
         raise

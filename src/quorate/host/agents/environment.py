@@ -37,7 +37,7 @@ EMPTY_LIST = " "  # An empty notification list is a single space, so that agents
 def shared_environment(settings: AgentSettings, inherited: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that agents of every class get."""
     environment = {
-        name: value for name, value in python.without_variables(inherited).items() if name not in _NOT_INHERITED
+        name: value for name, value in python.without_python_variables(inherited).items() if name not in _NOT_INHERITED
     }
     environment |= _SHARED
     commands = str(settings.command_directory)
@@ -77,7 +77,7 @@ def ocf_environment(shared: Mapping[str, str], settings: AgentSettings, effect: 
         environment["OCF_RESKEY_CRM_meta_timeout"] = str(effect.timeout_ms)
     if effect.interval_ms and "interval" not in effect.meta:
         environment["OCF_RESKEY_CRM_meta_interval"] = str(effect.interval_ms)
-    return {name: value.replace("\0", "") for name, value in environment.items() if _is_name(name)}
+    return {name: value.replace("\0", "") for name, value in environment.items() if _is_valid_name(name)}
 
 
 def ocf_basics(settings: AgentSettings, provider: str, agent: str) -> dict[str, str]:
@@ -92,7 +92,7 @@ def ocf_basics(settings: AgentSettings, provider: str, agent: str) -> dict[str, 
     }
 
 
-def _is_name(name: str) -> bool:
+def _is_valid_name(name: str) -> bool:
     """Return whether this can be a variable name. A parameter whose name contains "=" or NUL cannot be passed to an
     agent.
     """

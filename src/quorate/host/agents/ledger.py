@@ -24,7 +24,7 @@ import msgspec
 from quorate.base import directories, kernel
 from quorate.host.services.processes import read_user
 
-from .process import acts, kill_group
+from .process import is_group_alive, kill_group
 
 # The environment variable that identifies a process whose PID is not in the ledger yet.
 MARK = "QUORATE_ACTION"
@@ -50,7 +50,7 @@ class Ledger:
         self._number = 0
         self._prefix = f"{os.getpid()}-{time.clock_gettime_ns(time.CLOCK_BOOTTIME)}"
 
-    def begin(self, key: str, what: str) -> tuple[Path | None, str]:
+    def begin(self, key: str, command_line: str) -> tuple[Path | None, str]:
         """Record an action before its agent is executed. Return the entry's path, and the mark for the agent's
         environment.
 
@@ -60,16 +60,18 @@ class Ledger:
         self._number += 1
         name = f"{self._prefix}-{self._number}"
         path = self.directory / name
-        text = "\t".join((_plain(key), self._boot_id, name, _plain(what))) + "\n"
+        text = "\t".join((_sanitize_field(key), self._boot_id, name, _sanitize_field(command_line))) + "\n"
         try:
             directories.make(self.directory, 0o700)
             _write(path, text)
         except OSError:
             self.end(path)
-            return None, "\t".join((_plain(str(self.directory)), name, _plain(key), _plain(what)))
+            return None, "\t".join(
+                (_sanitize_field(str(self.directory)), name, _sanitize_field(key), _sanitize_field(command_line))
+            )
         return path, name
 
-    def spawned(self, path: Path | None, pid: int) -> None:
+    def record_pid(self, path: Path | None, pid: int) -> None:
         """Add the agent's PID and start time to its entry. If that fails, the next manager finds the process by its
         mark.
         """
@@ -83,34 +85,40 @@ class Ledger:
             with contextlib.suppress(OSError):
                 path.unlink()
 
-    def end_orphans(self) -> list[Orphan]:
+    def kill_orphans(self) -> list[Orphan]:
         """Kill every action of a previous manager that is still running, and wait up to END_GRACE_S for them to exit."""
         orphans: list[Orphan] = []
         waiting: list[tuple[str, str, int, int]] = []
         entries = [path for path in sorted(self.directory.glob("*")) if not path.name.startswith(self._prefix)]
-        for found in (*map(self._running, entries), *self._unrecorded()):
-            if found is not None:
-                key, what, pid, started = found
+        for action in (*map(self._read_entry, entries), *self._find_unrecorded()):
+            if action is not None:
+                key, command_line, pid, started = action
                 if pid and is_same_process(pid, started):
                     kill_group(pid)
-                    waiting.append(found)
+                    waiting.append(action)
                 else:
-                    orphans.append(Orphan(key=key, what=what, pid=pid, outcome="gone"))
+                    orphans.append(Orphan(key=key, what=command_line, pid=pid, outcome="gone"))
         deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + END_GRACE_S
         while waiting and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline:
-            ended = [entry for entry in waiting if not (is_same_process(entry[2], entry[3]) or acts(entry[2]))]
-            orphans.extend(Orphan(key=key, what=what, pid=pid, outcome="ended") for key, what, pid, _ in ended)
-            waiting = [entry for entry in waiting if entry not in ended]
+            exited = [
+                entry for entry in waiting if not (is_same_process(entry[2], entry[3]) or is_group_alive(entry[2]))
+            ]
+            orphans.extend(
+                Orphan(key=key, what=command_line, pid=pid, outcome="ended") for key, command_line, pid, _ in exited
+            )
+            waiting = [entry for entry in waiting if entry not in exited]
             if waiting:
                 time.sleep(0.005)
-        orphans.extend(Orphan(key=key, what=what, pid=pid, outcome="survives") for key, what, pid, _ in waiting)
+        orphans.extend(
+            Orphan(key=key, what=command_line, pid=pid, outcome="survives") for key, command_line, pid, _ in waiting
+        )
         for path in entries:
             self.end(path)
         return orphans
 
-    def _unrecorded(self) -> Iterator[tuple[str, str, int, int]]:
+    def _find_unrecorded(self) -> Iterator[tuple[str, str, int, int]]:
         """Yield (key, command line, PID, start time) of the agents that a previous manager ran without an entry."""
-        wanted = os.fsencode(f"{MARK}={_plain(str(self.directory))}\t")
+        mark_bytes = os.fsencode(f"{MARK}={_sanitize_field(str(self.directory))}\t")
         for pid in (int(name) for name in os.listdir("/proc") if name.isdigit()):
             try:
                 if (
@@ -122,7 +130,7 @@ class Ledger:
             except OSError:
                 continue  # it has exited, or belongs to another user
             fields = next(
-                (kernel.decode_name(entry).split("\t")[1:] for entry in environment if entry.startswith(wanted)), []
+                (kernel.decode_name(entry).split("\t")[1:] for entry in environment if entry.startswith(mark_bytes)), []
             )
             if (
                 len(fields) == 3
@@ -131,7 +139,7 @@ class Ledger:
             ):
                 yield fields[1], fields[2], pid, start_time(pid) or 0
 
-    def _running(self, path: Path) -> tuple[str, str, int, int] | None:
+    def _read_entry(self, path: Path) -> tuple[str, str, int, int] | None:
         """Return an entry as (key, command line, PID, start time), or None if it is invalid or from an earlier boot."""
         try:
             lines = path.read_text(encoding="utf-8", errors="strict").splitlines()
@@ -140,27 +148,27 @@ class Ledger:
         fields = lines[0].split("\t") if lines else []
         if len(fields) != 4 or fields[1] != self._boot_id:
             return None
-        key, _, mark, what = fields
+        key, _, mark, command_line = fields
         if len(lines) > 1 and len(numbers := lines[1].split("\t")) == 2 and all(part.isdigit() for part in numbers):
-            return key, what, int(numbers[0]), int(numbers[1])
-        pid = find_marked(mark, what)
-        return key, what, pid, (start_time(pid) or 0) if pid else 0
+            return key, command_line, int(numbers[0]), int(numbers[1])
+        pid = find_marked(mark, command_line)
+        return key, command_line, pid, (start_time(pid) or 0) if pid else 0
 
 
-def find_marked(mark: str, what: str) -> int:
+def find_marked(mark: str, command_line: str) -> int:
     """Return the PID of the process group leader that was spawned with this mark, or 0.
 
     Services that the agent has started inherit the mark, so the command line must match too.
     """
-    wanted = f"{MARK}={mark}".encode()
-    argument = what.split(" ", 1)[0].encode()
+    mark_bytes = f"{MARK}={mark}".encode()
+    argument = command_line.split(" ", 1)[0].encode()
     for entry in sorted((entry for entry in os.listdir("/proc") if entry.isdigit()), key=int):
         try:
             environment = Path("/proc", entry, "environ").read_bytes().split(b"\0")
             command = Path("/proc", entry, "cmdline").read_bytes().split(b"\0")
         except OSError:
             continue
-        if wanted in environment and argument in command and os.getpgid(int(entry)) == int(entry):
+        if mark_bytes in environment and argument in command and os.getpgid(int(entry)) == int(entry):
             return int(entry)
     return 0
 
@@ -182,7 +190,7 @@ def _write(path: Path, text: str) -> None:
         file.write(text.encode())
 
 
-def _plain(text: str) -> str:
+def _sanitize_field(text: str) -> str:
     return text.replace("\t", " ").replace("\n", " ")
 
 

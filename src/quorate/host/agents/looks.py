@@ -39,10 +39,10 @@ _READ_BYTES = 64 * 1024
 _PROGRAM = (
     "import sys; sys.path.append(sys.argv.pop(1)); from quorate.host.slowness.look import main; main(sys.argv[1:])"
 )
-_LOOK = msgspec.json.Decoder(WaitSample)
+_SAMPLE_DECODER = msgspec.json.Decoder(WaitSample)
 
 
-class Subject(msgspec.Struct, frozen=True):
+class SampleTarget(msgspec.Struct, frozen=True):
     """The processes to sample."""
 
     first: int  # The PID of the action, or of the supervisor process that runs it.
@@ -51,18 +51,29 @@ class Subject(msgspec.Struct, frozen=True):
     processes: tuple[int, ...] = ()  # The service's PIDs, if known.
 
 
-def command(subject: Subject, window_s: float) -> list[str]:
+def sampler_argv(target: SampleTarget, window_s: float) -> list[str]:
     """Return the sampler's command line. It needs only the standard library, and starts faster without site packages."""
-    place, window = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
-    processes = " ".join(map(str, subject.processes))
-    kept = "kept" if subject.is_kept else ""
-    return [sys.executable, "-IBS", "-c", _PROGRAM, place, str(subject.first), subject.group, processes, window, kept]
+    import_root, window = str(Path(quorate.__file__).parents[1]), str(int(window_s * 1000))
+    processes = " ".join(map(str, target.processes))
+    kept = "kept" if target.is_kept else ""
+    return [
+        sys.executable,
+        "-IBS",
+        "-c",
+        _PROGRAM,
+        import_root,
+        str(target.first),
+        target.group,
+        processes,
+        window,
+        kept,
+    ]
 
 
-def read(output: bytes) -> WaitSample | None:
+def decode_sample(output: bytes) -> WaitSample | None:
     """Decode the sampler's output. Return None if it is incomplete or was written by another release."""
     try:
-        return decoded(_LOOK, output)
+        return decoded(_SAMPLE_DECODER, output)
     except msgspec.MsgspecError:
         return None
 
@@ -70,71 +81,75 @@ def read(output: bytes) -> WaitSample | None:
 class SlowActions:
     """Starts samplers for slow actions when they are due, and passes each sample with its action's key to `on_sample`."""
 
-    def __init__(self, loop: Loop, environment: Mapping[str, str], tell: Callable[[str, WaitSample], None]) -> None:
-        self._loop, self._environment, self._tell = loop, python.without_variables(environment), tell
+    def __init__(
+        self, loop: Loop, environment: Mapping[str, str], on_sample: Callable[[str, WaitSample], None]
+    ) -> None:
+        self._loop, self._environment, self._on_sample = loop, python.without_python_variables(environment), on_sample
         self._timers: dict[str, list[Timer]] = {}
-        self._under_way: dict[int, str] = {}  # The output pipes of the running samplers.
-        self._left: list[int] = []  # The PIDs of samplers that have not been seen to exit.
+        self._key_by_pipe: dict[int, str] = {}  # The output pipes of the running samplers.
+        self._unreaped: list[int] = []  # The PIDs of samplers that have not been seen to exit.
 
-    def begun(self, key: str, timeout_s: float, subject: Callable[[], Subject]) -> None:
+    def on_action_started(self, key: str, timeout_s: float, get_target: Callable[[], SampleTarget]) -> None:
         """Schedule the samples for an action. `get_target` is called when a sample is due."""
         last = max(timeout_s - LIMIT_S - _MARGIN_S, timeout_s * LAST_SHARE)
         times = [timeout_s * SHARE, last] if timeout_s * SHARE <= last - LIMIT_S else [last]
         limits = {at: min(LONGEST_S, timeout_s - at - _MARGIN_S) for at in times if timeout_s >= SHORT_S}
-        self._timers[key] = [self._loop.call_later(at, self._look, key, subject, limit) for at, limit in limits.items()]
+        self._timers[key] = [
+            self._loop.call_later(at, self._start_sampler, key, get_target, limit) for at, limit in limits.items()
+        ]
 
-    def ended(self, key: str) -> None:
+    def on_action_finished(self, key: str) -> None:
         for timer in self._timers.pop(key, ()):
             timer.cancel()
 
-    def _look(self, key: str, subject: Callable[[], Subject], limit_s: float) -> None:
+    def _start_sampler(self, key: str, get_target: Callable[[], SampleTarget], limit_s: float) -> None:
         self._reap()
-        if len(self._under_way) >= AT_ONCE_MAX or len(self._left) >= HANGING_MAX:
+        if len(self._key_by_pipe) >= AT_ONCE_MAX or len(self._unreaped) >= HANGING_MAX:
             return
         try:
-            pid, (output, errors) = spawn(command(subject(), WINDOW_S), self._environment, Path("/"), None)
+            pid, (output, errors) = spawn(sampler_argv(get_target(), WINDOW_S), self._environment, Path("/"), None)
         except SpawnError:
             return  # The delay will go unexplained.
         os.close(errors)
-        self._left.append(pid)
-        self._under_way[output] = key
-        said = bytearray()
-        limit = self._loop.call_later(limit_s, self._over, output, pid, said)
-        self._loop.add_reader(output, self._readable, output, pid, said, limit)
+        self._unreaped.append(pid)
+        self._key_by_pipe[output] = key
+        output_buffer = bytearray()
+        limit = self._loop.call_later(limit_s, self._finish_sampler, output, pid, output_buffer)
+        self._loop.add_reader(output, self._on_readable, output, pid, output_buffer, limit)
 
-    def _readable(self, pipe: int, pid: int, said: bytearray, limit: Timer) -> None:
+    def _on_readable(self, pipe: int, pid: int, output_buffer: bytearray, limit: Timer) -> None:
         with contextlib.suppress(BlockingIOError):
             piece = os.read(pipe, _READ_BYTES)
-            said += piece
-            if not piece or said.endswith(b"\n") or len(said) > _BYTES_MAX:
+            output_buffer += piece
+            if not piece or output_buffer.endswith(b"\n") or len(output_buffer) > _BYTES_MAX:
                 limit.cancel()
-                self._over(pipe, pid, said)
+                self._finish_sampler(pipe, pid, output_buffer)
 
-    def _over(self, pipe: int, pid: int, said: bytearray) -> None:
+    def _finish_sampler(self, pipe: int, pid: int, output_buffer: bytearray) -> None:
         """Kill a sampler, and deliver its sample if there is one. Even after it has answered, one of its threads may
         still be blocked.
         """
         self._loop.remove_reader(pipe)
         os.close(pipe)
-        key = self._under_way.pop(pipe)
+        key = self._key_by_pipe.pop(pipe)
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
         self._reap()
-        if key in self._timers and (look := read(bytes(said))) is not None:
-            self._tell(key, look)
+        if key in self._timers and (sample := decode_sample(bytes(output_buffer))) is not None:
+            self._on_sample(key, sample)
 
     def _reap(self) -> None:
-        for pid in list(self._left):
+        for pid in list(self._unreaped):
             try:
                 has_ended = os.waitpid(pid, os.WNOHANG) != (0, 0)
             except ChildProcessError:
                 has_ended = True
             if has_ended:
-                self._left.remove(pid)
+                self._unreaped.remove(pid)
 
     def close(self) -> None:
         for key in list(self._timers):
-            self.ended(key)
-        for pid in self._left:
+            self.on_action_finished(key)
+        for pid in self._unreaped:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

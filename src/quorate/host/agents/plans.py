@@ -108,10 +108,12 @@ _continued = lazy_pattern(r"^#(?:\t|  )\s*+(.*)$")
 def lsb_metadata(path: Path) -> bytes:
     with open(path, "rb") as file:
         head = file.read(HEAD_BYTES_MAX).decode("utf-8", "replace")
-    found = _header(head)
+    header = _parse_lsb_header(head)
     names = ("start", "stop", "status", "restart", "force-reload", "monitor")
     actions = (("meta-data", "5"), *((name, "15") for name in names))
-    return service_metadata(path.name, found.get("Short-Description", path.name), found.get("Description", ""), actions)
+    return service_metadata(
+        path.name, header.get("Short-Description", path.name), header.get("Description", ""), actions
+    )
 
 
 def service_metadata(name: str, short: str, long: str, actions: tuple[tuple[str, str], ...]) -> bytes:
@@ -135,17 +137,17 @@ def service_metadata(name: str, short: str, long: str, actions: tuple[tuple[str,
     return "\n".join(lines).encode()
 
 
-def _header(text: str) -> dict[str, str]:
-    found: dict[str, str] = {}
+def _parse_lsb_header(text: str) -> dict[str, str]:
+    fields: dict[str, str] = {}
     last, inside = "", False
     for line in text.splitlines():
         if line.startswith("### BEGIN INIT INFO"):
             inside = True
         elif line.startswith("### END INIT INFO"):
             break
-        elif inside and (more := _continued.match(line)) and last == "Description":
-            found[last] = f"{found[last]} {more[1]}".strip()
+        elif inside and (continuation := _continued.match(line)) and last == "Description":
+            fields[last] = f"{fields[last]} {continuation[1]}".strip()
         elif inside and (match := _line.match(line)):
             last = match[1]
-            found[last] = match[2].strip()
-    return found
+            fields[last] = match[2].strip()
+    return fields

@@ -28,9 +28,9 @@ STDIN_BYTES_MAX = 60_000  # written at once into an empty pipe, which holds 64 K
 STDOUT_BYTES_MAX = 1024 * 1024  # The beginning is kept, for metadata and lists.
 STDERR_BYTES_MAX = 64 * 1024  # The end is kept, for exit reasons.
 KILL_GRACE_S = 5.0  # A process that outlives SIGKILL for this long is in an unknown state.
-_LOOK_S = 0.02  # The interval between checks whether a killed group is gone.
+_POLL_S = 0.02  # The interval between checks whether a killed group is gone.
 _SCAN_S = 0.25  # The minimum interval between scans of /proc.
-_ASKED_MAX = 1000
+_QUERIED_GROUPS_MAX = 1000
 DRAIN_READS_MAX = 64  # Limits the reading of leftover output after the process has exited.
 _READ_BYTES = 64 * 1024
 REASON_PREFIX = b"ocf-exit-reason:"
@@ -128,45 +128,45 @@ class RunningProcess:
         self._on_killing = on_killing
         self._output = _Output(STDOUT_BYTES_MAX, keep_last=False)
         self._errors = _Output(STDERR_BYTES_MAX, keep_last=True)
-        self._timed_out = self._killed = self._told = False
-        self._begun = time.clock_gettime(time.CLOCK_BOOTTIME)
-        self.pid, self._pipes = self._begin(argv, environment, directory, stdin)
+        self._timed_out = self._killed = self._is_reported = False
+        self._started_at = time.clock_gettime(time.CLOCK_BOOTTIME)
+        self.pid, self._pipes = self._spawn(argv, environment, directory, stdin)
         self._open: dict[int, _Output] = {self._pipes[0]: self._output, self._pipes[1]: self._errors}
         if on_spawned is not None:
             on_spawned(self.pid)
         self._pidfd = os.pidfd_open(self.pid)
-        loop.add_reader(self._pidfd, self._ended)
+        loop.add_reader(self._pidfd, self._on_process_exit)
         for pipe in self._pipes:
-            loop.add_reader(pipe, self._readable, pipe)
-        self._timer = loop.call_later(timeout_s, self._timeout)
+            loop.add_reader(pipe, self._read_chunk, pipe)
+        self._timer = loop.call_later(timeout_s, self._on_timeout)
 
-    def _begin(
+    def _spawn(
         self, argv: Sequence[str], environment: Mapping[str, str], directory: Path, stdin: bytes | None
     ) -> tuple[int, tuple[int, int]]:
         return spawn(argv, environment, directory, stdin)
 
     def kill(self) -> None:
         """Kill the whole process group. `on_exit` follows with `killed` set."""
-        if not self._told and not self._timed_out:
+        if not self._is_reported and not self._timed_out:
             self._killed = True
-            self._end_group()
+            self._kill_group()
 
-    def _timeout(self) -> None:
+    def _on_timeout(self) -> None:
         self._timed_out = not self._killed
-        self._end_group()
+        self._kill_group()
 
-    def _end_group(self) -> None:
+    def _kill_group(self) -> None:
         if self._on_killing is not None:
             self._on_killing(self.pid)
         kill_group(self.pid)
         self._timer.cancel()
-        self._timer = self._loop.call_later(KILL_GRACE_S, self._survives)
+        self._timer = self._loop.call_later(KILL_GRACE_S, self._on_kill_timeout)
 
-    def _survives(self) -> None:
+    def _on_kill_timeout(self) -> None:
         # The process is still watched, so that it gets reaped.
-        self._tell(Exit(code=-signal.SIGKILL, survives=True, **self._common()))
+        self._report_exit(Exit(code=-signal.SIGKILL, survives=True, **self._exit_fields()))
 
-    def _ended(self) -> None:
+    def _on_process_exit(self) -> None:
         pid, status = os.waitpid(self.pid, os.WNOHANG)
         if pid == 0:
             return
@@ -176,25 +176,25 @@ class RunningProcess:
             kill_group(self.pid)  # This catches children that were forked while the group was being killed.
         for pipe in list(self._open):
             for _ in range(DRAIN_READS_MAX):
-                if not self._readable(pipe):
+                if not self._read_chunk(pipe):
                     break
             self._close(pipe)
-        self._group_ended(os.waitstatus_to_exitcode(status))
+        self._report_when_group_exits(os.waitstatus_to_exitcode(status))
 
-    def _group_ended(self, code: int) -> None:
+    def _report_when_group_exits(self, code: int) -> None:
         """Report the exit. After a timeout, first wait for the children too: a mount that hangs in the kernel may still
         complete.
         """
-        if self._timed_out and _groups.acts(self.pid):
-            self._loop.call_later(KILL_GRACE_S if self._told else _LOOK_S, self._group_ended, code)
+        if self._timed_out and _groups.is_alive(self.pid):
+            self._loop.call_later(KILL_GRACE_S if self._is_reported else _POLL_S, self._report_when_group_exits, code)
             return
         self._timer.cancel()
-        if self._told and self._on_gone is not None:
+        if self._is_reported and self._on_gone is not None:
             self._on_gone()
-        self._tell(Exit(code=code, **self._common()))
+        self._report_exit(Exit(code=code, **self._exit_fields()))
 
-    def _common(self) -> dict[str, Any]:
-        elapsed = time.clock_gettime(time.CLOCK_BOOTTIME) - self._begun
+    def _exit_fields(self) -> dict[str, Any]:
+        elapsed = time.clock_gettime(time.CLOCK_BOOTTIME) - self._started_at
         return {
             "timed_out": self._timed_out,
             "killed": self._killed,
@@ -204,15 +204,15 @@ class RunningProcess:
             "execution_ms": int(elapsed * 1000),
         }
 
-    def _tell(self, ended: Exit) -> None:
-        if not self._told:
-            self._told = True
-            self._on_exit(ended)
+    def _report_exit(self, result: Exit) -> None:
+        if not self._is_reported:
+            self._is_reported = True
+            self._on_exit(result)
 
-    def _readable(self, pipe: int) -> bool:
+    def _read_chunk(self, pipe: int) -> bool:
         """Read one chunk of output. Return False if there is nothing to read."""
-        kept = self._open.get(pipe)
-        if kept is None:
+        stream = self._open.get(pipe)
+        if stream is None:
             return False
         try:
             chunk = os.read(pipe, _READ_BYTES)
@@ -223,7 +223,7 @@ class RunningProcess:
         if not chunk:
             self._close(pipe)
             return False
-        kept.add(chunk)
+        stream.add(chunk)
         return True
 
     def _close(self, pipe: int) -> None:
@@ -261,21 +261,21 @@ class _Groups:
 
     def __init__(self) -> None:
         self._read_at = 0.0
-        self._acting: frozenset[int] = frozenset()
-        self._asked: set[int] = set()
+        self._alive: frozenset[int] = frozenset()
+        self._queried: set[int] = set()
 
-    def acts(self, group: int) -> bool:
+    def is_alive(self, group: int) -> bool:
         try:
             os.killpg(group, 0)
         except (ProcessLookupError, PermissionError):
             return False
         now = time.clock_gettime(time.CLOCK_BOOTTIME)
         if (
-            now - self._read_at > _SCAN_S or group not in self._asked
+            now - self._read_at > _SCAN_S or group not in self._queried
         ):  # A new group may have started after the last scan.
-            self._read_at, self._acting = now, frozenset(self._read())
-            self._asked = {group, *(self._asked if len(self._asked) < _ASKED_MAX else ())}
-        return group in self._acting
+            self._read_at, self._alive = now, frozenset(self._read())
+            self._queried = {group, *(self._queried if len(self._queried) < _QUERIED_GROUPS_MAX else ())}
+        return group in self._alive
 
     @staticmethod
     def _read() -> Iterator[int]:
@@ -290,9 +290,9 @@ class _Groups:
 _groups = _Groups()
 
 
-def acts(group: int) -> bool:
+def is_group_alive(group: int) -> bool:
     """Return whether a process group has a live process, even if its leader has exited."""
-    return _groups.acts(group)
+    return _groups.is_alive(group)
 
 
 def spawn(
@@ -350,7 +350,7 @@ def _spawn_in(
     `posix_spawn` cannot set the directory, umask or OOM score, so this process changes its own for the duration of the
     call.
     """
-    here = os.open(".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    saved_cwd = os.open(".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     umask = os.umask(UMASK)
     try:
         os.chdir(directory)
@@ -360,8 +360,8 @@ def _spawn_in(
         raise spawn_error(argv[0], error.errno or 0) from error
     finally:
         os.umask(umask)
-        os.fchdir(here)
-        os.close(here)
+        os.fchdir(saved_cwd)
+        os.close(saved_cwd)
 
 
 def _exec(argv: Sequence[str], environment: Mapping[str, str], actions: list[tuple[int, int, int]]) -> int:

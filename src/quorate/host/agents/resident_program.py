@@ -28,7 +28,7 @@ def load(path: str) -> dict[str, Any]:
     return names
 
 
-def act(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict[str, Any]:
+def run_action(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict[str, Any]:
     """Run one action, and return the exit code, output and errors that a separate process would have produced."""
     os.environ.clear()
     os.environ.update(environment)
@@ -47,7 +47,7 @@ def act(agent: dict[str, Any], action: str, environment: dict[str, str]) -> dict
     return {"code": code, "output": output, "errors": errors}
 
 
-def move(group: str) -> None:
+def move_to_cgroup(group: str) -> None:
     """Move this process, and so the processes that it starts, into a cgroup. Do nothing if that is not permitted."""
     try:
         with open(f"{group}/cgroup.procs", "w") as file:
@@ -56,11 +56,11 @@ def move(group: str) -> None:
         pass
 
 
-def exit_code(given: object) -> int:
+def exit_code(status: object) -> int:
     """Return the exit code that a process would have after `sys.exit(status)`."""
-    if given is None or isinstance(given, int):
-        return int(given or 0) & 0xFF
-    print(given, file=sys.stderr)
+    if status is None or isinstance(status, int):
+        return int(status or 0) & 0xFF
+    print(status, file=sys.stderr)
     return 1
 
 
@@ -74,12 +74,12 @@ def main() -> None:
     agent = load(sys.argv[1])
     sys.argv[0] = sys.argv[1]
     for line in requests:
-        asked = json.loads(line)
-        if group := asked.get("group"):  # Whatever this action leaves running belongs to the service's cgroup.
-            move(group)
-        answer = act(agent, asked["action"], asked["environment"])
+        request = json.loads(line)
+        if group := request.get("group"):  # Whatever this action leaves running belongs to the service's cgroup.
+            move_to_cgroup(group)
+        answer = run_action(agent, request["action"], request["environment"])
         if group:
-            move(
+            move_to_cgroup(
                 os.path.dirname(os.path.dirname(group))
             )  # Move back: `services/NAME` is inside this process's original cgroup.
         answers.write(json.dumps(answer).encode() + b"\n")

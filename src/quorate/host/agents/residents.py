@@ -23,7 +23,7 @@ from quorate.model.decoding import decoded
 from . import resident_program
 from .process import STDIN_BYTES_MAX, Exit, RunningProcess, SpawnError, spawn
 
-STAYS = b"# quorate: may stay loaded"
+STAYS_LOADED_MARKER = b"# quorate: may stay loaded"
 RESIDENTS_MAX = 3  # Per agent.
 PAUSE_S = 2.0  # The delay before a resident is loaded, so that the cluster's next actions go first.
 _HEAD_BYTES = 2048
@@ -48,7 +48,7 @@ class Resident:
 
     def __init__(self, program: Path, state: _State, environment: Mapping[str, str], directory: Path) -> None:
         self.program, self.state = program, state
-        argv = python.file(str(resident_program.__file__), str(program))
+        argv = python.script_argv(str(resident_program.__file__), str(program))
         source, self._requests = os.pipe()
         try:
             self.pid, self._pipes = spawn(argv, environment, directory, source)
@@ -58,10 +58,10 @@ class Resident:
         finally:
             os.close(source)
         self._open: tuple[int, ...] = (self._requests, *self._pipes)
-        self.is_at_work = False  # While it is busy, only its `ResidentRun` may reap it.
+        self.is_busy = False  # While it is busy, only its `ResidentRun` may reap it.
         self._has_ended = False
 
-    def ask(self, request: bytes) -> None:
+    def send_request(self, request: bytes) -> None:
         os.write(self._requests, request)
 
     def pipes(self) -> tuple[int, int]:
@@ -73,7 +73,7 @@ class Resident:
         """Return whether the process has exited, and reap it if so. Keep calling this until it has, or a zombie
         remains.
         """
-        if not self._has_ended and not self.is_at_work:
+        if not self._has_ended and not self.is_busy:
             try:
                 self._has_ended = os.waitpid(self.pid, os.WNOHANG) != (0, 0)
             except ChildProcessError:
@@ -82,7 +82,7 @@ class Resident:
                 self.close()
         return self._has_ended
 
-    def ended(self) -> None:
+    def mark_reaped(self) -> None:
         """Record that the process exited during an action, and that its `ResidentRun` reaped it.
 
         Another child may soon reuse the PID, and `has_ended` must not reap that one.
@@ -105,52 +105,54 @@ class ResidentRun(RunningProcess):
     """
 
     def __init__(
-        self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **more: Any
+        self, loop: Loop, resident: Resident, request: bytes, on_free: Callable[[], None], **process_options: Any
     ) -> None:
         self._resident, self._on_free = resident, on_free
         self._has_ended = False  # The resident has exited, which also ends this action.
-        super().__init__(loop, (), {}, **more)
+        super().__init__(loop, (), {}, **process_options)
         try:
-            resident.ask(request)
+            resident.send_request(request)
         except BrokenPipeError:
-            self._let_go()
+            self._detach()
             raise
 
-    def _begin(self, *_: object) -> tuple[int, tuple[int, int]]:
-        self._resident.is_at_work = True
+    def _spawn(self, *_: object) -> tuple[int, tuple[int, int]]:
+        self._resident.is_busy = True
         return self._resident.pid, self._resident.pipes()
 
-    def _readable(self, pipe: int) -> bool:
-        is_more = super()._readable(pipe)
-        if self._output.data.endswith(b"\n") and not (self._has_ended or self._timed_out or self._killed or self._told):
-            self._answered(decoded(_ANSWER, self._output.data))
+    def _read_chunk(self, pipe: int) -> bool:
+        is_more = super()._read_chunk(pipe)
+        if self._output.data.endswith(b"\n") and not (
+            self._has_ended or self._timed_out or self._killed or self._is_reported
+        ):
+            self._on_answer(decoded(_ANSWER, self._output.data))
         return is_more
 
-    def _let_go(self) -> None:
+    def _detach(self) -> None:
         """Stop watching the resident for this action."""
-        self._resident.is_at_work = False
+        self._resident.is_busy = False
         self._timer.cancel()
         self._loop.remove_reader(self._pidfd)
         os.close(self._pidfd)
         for pipe in list(self._open):
             self._close(pipe)
 
-    def _answered(self, answer: _Answer) -> None:
-        self._let_go()
+    def _on_answer(self, answer: _Answer) -> None:
+        self._detach()
         self._output.data[:] = answer.output.encode()
         self._errors.add(answer.errors.encode())
         self._on_free()
-        self._tell(Exit(code=answer.code, **self._common()))
+        self._report_exit(Exit(code=answer.code, **self._exit_fields()))
 
-    def _ended(self) -> None:
+    def _on_process_exit(self) -> None:
         self._has_ended = True
-        super()._ended()
+        super()._on_process_exit()
 
-    def _group_ended(self, code: int) -> None:
+    def _report_when_group_exits(self, code: int) -> None:
         """Report that the resident exited during the action. Without a reply, the action counts as failed."""
-        self._resident.ended()
+        self._resident.mark_reaped()
         self._output.data.clear()
-        super()._group_ended(code or 1)
+        super()._report_when_group_exits(code or 1)
 
 
 class Residents:
@@ -162,10 +164,10 @@ class Residents:
         self._all: dict[Path, list[Resident]] = defaultdict(list)  # Includes busy residents, and some that have exited.
         self._loading: set[Path] = set()
         # By agent: its modification time, and whether it has the marker.
-        self._able: dict[Path, tuple[int, bool]] = {}
+        self._opt_in_cache: dict[Path, tuple[int, bool]] = {}
 
     def run(
-        self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **more: Any
+        self, program: Path, action: str, environment: Mapping[str, str], group: str = "", **process_options: Any
     ) -> ResidentRun | None:
         """Run an action in a resident. Return None if none is available.
 
@@ -179,7 +181,7 @@ class Residents:
         while len(request) <= STDIN_BYTES_MAX and (resident := self._take(program, state)) is not None:
             free = partial(self._idle[program].append, resident)
             try:
-                return ResidentRun(self._loop, resident, request, free, directory=self._directory, **more)
+                return ResidentRun(self._loop, resident, request, free, directory=self._directory, **process_options)
             except BrokenPipeError:
                 continue  # The resident has died since it was checked.
         self._load_later(program)
@@ -192,14 +194,14 @@ class Residents:
         """
         try:
             changed = program.stat().st_mtime_ns
-            if program not in self._able or self._able[program][0] != changed:
+            if program not in self._opt_in_cache or self._opt_in_cache[program][0] != changed:
                 with program.open("rb") as file:
-                    self._able[program] = changed, STAYS in file.read(_HEAD_BYTES)
-            if not self._able[program][1]:
+                    self._opt_in_cache[program] = changed, STAYS_LOADED_MARKER in file.read(_HEAD_BYTES)
+            if not self._opt_in_cache[program][1]:
                 return None
-            folder = program.resolve().parent
-            modules = sorted(each for each in folder.iterdir() if each.suffix == ".py")
-            return changed, *(each.stat().st_mtime_ns for each in (folder, *modules))
+            directory = program.resolve().parent
+            modules = sorted(path for path in directory.iterdir() if path.suffix == ".py")
+            return changed, *(path.stat().st_mtime_ns for path in (directory, *modules))
         except OSError:
             return None  # Running the agent normally will report the error.
 
@@ -213,7 +215,7 @@ class Residents:
         return None
 
     def _load_later(self, program: Path) -> None:
-        self._all[program] = [each for each in self._all[program] if not each.has_ended()]
+        self._all[program] = [resident for resident in self._all[program] if not resident.has_ended()]
         if len(self._all[program]) < RESIDENTS_MAX and program not in self._loading:
             self._loading.add(program)
             self._loop.call_later(PAUSE_S, self._load, program)

@@ -26,7 +26,7 @@ from quorate.host.optional_parts import Guard
 from quorate.host.secrets import SecretError, SecretStore, with_secrets
 from quorate.host.services.clearing import Remains, format_processes
 from quorate.host.services.definition import ServiceDefinition
-from quorate.host.services.lifecycle import BRINGING, Services
+from quorate.host.services.lifecycle import SPAWNING_ACTIONS, Services
 from quorate.host.timers import Loop
 from quorate.model.agents import AgentError, parse_metadata
 from quorate.model.agents.programs import NoSuchAgent, is_name
@@ -37,7 +37,7 @@ from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
 from .ledger import MARK, Ledger, Orphan
-from .looks import SlowActions, Subject
+from .looks import SampleTarget, SlowActions
 from .plans import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
@@ -69,10 +69,10 @@ AGENT_RESOURCES = Path("/run/resource-agents")  # where stock agents keep their 
 
 RELOADS = ("reload-agent", "reload")
 HIDDEN = "******"
-_EXPECTED = (OCF_OK, OCF_PROMOTED)
+_SUCCESS_CODES = (OCF_OK, OCF_PROMOTED)
 
 Deliver = Callable[[ev.AgentExited | ev.MetadataLoaded | ev.ServiceNews | ev.AgentSlow], None]
-Told = Callable[[ev.MetadataLoaded], None]
+MetadataCallback = Callable[[ev.MetadataLoaded], None]
 
 
 class AgentRunner:
@@ -81,19 +81,21 @@ class AgentRunner:
     def __init__(self, loop: Loop, deliver: Deliver, settings: AgentSettings, events: Guard | None = None) -> None:
         self.settings = settings
         self.ledger = Ledger(settings.run_directory / "ledger")
-        self.services = Services(loop, settings.run_directory, self._hear, events or Guard("events"))
+        self.services = Services(loop, settings.run_directory, self._on_service_news, events or Guard("events"))
         self._shutdown = Shutdown(loop)
         self._loop = loop
         self._deliver = deliver
         self._shared = shared_environment(settings, os.environ)
         self._residents = Residents(loop, self._shared, settings.working_directory)
-        self._looks = SlowActions(loop, self._shared, lambda key, look: deliver(ev.AgentSlow(key=key, look=look)))
+        self._samplers = SlowActions(
+            loop, self._shared, lambda key, sample: deliver(ev.AgentSlow(key=key, look=sample))
+        )
         self._running: dict[str, RunningProcess] = {}
         self._tasks: dict[str, asyncio.Task[ev.AgentExited]] = {}
         self._metadata: dict[str, tuple[int, bytes]] = {}
         self._readers: set[asyncio.Task[None]] = set()  # Tasks that read the metadata of systemd units.
         # The waiting callbacks, by agent whose metadata is being read.
-        self._loading: dict[str, list[Told]] = {}
+        self._loading: dict[str, list[MetadataCallback]] = {}
         self._reloading: set[str] = set()  # keys of reloads that wait for their agent's metadata
         self._systemd = Systemd(settings)
         self._log = AgentsLog(settings.agents_log)
@@ -112,7 +114,7 @@ class AgentRunner:
         if os.geteuid() == 0 and not AGENT_RESOURCES.exists():
             with contextlib.suppress(OSError):  # An agent that needs it will report the error.
                 directories.own(AGENT_RESOURCES, 0o1755)
-        return self.ledger.end_orphans()
+        return self.ledger.kill_orphans()
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
         match effect:
@@ -135,12 +137,12 @@ class AgentRunner:
         agent supports.
         """
         try:
-            agent_class = self._resolved(effect.agent_class, effect.agent)
+            agent_class = self._resolve_class(effect.agent_class, effect.agent)
             if agent_class == "ocf" and effect.operation in RELOADS and not is_resolved:
                 self._reload(effect)
                 return
-            shown = effect.parameters
-            effect = self._revealed(effect)
+            configured = effect.parameters
+            effect = self._with_secret_values(effect)
             bundle_keys.prepare(effect, self.settings.bundle_key, run=self.settings.run_directory)
             if agent_class == "systemd":
                 self._run_unit(effect)
@@ -152,32 +154,32 @@ class AgentRunner:
             else:
                 raise NoSuchAgent(say("reasons.class-not-run", agent=f"{agent_class}:{effect.agent}"))
         except NoSuchAgent as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_own(error)))
+            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error)))
             return
         except UnknownAction as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **_own(error)))
+            self._answer(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, **_reason_fields(error)))
             return
         except SecretError as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **_own(error)))
+            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_CONFIGURED, **_reason_fields(error)))
             return
         except bundle_keys.NoBundleKey as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_own(error)))
+            self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
             return
-        logged = partial(self._logged, effect, self._log.end())
-        hidden = revealed(shown, effect.parameters)
-        self._start(effect.key, plan, effect.operation, effect.timeout_ms, hidden, logged, effect)
+        log_reader = partial(self._logged_errors, effect, self._log.end_offset())
+        secrets = secret_values(configured, effect.parameters)
+        self._start(effect.key, plan, effect.operation, effect.timeout_ms, secrets, log_reader, effect)
 
-    def _logged(self, effect: fx.RunAgent, begun: int, exit: Exit) -> str:
+    def _logged_errors(self, effect: fx.RunAgent, log_offset: int, exit: Exit) -> str:
         """Return what a failed agent wrote to its log, which is often its only error output."""
         is_probe = effect.operation == "monitor" and not effect.interval_ms
-        if exit.killed or exit.code in _EXPECTED or is_probe and exit.code == OCF_NOT_RUNNING:
+        if exit.killed or exit.code in _SUCCESS_CODES or is_probe and exit.code == OCF_NOT_RUNNING:
             return ""
-        return self._log.complaints(begun, effect.resource, late=exit.timed_out)
+        return self._log.logged_errors(log_offset, effect.resource, late=exit.timed_out)
 
     def _reload(self, effect: fx.RunAgent) -> None:
         """Pass changed parameters to a running resource, using the reload action that the agent's metadata names."""
 
-        def told(loaded: ev.MetadataLoaded) -> None:
+        def on_metadata(loaded: ev.MetadataLoaded) -> None:
             if effect.key not in self._reloading:
                 return  # it was killed
             self._reloading.remove(effect.key)
@@ -192,23 +194,23 @@ class AgentRunner:
             self._answer(ev.AgentExited(key=effect.key, rc=OCF_UNIMPLEMENTED, reason=reason))
 
         self._reloading.add(effect.key)
-        self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", told)
+        self._load_metadata(f"ocf:{effect.provider}:{effect.agent}", on_metadata)
 
-    def _revealed(self, effect: fx.RunAgent) -> fx.RunAgent:
+    def _with_secret_values(self, effect: fx.RunAgent) -> fx.RunAgent:
         """Return the action with its secrets filled in.
 
         A stop proceeds without them if they are unavailable, so that nothing keeps running for lack of a password.
         Raises SecretError.
         """
         try:
-            found = with_secrets(self._secrets, effect.resource, effect.parameters)
+            parameters = with_secrets(self._secrets, effect.resource, effect.parameters)
         except SecretError:
             if effect.operation != "stop":
                 raise
             return effect
-        return effect if found == effect.parameters else msgspec.structs.replace(effect, parameters=found)
+        return effect if parameters == effect.parameters else msgspec.structs.replace(effect, parameters=parameters)
 
-    def _resolved(self, agent_class: str, agent: str) -> str:
+    def _resolve_class(self, agent_class: str, agent: str) -> str:
         """Return the class with which an agent is run. `service` means an init script if there is one, otherwise a
         systemd unit.
 
@@ -229,61 +231,61 @@ class AgentRunner:
 
     def _run_unit(self, effect: fx.RunAgent) -> None:
         """Run an action on a systemd unit, as an asyncio task."""
-        begun, wall = time.clock_gettime(time.CLOCK_BOOTTIME), int(time.time())
+        start_time, started_at = time.clock_gettime(time.CLOCK_BOOTTIME), int(time.time())
 
         operation = self._systemd.operation(effect.agent, effect.operation)
 
         async def run() -> ev.AgentExited:
             if effect.operation == "monitor":
-                await self._systemd.has_read_units()
+                await self._systemd.wait_for_reload()
             try:
                 async with asyncio.timeout(effect.timeout_ms / 1000):
                     rc, reason, missing = await operation.run()
             except TimeoutError:
-                return ev.AgentExited(key=effect.key, rc=OCF_ERROR, timed_out=True, reason=operation.trouble)
+                return ev.AgentExited(key=effect.key, rc=OCF_ERROR, timed_out=True, reason=operation.wait_reason)
             except SystemdError as error:
                 return ev.AgentExited(key=effect.key, rc=OCF_ERROR, reason=str(error))
             if effect.operation in ("start", "monitor") and rc == OCF_OK:
                 self._systemd.bus.watch(operation.path, partial(self._on_unit_stopping, effect.resource))
                 if effect.operation == "start" or not self.services.has_unit(effect.resource):
-                    self.services.runs_in(effect.resource, await operation.group())
+                    self.services.set_unit_group(effect.resource, await operation.group())
             elif effect.operation == "stop" and rc == OCF_OK:
-                self.services.runs_in(effect.resource, "")
+                self.services.set_unit_group(effect.resource, "")
             is_failed_start = effect.operation == "start" and rc != OCF_OK and not missing
-            said = (
-                await agents_log.journal_lines(self._loop, self._shared, operation.unit, wall)
+            journal_text = (
+                await agents_log.journal_lines(self._loop, self._shared, operation.unit, started_at)
                 if is_failed_start
                 else ""
             )
-            if is_failed_start and not said:
+            if is_failed_start and not journal_text:
                 reason = f"{reason}: see `journalctl -u {operation.unit}`"
-            return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=said)
+            return ev.AgentExited(key=effect.key, rc=rc, missing=missing, reason=reason, errors=journal_text)
 
-        def ended(task: asyncio.Task[ev.AgentExited]) -> None:
+        def on_task_done(task: asyncio.Task[ev.AgentExited]) -> None:
             """Report the task's result. This also covers a task that was cancelled before `run` began."""
             self._tasks.pop(effect.key, None)
             exited = ev.AgentExited(key=effect.key, rc=OCF_ERROR, killed=True) if task.cancelled() else task.result()
-            elapsed = int((time.clock_gettime(time.CLOCK_BOOTTIME) - begun) * 1000)
-            exited = msgspec.structs.replace(exited, started_at=wall, execution_ms=elapsed)
+            elapsed = int((time.clock_gettime(time.CLOCK_BOOTTIME) - start_time) * 1000)
+            exited = msgspec.structs.replace(exited, started_at=started_at, execution_ms=elapsed)
             if effect.operation == "monitor":
-                self._judged(effect.resource, exited, None)
+                self._deliver_monitor_result(effect.resource, exited, None)
             else:
                 self._deliver(exited)
 
         task = self._tasks[effect.key] = asyncio.ensure_future(run())
-        task.add_done_callback(ended)
+        task.add_done_callback(on_task_done)
 
     def _run_fence_agent(self, effect: fx.RunFenceAgent) -> None:
         try:
-            found = with_secrets(self._secrets, effect.device, effect.parameters)
-            plan = fence_plan(self.settings, self._shared, effect.agent, effect.action, found)
+            parameters = with_secrets(self._secrets, effect.device, effect.parameters)
+            plan = fence_plan(self.settings, self._shared, effect.agent, effect.action, parameters)
         except NoSuchAgent as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_own(error)))
+            self._answer(ev.AgentExited(key=effect.key, rc=OCF_NOT_INSTALLED, missing=True, **_reason_fields(error)))
             return
         except SecretError as error:
-            self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_own(error)))
+            self._answer(ev.AgentExited(key=effect.key, rc=OCF_ERROR, **_reason_fields(error)))
             return
-        self._start(effect.key, plan, effect.action, effect.timeout_ms, revealed(effect.parameters, found))
+        self._start(effect.key, plan, effect.action, effect.timeout_ms, secret_values(effect.parameters, parameters))
 
     def _start(
         self,
@@ -291,8 +293,8 @@ class AgentRunner:
         plan: AgentCommand,
         operation: str,
         timeout_ms: int,
-        hidden: Sequence[str],
-        logged: Callable[[Exit], str] | None = None,
+        secrets: Sequence[str],
+        log_reader: Callable[[Exit], str] | None = None,
         action: fx.RunAgent | None = None,
     ) -> None:
         """Start an agent's process, and deliver its result when it exits.
@@ -308,47 +310,55 @@ class AgentRunner:
             if action is not None
             else ServiceDefinition.of("", {})
         )
-        wall = int(time.time())
+        started_at = int(time.time())
         entry, mark = self.ledger.begin(key, f"{plan.argv[0]} {operation}")
 
         if service and operation == "stop":
-            self.services.stops(service)
+            self.services.on_stop_started(service)
 
-        def ended(exit: Exit) -> None:
-            self._looks.ended(key)
+        def on_exit(exit: Exit) -> None:
+            self._samplers.on_action_finished(key)
             if not exit.survives:
                 # A surviving process keeps its entry, so that the next manager tries to kill it again.
                 self.ledger.end(entry)
             process = self._running.pop(key, None)
-            exited = _exited(key, plan, exit, wall, hidden, logged(exit) if logged is not None else "")
+            exited = _exit_event(
+                key, plan, exit, started_at, secrets, log_reader(exit) if log_reader is not None else ""
+            )
             if service and operation == "stop" and exited.rc == OCF_OK and not (exit.timed_out or exit.killed):
                 left_s = max(0.0, (timeout_ms - exit.execution_ms) / 1000)
-                self.services.stopped(
+                self.services.on_stop_succeeded(
                     service, definition, left_s, lambda remains: self._deliver(_with_remains(exited, remains))
                 )
                 return
             if action is not None and operation == "monitor":
                 if exited.rc == OCF_NOT_RUNNING and not (action.interval_ms or exit.timed_out or exit.killed):
-                    exited = _contradicted(
+                    exited = _fail_if_running(
                         exited, format_processes(self.services.probed_as_stopped(service, definition))
                     )
                 values = [value for name, value in plan.environment.items() if name.startswith("OCF_RESKEY_")]
-                self._judged(service, exited, values)
+                self._deliver_monitor_result(service, exited, values)
                 return
             killed = process.pid if process is not None and (exit.killed or exit.timed_out) else 0
-            error = self.services.acted(service, operation, killed) if service and operation in BRINGING else 0
-            self._deliver(exited if not error else _not_executed(key, spawn_error(plan.argv[0], error), wall))
+            error = (
+                self.services.on_action_finished(service, operation, killed)
+                if service and operation in SPAWNING_ACTIONS
+                else 0
+            )
+            self._deliver(
+                exited if not error else _spawn_failure_event(key, spawn_error(plan.argv[0], error), started_at)
+            )
 
-        def gone() -> None:
+        def on_gone() -> None:
             self.ledger.end(entry)
             self._deliver(ev.AgentExited(key=key, rc=OCF_ERROR, killed=True))
 
         environment = {**self._log.without_if_full(plan.environment), MARK: mark}
-        watch: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": ended, "on_gone": gone}
-        watch["on_spawned"] = lambda pid: self.ledger.spawned(entry, pid)
+        watch: dict[str, Any] = {"timeout_s": timeout_ms / 1000, "on_exit": on_exit, "on_gone": on_gone}
+        watch["on_spawned"] = lambda pid: self.ledger.record_pid(entry, pid)
         try:
-            brings = bool(service) and operation in BRINGING
-            group = self.services.begun(service, definition) if brings else ""
+            may_start_service = bool(service) and operation in SPAWNING_ACTIONS
+            group = self.services.on_action_started(service, definition) if may_start_service else ""
             # Without a ledger entry, only a new process can be found again.
             may_stay = plan.may_stay and entry is not None
             resident = (
@@ -356,7 +366,7 @@ class AgentRunner:
             )
             argv = (
                 self.services.keeper.command(service, group, plan.argv)
-                if brings and resident is None
+                if may_start_service and resident is None
                 else list(plan.argv)
             )
             self._running[key] = resident or RunningProcess(
@@ -366,45 +376,49 @@ class AgentRunner:
                 directory=self.settings.working_directory,
                 stdin=plan.stdin,
                 **watch,
-                on_killing=partial(self.services.on_killing, service) if brings else None,
+                on_killing=partial(self.services.on_killing, service) if may_start_service else None,
             )
         except SpawnError as error:
             self.ledger.end(entry)
-            self._answer(_not_executed(key, error, wall))
+            self._answer(_spawn_failure_event(key, error, started_at))
             return
         if service:
-            is_kept = resident is None and argv != list(plan.argv)
-            self._looks.begun(
-                key, timeout_ms / 1000, partial(self._subject, self._running[key].pid, service, is_kept=is_kept)
+            is_supervised = resident is None and argv != list(plan.argv)
+            self._samplers.on_action_started(
+                key,
+                timeout_ms / 1000,
+                partial(self._sample_target, self._running[key].pid, service, is_kept=is_supervised),
             )
 
-    def _subject(self, first: int, service: str, *, is_kept: bool) -> Subject:
-        return Subject(first, is_kept, str(self.services.groups.of(service) or ""), self.services.first(service))
+    def _sample_target(self, first: int, service: str, *, is_kept: bool) -> SampleTarget:
+        return SampleTarget(
+            first, is_kept, str(self.services.groups.of(service) or ""), self.services.main_pids(service)
+        )
 
-    def _hear(self, news: ev.ServiceNews) -> None:
-        self._shutdown.ask()
+    def _on_service_news(self, news: ev.ServiceNews) -> None:
+        self._shutdown.start_check()
         self._deliver(news)
 
     def _on_unit_stopping(self, service: str, state: str) -> None:
-        self._hear(
+        self._on_service_news(
             ev.ServiceNews(
                 about="service", name=service, has_crashed=state == "failed", was_stopped=state == "inactive"
             )
         )
 
-    def _judged(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
+    def _deliver_monitor_result(self, service: str, exited: ev.AgentExited, values: Sequence[str] | None) -> None:
         """Deliver the result of a service's monitor.
 
         For a failure soon after a service event, the core must also know whether the whole machine is shutting down.
         `values` are the service's parameter values, or None if systemd reports when the service stops.
         """
-        if exited.rc in _EXPECTED:
-            self.services.answered(service, exited.execution_ms / 1000)
-            is_polled = values is not None and not self.services.hears(service, values)
+        if exited.rc in _SUCCESS_CODES:
+            self.services.on_monitor_success(service, exited.execution_ms / 1000)
+            is_polled = values is not None and not self.services.is_failure_observable(service, values)
             self._deliver(msgspec.structs.replace(exited, is_polled=is_polled) if is_polled else exited)
         else:
             exited = msgspec.structs.replace(exited, is_recovering=self.services.is_recovering(service))
-            self._shutdown.told(
+            self._shutdown.when_known(
                 lambda stops: self._deliver(msgspec.structs.replace(exited, system_stops=stops) if stops else exited)
             )
 
@@ -421,56 +435,56 @@ class AgentRunner:
     def _answer(self, event: ev.AgentExited | ev.MetadataLoaded) -> None:
         self._loop.call_soon(self._deliver, event)
 
-    def _load_metadata(self, agent: str, tell: Told) -> None:
+    def _load_metadata(self, agent: str, callback: MetadataCallback) -> None:
         """Load an agent's metadata. `callback` is called with the result, never from inside this call."""
         if agent in self._loading:
-            self._loading[agent].append(tell)
+            self._loading[agent].append(callback)
             return
         agent_class, _, rest = agent.partition(":")
         provider, _, name = rest.rpartition(":")
         try:
-            match self._resolved(agent_class, name):
+            match self._resolve_class(agent_class, name):
                 case "ocf":
-                    self._read_metadata(agent, ocf_metadata_plan(self.settings, self._shared, provider, name), tell)
+                    self._read_metadata(agent, ocf_metadata_plan(self.settings, self._shared, provider, name), callback)
                 case "stonith":
-                    self._read_metadata(agent, fence_plan(self.settings, self._shared, name, "metadata", {}), tell)
+                    self._read_metadata(agent, fence_plan(self.settings, self._shared, name, "metadata", {}), callback)
                 case "lsb":
                     xml = lsb_metadata(Path(find(self.settings, "lsb", None, name)))
-                    self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=xml))
+                    self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=xml))
                 case "systemd":
-                    reader = asyncio.ensure_future(self._unit_metadata(agent, name, tell))
+                    reader = asyncio.ensure_future(self._unit_metadata(agent, name, callback))
                     self._readers.add(reader)  # The event loop keeps only a weak reference.
                     reader.add_done_callback(self._readers.discard)
                 case other:
                     error = f"{other} is no class of agents; known are ocf, lsb, systemd, service, stonith"
-                    self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=None, error=error))
+                    self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=error))
         except (NoSuchAgent, OSError) as error:
-            self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=None, error=str(error)))
+            self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=str(error)))
 
-    async def _unit_metadata(self, agent: str, name: str, tell: Told) -> None:
+    async def _unit_metadata(self, agent: str, name: str, callback: MetadataCallback) -> None:
         try:
             xml = await self._systemd.metadata(name)
         except SystemdError as error:
-            tell(ev.MetadataLoaded(agent=agent, xml=None, error=str(error)))
+            callback(ev.MetadataLoaded(agent=agent, xml=None, error=str(error)))
         else:
-            tell(ev.MetadataLoaded(agent=agent, xml=xml))
+            callback(ev.MetadataLoaded(agent=agent, xml=xml))
 
-    def _read_metadata(self, agent: str, plan: AgentCommand, tell: Told) -> None:
+    def _read_metadata(self, agent: str, plan: AgentCommand, callback: MetadataCallback) -> None:
         """Get the metadata by running the agent, unless it is cached and the agent's file is unchanged."""
         changed = os.stat(plan.argv[0]).st_mtime_ns
-        kept = self._metadata.get(agent)
-        if kept is not None and kept[0] == changed:
-            self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=kept[1]))
+        cached = self._metadata.get(agent)
+        if cached is not None and cached[0] == changed:
+            self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=cached[1]))
             return
 
-        def ended(exit: Exit) -> None:
+        def on_exit(exit: Exit) -> None:
             error = _metadata_error(exit)
             if not error:
                 self._metadata[agent] = (changed, exit.output)
                 if len(self._metadata) > METADATA_KEPT_MAX:
                     self._metadata.pop(next(iter(self._metadata)))
-            for each in self._loading.pop(agent, [tell]):
-                each(ev.MetadataLoaded(agent=agent, xml=None if error else exit.output, error=error))
+            for waiter in self._loading.pop(agent, [callback]):
+                waiter(ev.MetadataLoaded(agent=agent, xml=None if error else exit.output, error=error))
 
         try:
             RunningProcess(
@@ -479,44 +493,50 @@ class AgentRunner:
                 plan.environment,
                 directory=self.settings.working_directory,
                 timeout_s=METADATA_TIMEOUT_S,
-                on_exit=ended,
+                on_exit=on_exit,
                 stdin=plan.stdin,
             )
         except SpawnError as failure:
-            self._loop.call_soon(tell, ev.MetadataLoaded(agent=agent, xml=None, error=str(failure)))
+            self._loop.call_soon(callback, ev.MetadataLoaded(agent=agent, xml=None, error=str(failure)))
         else:
-            self._loading[agent] = [tell]
+            self._loading[agent] = [callback]
 
     def close(self) -> None:
         """Shut down with the daemon. Agent processes in flight stay in the ledger for the next manager."""
         for task in (*self._tasks.values(), *self._readers):
             task.cancel()
-        self._looks.close()
+        self._samplers.close()
         self._residents.close()
         self._systemd.close()
         self.services.close()
 
 
-def revealed(shown: Mapping[str, str], found: Mapping[str, str]) -> tuple[str, ...]:
+def secret_values(configured: Mapping[str, str], resolved: Mapping[str, str]) -> tuple[str, ...]:
     """Return the parameter values that appeared only when the secrets were filled in, longest first."""
     return tuple(
-        sorted({value for name, value in found.items() if value and shown.get(name) != value}, key=len, reverse=True)
+        sorted(
+            {value for name, value in resolved.items() if value and configured.get(name) != value},
+            key=len,
+            reverse=True,
+        )
     )
 
 
-def _without(hidden: Sequence[str], text: str) -> str:
-    for secret in hidden:
+def _mask_secrets(secrets: Sequence[str], text: str) -> str:
+    for secret in secrets:
         text = text.replace(secret, HIDDEN)
     return text
 
 
-def _exited(key: str, plan: AgentCommand, exit: Exit, wall: int, hidden: Sequence[str], logged: str) -> ev.AgentExited:
+def _exit_event(
+    key: str, plan: AgentCommand, exit: Exit, started_at: int, secrets: Sequence[str], logged_errors: str
+) -> ev.AgentExited:
     reason = exit.reason
     if exit.code < 0 and not (exit.timed_out or exit.killed):
         reason = reason or f"the agent was ended by signal {-exit.code}"
     output, errors = exit.output.decode("utf-8", "replace"), exit.errors.decode("utf-8", "replace")
-    if logged:
-        errors = f"{errors.rstrip()}\n{logged}".lstrip()
+    if logged_errors:
+        errors = f"{errors.rstrip()}\n{logged_errors}".lstrip()
     return ev.AgentExited(
         key=key,
         rc=plan.code(exit.code),
@@ -524,25 +544,25 @@ def _exited(key: str, plan: AgentCommand, exit: Exit, wall: int, hidden: Sequenc
         timed_out=exit.timed_out,
         killed=exit.killed,
         alive=exit.survives,
-        reason=_without(hidden, reason),
+        reason=_mask_secrets(secrets, reason),
         output=output
         if plan.stdin is not None
         # A fence agent's output is a list that gets parsed, so it is not masked.
-        else _without(hidden, output),
-        errors=_without(hidden, errors),
-        started_at=wall,
+        else _mask_secrets(secrets, output),
+        errors=_mask_secrets(secrets, errors),
+        started_at=started_at,
         execution_ms=exit.execution_ms,
     )
 
 
-def _own(error: SaidError) -> dict[str, Any]:
+def _reason_fields(error: SaidError) -> dict[str, Any]:
     """Return the `AgentExited` fields for a reason that comes from quorate rather than from an agent."""
     return {"reason": str(error), "said": error.said if isinstance(error.said, Sentence) else None}
 
 
-def _not_executed(key: str, error: SpawnError, wall: int) -> ev.AgentExited:
+def _spawn_failure_event(key: str, error: SpawnError, started_at: int) -> ev.AgentExited:
     rc = OCF_NOT_INSTALLED if error.missing else OCF_PERMISSION if error.forbidden else OCF_ERROR
-    return ev.AgentExited(key=key, rc=rc, missing=error.missing, started_at=wall, **_own(error))
+    return ev.AgentExited(key=key, rc=rc, missing=error.missing, started_at=started_at, **_reason_fields(error))
 
 
 def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
@@ -554,18 +574,18 @@ def _with_remains(exited: ev.AgentExited, remains: Remains) -> ev.AgentExited:
     )
     if not remains.surviving:
         return exited
-    own = _own(SaidError(say("reasons.not-stopped", processes=format_processes(remains.surviving))))
-    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **own)
+    fields = _reason_fields(SaidError(say("reasons.not-stopped", processes=format_processes(remains.surviving))))
+    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **fields)
 
 
-def _contradicted(exited: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:
+def _fail_if_running(exited: ev.AgentExited, processes: tuple[str, ...]) -> ev.AgentExited:
     """Turn a probe's "not running" into a failure if the service still has processes. The cluster then stops it before
     any start.
     """
     if not processes:
         return exited
-    own = _own(SaidError(say("reasons.still-running", processes=processes)))
-    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **own)
+    fields = _reason_fields(SaidError(say("reasons.still-running", processes=processes)))
+    return msgspec.structs.replace(exited, rc=OCF_ERROR, exit_code=None, **fields)
 
 
 def _metadata_error(exit: Exit) -> str:

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate import _build
 from quorate.base.locations import prefixes
-from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders
+from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, AgentDirectories
 
 from .bundle_keys import KeyOf
 
@@ -20,15 +20,15 @@ FENCE_PATH_VARIABLE = "QUORATE_FENCE_PATH"
 FENCE_DIRECTORIES = ("/usr/sbin",)
 
 
-def shipped(part: str) -> Path:
+def shipped(kind: str) -> Path:
     """Return the directory of quorate's own agents of this kind: in the installed package data, or else in the source
     checkout.
     """
     directories = {"resource": "ocf/resource.d", "fence": "fence", "alert": "alerts"}
     for prefix in prefixes():
-        if (installed := prefix / "share" / "quorate" / directories[part]).is_dir():
+        if (installed := prefix / "share" / "quorate" / directories[kind]).is_dir():
             return installed
-    return Path(_build.installed_directory()).parents[1] / "agents" / part
+    return Path(_build.installed_directory()).parents[1] / "agents" / kind
 
 
 def command_directory() -> Path:
@@ -37,8 +37,10 @@ def command_directory() -> Path:
     The Debian package keeps them in a directory without a Python interpreter, because one there would shadow the
     system's in PATH.
     """
-    places = (prefix / name for prefix in prefixes() for name in ("sbin", "bin"))
-    return next((place for place in places if (place / "crm_master").exists()), Path(sys.executable).parent)
+    candidates = (prefix / name for prefix in prefixes() for name in ("sbin", "bin"))
+    return next(
+        (candidate for candidate in candidates if (candidate / "crm_master").exists()), Path(sys.executable).parent
+    )
 
 
 class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,11 +63,11 @@ class AgentSettings(msgspec.Struct, frozen=True, kw_only=True):
     def agents_log(self) -> Path:
         return self.run_directory / "agents.log"
 
-    def folders(self) -> Folders:
+    def folders(self) -> AgentDirectories:
         """Return the directories that are searched for agents. For OCF agents, the distribution's directory comes
         first.
         """
-        return Folders(
+        return AgentDirectories(
             ocf=(str(self.ocf_root / "resource.d"), *map(str, self.resource_directories)),
             fence=tuple(map(str, self.fence_directories)),
             lsb=str(self.init_directory),
@@ -76,5 +78,5 @@ def fence_directories() -> tuple[Path, ...]:
     """Return the search path for fence agents: QUORATE_FENCE_PATH (colon-separated), then quorate's own, then the
     distribution's.
     """
-    given = [Path(part) for part in os.environ.get(FENCE_PATH_VARIABLE, "").split(":") if part]
-    return (*given, shipped("fence"), *(Path(part) for part in FENCE_DIRECTORIES))
+    configured = [Path(part) for part in os.environ.get(FENCE_PATH_VARIABLE, "").split(":") if part]
+    return (*configured, shipped("fence"), *(Path(part) for part in FENCE_DIRECTORIES))

@@ -17,8 +17,8 @@ from quorate.model.ids import SECOND
 from .process import Exit, RunningProcess, SpawnError
 from .systemd import has_systemd
 
-PATIENCE_S = 2.0  # Without an answer by then, the machine is assumed to keep running.
-HOLDS_NS = 2 * SECOND  # How long an answer stays valid.
+TIMEOUT_S = 2.0  # Without an answer by then, the machine is assumed to keep running.
+CACHE_NS = 2 * SECOND  # How long an answer stays valid.
 STOPPING = b"stopping"
 
 
@@ -29,38 +29,38 @@ class Shutdown:
 
     def __init__(self, loop: Loop) -> None:
         self._loop = loop
-        self._asked_at = -HOLDS_NS
-        self._is_asking = False
-        self._stops = False
+        self._checked_at = -CACHE_NS
+        self._is_checking = False
+        self._is_stopping = False
         self._waiting: list[Callable[[bool], None]] = []
 
-    def ask(self) -> None:
+    def start_check(self) -> None:
         """Run `systemctl is-system-running`, unless a check is in flight or has started recently."""
         now = clock.now()
-        if self._is_asking or now - self._asked_at < HOLDS_NS or not has_systemd():
+        if self._is_checking or now - self._checked_at < CACHE_NS or not has_systemd():
             return
         program = shutil.which("systemctl")
         if program is None:
             return
-        self._asked_at = now
+        self._checked_at = now
         argv, environment = (program, "is-system-running"), dict(os.environ)
         try:
             RunningProcess(
-                self._loop, argv, environment, directory=Path("/"), timeout_s=PATIENCE_S, on_exit=self._answered
+                self._loop, argv, environment, directory=Path("/"), timeout_s=TIMEOUT_S, on_exit=self._on_exit
             )
         except SpawnError:
             return
-        self._is_asking = True
+        self._is_checking = True
 
-    def told(self, then: Callable[[bool], None]) -> None:
+    def when_known(self, callback: Callable[[bool], None]) -> None:
         """Call `callback` with the result: when the check in flight finishes, or at once if there is none."""
-        if self._is_asking:
-            self._waiting.append(then)
+        if self._is_checking:
+            self._waiting.append(callback)
         else:
-            then(self._stops)
+            callback(self._is_stopping)
 
-    def _answered(self, exit: Exit) -> None:
-        self._is_asking, self._stops = False, exit.output.strip() == STOPPING
+    def _on_exit(self, exit: Exit) -> None:
+        self._is_checking, self._is_stopping = False, exit.output.strip() == STOPPING
         waiting, self._waiting = self._waiting, []
-        for then in waiting:
-            then(self._stops)
+        for callback in waiting:
+            callback(self._is_stopping)

@@ -30,7 +30,7 @@ from .settings import AgentSettings
 from .systemd_bus import MANAGER, MANAGER_PATH, PROPERTIES, SERVICE_UNIT, UNIT, SystemdBus, SystemdError, Unanswered
 
 POLL_S_FIRST, POLL_S_MOST = 0.02, 2.0
-AGAIN_S_MOST = 1.0  # The longest pause before an unanswered call is repeated.
+RETRY_PAUSE_S_MAX = 1.0  # The longest pause before an unanswered call is repeated.
 ANSWER_S = 5.0  # The timeout of a call's first attempt. It doubles with each retry.
 RELOAD_S = 60.0  # The timeout of a daemon reload, during which systemd answers nothing.
 RESTART_S = 10.0  # A failed unit's start is expected within this time after its stop.
@@ -50,11 +50,11 @@ OVERRIDE_OF_SERVICE = """
 Restart=no
 """
 # In every other state the unit is running.
-_STOPPED, _MOVING = ("inactive", "failed", "maintenance"), ("activating", "deactivating")
+_STOPPED, _TRANSITIONAL = ("inactive", "failed", "maintenance"), ("activating", "deactivating")
 # Errors that mean that systemd has unloaded the unit since `LoadUnit`.
 _UNLOADED = (".UnknownObject", ".UnknownInterface")
 
-Done = tuple[int, str, bool]  # OCF code, reason, whether the unit is missing
+UnitResult = tuple[int, str, bool]  # OCF code, reason, whether the unit is missing
 
 
 def has_systemd() -> bool:
@@ -64,7 +64,9 @@ def has_systemd() -> bool:
 
 def unit_exists(agent: str) -> bool:
     """Return whether the unit has a unit file."""
-    return any(Path(directory, each).exists() for directory in UNIT_DIRECTORIES for each in unit_file_names(agent))
+    return any(
+        Path(directory, file_name).exists() for directory in UNIT_DIRECTORIES for file_name in unit_file_names(agent)
+    )
 
 
 class UnitState(msgspec.Struct, frozen=True, kw_only=True):
@@ -90,7 +92,7 @@ class UnitState(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_settled(self) -> bool:
         """Whether the unit has no job and is not changing state."""
-        return self.active not in _MOVING and not self.job
+        return self.active not in _TRANSITIONAL and not self.job
 
 
 class Systemd:
@@ -100,9 +102,9 @@ class Systemd:
         self.settings = settings
         self.bus = SystemdBus(settings.system_bus)
         # Counts of unit file changes: all of them, and those that systemd has read.
-        self._written, self._read = 0, 0
-        self._reading = asyncio.Lock()
-        self._later: set[asyncio.Task[None]] = set()
+        self._reloads_requested, self._reloads_covered = 0, 0
+        self._reload_lock = asyncio.Lock()
+        self._reload_tasks: set[asyncio.Task[None]] = set()
         self.unwritten: set[Path] = set()  # Override files of started units that could not be written.
         self._lingering: dict[Path, asyncio.TimerHandle] = {}  # Override files whose removal is scheduled.
 
@@ -114,58 +116,58 @@ class Systemd:
         operation = self.operation(agent, "meta-data")
         try:
             async with asyncio.timeout(METADATA_S):
-                state = await operation.look()
+                state = await operation.query_state()
         except TimeoutError:
-            raise SystemdError(operation.trouble or "systemd does not answer") from None
+            raise SystemdError(operation.wait_reason or "systemd does not answer") from None
         if state.load == "not-found":
             raise SystemdError(f"systemd knows no unit {operation.unit}")
         actions = (("start", "100"), ("stop", "100"), ("status", "100"), ("monitor", "100"), ("meta-data", "5"))
         return service_metadata(agent, f"systemd unit file for {agent}", state.description, actions)
 
-    async def read_units(self, asker: UnitOperation) -> None:
+    async def reload_daemon(self, unit_operation: UnitOperation) -> None:
         """Make systemd read the unit files that were written before this call. Concurrent callers share one reload.
 
         A failed reload is not an error (systemd refuses when /run is nearly full). Units then start and stop with their
         old definitions.
         """
-        self._written += 1
-        mine = self._written
-        async with self._reading:
-            if self._read >= mine:
+        self._reloads_requested += 1
+        ticket = self._reloads_requested
+        async with self._reload_lock:
+            if self._reloads_covered >= ticket:
                 return
-            covered = self._written
+            covered = self._reloads_requested
             try:
                 async with asyncio.timeout(RELOAD_S):
-                    await asker.manager("Reload", patience=RELOAD_S)
+                    await unit_operation.call_manager("Reload", timeout_s=RELOAD_S)
             except (SystemdError, TimeoutError) as error:
-                asker.trouble = str(error) or f"systemd has not read its units within {RELOAD_S:g} s"
+                unit_operation.wait_reason = str(error) or f"systemd has not read its units within {RELOAD_S:g} s"
             else:
-                self._read = covered
+                self._reloads_covered = covered
 
-    def read_units_later(self, asker: UnitOperation) -> None:
+    def reload_daemon_later(self, unit_operation: UnitOperation) -> None:
         """Start a daemon reload without waiting for it, for a change that also applies to a unit that is already
         running.
         """
-        task = asyncio.ensure_future(self.read_units(asker))
-        self._later.add(task)  # The event loop keeps only a weak reference.
-        task.add_done_callback(self._later.discard)
+        task = asyncio.ensure_future(self.reload_daemon(unit_operation))
+        self._reload_tasks.add(task)  # The event loop keeps only a weak reference.
+        task.add_done_callback(self._reload_tasks.discard)
 
-    async def has_read_units(self) -> None:
+    async def wait_for_reload(self) -> None:
         """Wait for this manager's daemon reload to finish. systemd answers nothing until then, and that must not fail a
         monitor.
         """
-        async with self._reading:
+        async with self._reload_lock:
             pass
 
-    def remove_override(self, asker: UnitOperation, override: Path) -> None:
+    def remove_override(self, unit_operation: UnitOperation, override: Path) -> None:
         self.keep_override(override)
-        if _removed(override):
-            self.read_units_later(asker)
+        if _remove_override_file(override):
+            self.reload_daemon_later(unit_operation)
 
-    def remove_override_later(self, asker: UnitOperation, override: Path) -> None:
+    def remove_override_later(self, unit_operation: UnitOperation, override: Path) -> None:
         self.keep_override(override)
         self._lingering[override] = asyncio.get_running_loop().call_later(
-            RESTART_S, self.remove_override, asker, override
+            RESTART_S, self.remove_override, unit_operation, override
         )
 
     def keep_override(self, override: Path) -> None:
@@ -176,13 +178,13 @@ class Systemd:
     def close(self) -> None:
         for override in list(self._lingering):
             self.keep_override(override)
-            _removed(override)
-        for task in self._later:
+            _remove_override_file(override)
+        for task in self._reload_tasks:
             task.cancel()
         self.bus.close()
 
 
-def _removed(override: Path) -> bool:
+def _remove_override_file(override: Path) -> bool:
     """Remove an override file. Return False if there was none."""
     try:
         override.unlink()
@@ -199,12 +201,12 @@ class UnitOperation:
 
     def __init__(self, systemd: Systemd, agent: str, operation: str) -> None:
         self.agent, self.unit = agent, unit_name(agent)
-        self.trouble = ""  # What the operation is waiting for, to be reported at a timeout.
+        self.wait_reason = ""  # What the operation is waiting for, to be reported at a timeout.
         self.path = ""  # The unit's D-Bus object path, set by `query_state`.
         self._systemd, self._operation = systemd, operation
         self._override = systemd.settings.systemd_directory / f"{self.unit}.d" / OVERRIDE_NAME
 
-    async def run(self) -> Done:
+    async def run(self) -> UnitResult:
         """Execute the operation. Raises SystemdError if systemd refuses."""
         try:
             match self._operation:
@@ -215,7 +217,7 @@ class UnitOperation:
                 case "stop":
                     return await self._stop()
                 case "reload" | "restart":
-                    await self.manager(self._operation.capitalize() + "Unit", self.unit, "replace")
+                    await self.call_manager(self._operation.capitalize() + "Unit", self.unit, "replace")
                     return await self._monitor(settled=True)
                 case other:
                     return OCF_UNIMPLEMENTED, f"a systemd unit has no action {other}", False
@@ -224,39 +226,39 @@ class UnitOperation:
                 raise
             return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
-    async def _monitor(self, settled: bool = False) -> Done:
+    async def _monitor(self, settled: bool = False) -> UnitResult:
         """Report whether the unit runs. A running unit counts even with a queued job (unless `settled`); otherwise wait
         for the job to finish.
         """
-        state = await self.look()
-        while not state.is_settled and (settled or state.is_stopped or state.active in _MOVING):
-            state = await self._next(state)
+        state = await self.query_state()
+        while not state.is_settled and (settled or state.is_stopped or state.active in _TRANSITIONAL):
+            state = await self._poll_state(state)
         if state.is_absent:
-            return self._missing()
+            return self._missing_result()
         if self._override in self._systemd.unwritten and not state.is_stopped and self._write_override():
-            self._systemd.read_units_later(self)
-        return (OCF_NOT_RUNNING, self._why_stopped(state), False) if state.is_stopped else (OCF_OK, "", False)
+            self._systemd.reload_daemon_later(self)
+        return (OCF_NOT_RUNNING, self._format_stop_reason(state), False) if state.is_stopped else (OCF_OK, "", False)
 
-    async def _start(self) -> Done:
+    async def _start(self) -> UnitResult:
         self._systemd.keep_override(self._override)
-        state = await self.look()
+        state = await self.query_state()
         if state.is_outdated or state.load == "not-found":
-            await self._systemd.read_units(self)
-            if (await self.look()).load == "not-found":
-                return self._missing()
+            await self._systemd.reload_daemon(self)
+            if (await self.query_state()).load == "not-found":
+                return self._missing_result()
         is_new = self._write_override()
         try:
             # Otherwise systemd's start rate limit may refuse the start.
-            await self.manager("ResetFailedUnit", self.unit)
+            await self.call_manager("ResetFailedUnit", self.unit)
         except SystemdError as error:
-            self.trouble = str(error)  # The unit was never started, or this systemd does not know it.
-        job = str(await self.manager("StartUnit", self.unit, "replace"))
-        state = await self._settled()
+            self.wait_reason = str(error)  # The unit was never started, or this systemd does not know it.
+        job = str(await self.call_manager("StartUnit", self.unit, "replace"))
+        state = await self._wait_until_settled()
         if is_new:
-            self._systemd.read_units_later(self)
+            self._systemd.reload_daemon_later(self)
         if not state.is_stopped:
             return OCF_OK, "", False
-        return OCF_ERROR, self._why_not_started(state, self._systemd.bus.job_result(job)), False
+        return OCF_ERROR, self._format_start_failure(state, self._systemd.bus.job_result(job)), False
 
     def _write_override(self) -> bool:
         """Write the unit's override file. Return False if it already exists or cannot be written."""
@@ -276,13 +278,13 @@ class UnitOperation:
         self._systemd.unwritten.discard(self._override)
         return True
 
-    async def _stop(self) -> Done:
+    async def _stop(self) -> UnitResult:
         self._systemd.unwritten.discard(self._override)
-        remove = self._systemd.remove_override if await self._until_stopped() else self._systemd.remove_override_later
+        remove = self._systemd.remove_override if await self._stop_and_wait() else self._systemd.remove_override_later
         remove(self, self._override)
         return OCF_OK, "", False
 
-    async def _until_stopped(self) -> bool:
+    async def _stop_and_wait(self) -> bool:
         """Stop the unit and wait until it has stopped. Return False if it was stopped already.
 
         Try again if something else restarts the unit or replaces the job.
@@ -290,16 +292,16 @@ class UnitOperation:
         pause, has_run = POLL_S_FIRST, False
         while True:
             try:
-                state = await self.look()
+                state = await self.query_state()
                 self._systemd.bus.forget(self.path)
                 if state.is_stopped and not state.job:
                     return has_run
                 has_run = True
-                await self.manager("StopUnit", self.unit, "replace")
+                await self.call_manager("StopUnit", self.unit, "replace")
                 if await self._is_cluster_stopping():
                     # This makes the same job begin now.
-                    await self.manager("StopUnit", self.unit, "ignore-dependencies")
-                state = await self._settled()
+                    await self.call_manager("StopUnit", self.unit, "ignore-dependencies")
+                state = await self._wait_until_settled()
             except SystemdError as error:
                 # systemd reports this only for a unit that is not running.
                 if error.name.endswith(".NoSuchUnit"):
@@ -307,7 +309,7 @@ class UnitOperation:
                 raise
             if state.is_stopped:
                 return True
-            self.trouble = f"{self.unit} is still {state.active}"
+            self.wait_reason = f"{self.unit} is still {state.active}"
             await asyncio.sleep(pause)
             pause = min(pause * 2, POLL_S_MOST)
 
@@ -319,21 +321,21 @@ class UnitOperation:
         """
         for unit in CLUSTER_UNITS:
             try:
-                path = await self.manager("LoadUnit", unit)
-                state = await self._ask(path, PROPERTIES, "Get", (UNIT, "ActiveState"), ANSWER_S)
+                path = await self.call_manager("LoadUnit", unit)
+                state = await self._call_with_retry(path, PROPERTIES, "Get", (UNIT, "ActiveState"), ANSWER_S)
             except SystemdError:
                 continue  # The cluster is not running as this unit.
             if state.value == "deactivating":
                 return True
         return False
 
-    def _missing(self) -> Done:
+    def _missing_result(self) -> UnitResult:
         return OCF_NOT_INSTALLED, f"systemd knows no unit {self.unit}", True
 
-    def _why_stopped(self, state: UnitState) -> str:
+    def _format_stop_reason(self, state: UnitState) -> str:
         return f"{self.unit} has failed: see `journalctl -u {self.unit}`" if state.active == "failed" else ""
 
-    def _why_not_started(self, state: UnitState, job_result: str) -> str:
+    def _format_start_failure(self, state: UnitState, job_result: str) -> str:
         if state.active == "failed":
             return f"{self.unit} has failed"
         if job_result == "dependency":
@@ -345,20 +347,20 @@ class UnitOperation:
             "(Type=oneshot needs RemainAfterExit=yes)"
         )
 
-    async def look(self) -> UnitState:
+    async def query_state(self) -> UnitState:
         """Return the unit's current state. Raises SystemdError, including for NoSuchUnit."""
         while True:
             seen = self._systemd.bus.ended_jobs
-            self.path = path = str(await self.manager("LoadUnit", self.unit))
+            self.path = path = str(await self.call_manager("LoadUnit", self.unit))
             try:
-                found = await self._ask(path, PROPERTIES, "GetAll", (UNIT,), ANSWER_S)
+                properties = await self._call_with_retry(path, PROPERTIES, "GetAll", (UNIT,), ANSWER_S)
             except SystemdError as error:
                 if not error.name.endswith(_UNLOADED):
                     raise
-                self.trouble = str(error)
+                self.wait_reason = str(error)
                 await asyncio.sleep(POLL_S_FIRST)
                 continue
-            values = {name: variant.value for name, variant in found.items()}
+            values = {name: variant.value for name, variant in properties.items()}
             return UnitState(
                 load=values["LoadState"],
                 active=values["ActiveState"],
@@ -377,43 +379,45 @@ class UnitOperation:
             return ""
         try:
             async with asyncio.timeout(GROUP_S):
-                found = await self._systemd.bus.call(self.path, PROPERTIES, "Get", "ss", [SERVICE_UNIT, "ControlGroup"])
+                reply = await self._systemd.bus.call(self.path, PROPERTIES, "Get", "ss", [SERVICE_UNIT, "ControlGroup"])
         except (SystemdError, TimeoutError):
             return ""
-        return str(found.value)
+        return str(reply.value)
 
-    async def _settled(self) -> UnitState:
-        state = await self.look()
+    async def _wait_until_settled(self) -> UnitState:
+        state = await self.query_state()
         while not state.is_settled:
-            state = await self._next(state)
+            state = await self._poll_state(state)
         return state
 
-    async def _next(self, former: UnitState) -> UnitState:
+    async def _poll_state(self, previous: UnitState) -> UnitState:
         """Return the unit's state after a pause, or sooner if a job finishes."""
-        self.trouble = f"{self.unit} is {former.active} ({former.sub})" + (
-            ", a job of it has not ended" if former.job else ""
+        self.wait_reason = f"{self.unit} is {previous.active} ({previous.sub})" + (
+            ", a job of it has not ended" if previous.job else ""
         )
-        await self._systemd.bus.news(former.seen, self._pause)
+        await self._systemd.bus.wait_for_job(previous.seen, self._pause)
         self._pause = min(self._pause * 1.5, POLL_S_MOST)
-        return await self.look()
+        return await self.query_state()
 
     _pause = POLL_S_FIRST
 
-    async def manager(self, member: str, *arguments: str, patience: float = ANSWER_S) -> Any:
+    async def call_manager(self, member: str, *arguments: str, timeout_s: float = ANSWER_S) -> Any:
         """Call a method of systemd's Manager interface with string arguments."""
-        return await self._ask(MANAGER_PATH, MANAGER, member, arguments, patience)
+        return await self._call_with_retry(MANAGER_PATH, MANAGER, member, arguments, timeout_s)
 
-    async def _ask(self, path: str, interface: str, member: str, arguments: tuple[str, ...], patience: float) -> Any:
+    async def _call_with_retry(
+        self, path: str, interface: str, member: str, arguments: tuple[str, ...], timeout_s: float
+    ) -> Any:
         """Repeat a D-Bus call until systemd answers. Every call that this class makes is safe to repeat."""
         pause = POLL_S_FIRST
         while True:
             try:
-                async with asyncio.timeout(patience):
+                async with asyncio.timeout(timeout_s):
                     return await self._systemd.bus.call(path, interface, member, "s" * len(arguments), list(arguments))
             except TimeoutError:
-                self.trouble = f"systemd has not answered {member} within {patience:g} s"
-                patience *= 2
+                self.wait_reason = f"systemd has not answered {member} within {timeout_s:g} s"
+                timeout_s *= 2
             except Unanswered as error:
-                self.trouble = str(error)
+                self.wait_reason = str(error)
             await asyncio.sleep(pause)
-            pause = min(pause * 2, AGAIN_S_MOST)
+            pause = min(pause * 2, RETRY_PAUSE_S_MAX)

@@ -27,7 +27,7 @@ JOB_RESULTS_MAX = 256
 # it.
 OWN_NAME = "quorate.Node"
 _DBUS_ERROR = "org.freedesktop.DBus.Error."
-_NOBODY = frozenset(
+_NO_ANSWER_ERRORS = frozenset(
     _DBUS_ERROR + name
     for name in (
         "NoReply",
@@ -40,8 +40,8 @@ _NOBODY = frozenset(
         "LimitsExceeded",
     )
 )
-_ENDS = frozenset({"deactivating", "inactive", "failed"})  # values of a unit's ActiveState
-_SPAWN = _DBUS_ERROR + "Spawn."  # the bus tried to activate systemd, which is briefly unavailable
+_STOPPED_STATES = frozenset({"deactivating", "inactive", "failed"})  # values of a unit's ActiveState
+_SPAWN_ERROR_PREFIX = _DBUS_ERROR + "Spawn."  # the bus tried to activate systemd, which is briefly unavailable
 
 
 class SystemdError(Exception):
@@ -67,7 +67,7 @@ class SystemdBus:
         self._address = address
         self._bus: Any = None
         self._connecting = asyncio.Lock()
-        self._ending: asyncio.Future[None] | None = None
+        self._disconnected: asyncio.Future[None] | None = None
         self._results: OrderedDict[str, str] = OrderedDict()
         self._waiting: set[asyncio.Future[None]] = set()
         self._watched: dict[str, Callable[[str], None]] = {}  # callbacks, by the unit's object path
@@ -76,7 +76,7 @@ class SystemdBus:
         """Call a method of systemd. Raises SystemdError and Unanswered."""
         from dbus_fast import Message, MessageType
 
-        bus = await self._connected()
+        bus = await self._ensure_connected()
         message = Message(
             destination=SERVICE, path=path, interface=interface, member=member, signature=signature, body=arguments
         )
@@ -89,7 +89,7 @@ class SystemdBus:
             raise Unanswered("the connection to systemd is lost")
         if reply.message_type == MessageType.ERROR:
             name, text = reply.error_name or "", str(reply.body[0]) if reply.body else "no reason given"
-            if name in _NOBODY or name.startswith(_SPAWN):
+            if name in _NO_ANSWER_ERRORS or name.startswith(_SPAWN_ERROR_PREFIX):
                 raise Unanswered(f"systemd does not answer: {text}", name)
             raise SystemdError(f"systemd refused {member}: {text}", name)
         return reply.body[0] if reply.body else None
@@ -100,21 +100,21 @@ class SystemdBus:
         """
         return self._results.get(job, "")
 
-    def watch(self, unit: str, ends: Callable[[str], None]) -> None:
+    def watch(self, unit: str, on_stop: Callable[[str], None]) -> None:
         """Call `on_stop` with the unit's new state whenever the unit stops, until `forget` is called. `unit` is its
         object path.
         """
         is_new = unit not in self._watched
-        self._watched[unit] = ends
+        self._watched[unit] = on_stop
         if is_new:
-            self._want(self._bus, "AddMatch", unit)
+            self._update_match(self._bus, "AddMatch", unit)
 
     def forget(self, unit: str) -> None:
         """Stop watching the unit with this object path."""
         if self._watched.pop(unit, None) is not None:
-            self._want(self._bus, "RemoveMatch", unit)
+            self._update_match(self._bus, "RemoveMatch", unit)
 
-    async def news(self, since: int, seconds: float) -> None:
+    async def wait_for_job(self, since: int, seconds: float) -> None:
         """Wait until `ended_jobs` differs from `since`, for at most `seconds`."""
         if self.ended_jobs != since:
             return
@@ -130,7 +130,7 @@ class SystemdBus:
             self._bus.disconnect()
             self._bus = None
 
-    async def _connected(self) -> Any:
+    async def _ensure_connected(self) -> Any:
         """Return the connection to the bus. Connect only on first use: the library costs time and memory, and most
         nodes never need it.
         """
@@ -152,13 +152,13 @@ class SystemdBus:
                 bus = await MessageBus(bus_type=BusType.SYSTEM).connect()
         except Exception as error:  # the library raises many types; all mean that the bus is unreachable
             raise Unanswered(f"cannot reach systemd over D-Bus: {error}") from error
-        self._ending = asyncio.ensure_future(bus.wait_for_disconnect())
-        self._ending.add_done_callback(_noted)  # the bus may be restarted: the next call reconnects
-        bus.add_message_handler(self._heard)
-        self._introduce(bus)
+        self._disconnected = asyncio.ensure_future(bus.wait_for_disconnect())
+        self._disconnected.add_done_callback(_ignore_result)  # the bus may be restarted: the next call reconnects
+        bus.add_message_handler(self._on_message)
+        self._subscribe(bus)
         return bus
 
-    def _introduce(self, bus: Any) -> None:
+    def _subscribe(self, bus: Any) -> None:
         """Request our bus name and subscribe to systemd's signals.
 
         The replies are not awaited: without signals, finished jobs are only noticed a little later, and the name
@@ -185,11 +185,11 @@ class SystemdBus:
                 flags=MessageFlag.NO_REPLY_EXPECTED,
             ),
         ):
-            bus.send(message).add_done_callback(_noted)
+            bus.send(message).add_done_callback(_ignore_result)
         for unit in self._watched:
-            self._want(bus, "AddMatch", unit)
+            self._update_match(bus, "AddMatch", unit)
 
-    def _want(self, bus: Any, how: str, unit: str) -> None:
+    def _update_match(self, bus: Any, method: str, unit: str) -> None:
         """Add or remove the match rule for a unit's state changes. `method` is "AddMatch" or "RemoveMatch"."""
         from dbus_fast import Message, MessageFlag
 
@@ -201,16 +201,16 @@ class SystemdBus:
             path="/org/freedesktop/DBus",
             interface="org.freedesktop.DBus",
             flags=MessageFlag.NO_REPLY_EXPECTED,
-            member=how,
+            member=method,
             signature="s",
             body=[rule],
         )
-        bus.send(message).add_done_callback(_noted)
+        bus.send(message).add_done_callback(_ignore_result)
 
-    def _heard(self, message: Any) -> None:
+    def _on_message(self, message: Any) -> None:
         if message.member == "PropertiesChanged" and message.path in self._watched and len(message.body) == 3:
             state = message.body[1].get("ActiveState")
-            if message.body[0] == UNIT and state is not None and state.value in _ENDS:
+            if message.body[0] == UNIT and state is not None and state.value in _STOPPED_STATES:
                 self._watched[message.path](state.value)
             return
         if message.member != "JobRemoved" or message.interface != MANAGER or len(message.body) != 4:
@@ -225,7 +225,7 @@ class SystemdBus:
                 waiter.set_result(None)
 
 
-def _noted(ending: asyncio.Future[None]) -> None:
+def _ignore_result(future: asyncio.Future[None]) -> None:
     """Retrieve and discard the future's exception, so that asyncio does not log it."""
-    if not ending.cancelled():
-        ending.exception()
+    if not future.cancelled():
+        future.exception()

@@ -28,7 +28,7 @@ DUTY_PATH = "/duty"
 INCIDENT_KINDS = ("node", "fencing", "fencing-owed", "takeover", "resource")
 
 
-def book_at(path: Path) -> Book:
+def load_registry(path: Path) -> Book:
     """Load the console registry from `path`. Return an empty one if there is no console."""
     try:
         return decode_json(path.read_bytes(), Book)
@@ -36,14 +36,14 @@ def book_at(path: Path) -> Book:
         return Book()
 
 
-def incident_link(book: Book, event: AlertEvent, wall: int) -> str:
+def incident_link(registry: Book, event: AlertEvent, wall: int) -> str:
     """Return the link to the event's incident in the console, or "" if the event is not an incident."""
     values = event.values
-    is_fine = event.kind == "resource" and values.get("rc") == values.get("target_rc")
-    if not (book.url and book.key and values.get("node")) or event.kind not in INCIDENT_KINDS or is_fine:
+    is_success = event.kind == "resource" and values.get("rc") == values.get("target_rc")
+    if not (registry.url and registry.key and values.get("node")) or event.kind not in INCIDENT_KINDS or is_success:
         return ""
     duty = Duty(node=values["node"], resource=values.get("rsc", ""), at=event.wall or wall, until=wall + DAY)
-    return f"{book.url}{DUTY_PATH}?t={quote(sign(duty, book.key, DUTY))}"
+    return f"{registry.url}{DUTY_PATH}?t={quote(sign(duty, registry.key, DUTY))}"
 
 
 # Answer links: the node signs the tokens that an alert carries, and verifies those that come back. The signing key is
@@ -53,7 +53,7 @@ def incident_link(book: Book, event: AlertEvent, wall: int) -> str:
 
 ANSWER_SECONDS = 3600  # how long an answer token is valid if no automatic action is scheduled
 ADDRESSEE_CHARACTERS_MAX = 100
-_MARK_CHARACTERS = 32
+_SIGNATURE_CHARACTERS = 32
 COROSYNC_KEY = Path("/etc/corosync/authkey")
 PATH = "/answer"
 
@@ -62,7 +62,7 @@ def mark(token: str, key: str) -> str:
     """Return a short signature of `token`. It lets the console tell the cluster's links from forged ones before the
     manager checks the token.
     """
-    return signature(token, key, "answer")[:_MARK_CHARACTERS]
+    return signature(token, key, "answer")[:_SIGNATURE_CHARACTERS]
 
 
 class Links:
@@ -73,45 +73,47 @@ class Links:
     `quorate answer`.
     """
 
-    def __init__(self, cluster: str, key_file: Path, base: str = "", book: Path | None = None) -> None:
+    def __init__(self, cluster: str, key_file: Path, base: str = "", registry_path: Path | None = None) -> None:
         self._cluster = cluster
         self._key_file = key_file
         self._base = base.rstrip("/")
-        self._book = book
+        self._registry_path = registry_path
 
-    def token(self, question: alerts.TakeoverQuestion, word: str, addressee: str, until: int) -> str:
+    def token(self, question: alerts.TakeoverQuestion, decision: str, addressee: str, until: int) -> str:
         """Return a signed token for one possible answer to a question, or "" if there is no usable key."""
-        found = self._keys()
-        if not found:
+        signing_keys = self._keys()
+        if not signing_keys:
             return ""
         by = addressee[:ADDRESSEE_CHARACTERS_MAX]
-        answer = answers.SignedAnswer(self._cluster, question.target, question.boot_id, word, by, until, question.loss)
-        return answers.sign(answer, found[0])
+        answer = answers.SignedAnswer(
+            self._cluster, question.target, question.boot_id, decision, by, until, question.loss
+        )
+        return answers.sign(answer, signing_keys[0])
 
     def url(self, token: str) -> str:
         if self._base:
             return f"{self._base}{PATH}?t={quote(token)}"
-        book = book_at(self._book) if self._book else Book()
-        return f"{book.url}{PATH}?t={quote(token)}&s={mark(token, book.key)}" if book.url else ""
+        registry = load_registry(self._registry_path) if self._registry_path else Book()
+        return f"{registry.url}{PATH}?t={quote(token)}&s={mark(token, registry.key)}" if registry.url else ""
 
     def incident(self, event: alerts.AlertEvent) -> str:
         """Return the link to the event's incident in the console, or "" if there is none."""
-        return incident_link(book_at(self._book), event, int(time.time())) if self._book else ""
+        return incident_link(load_registry(self._registry_path), event, int(time.time())) if self._registry_path else ""
 
     def read(self, token: str) -> answers.SignedAnswer:
         """Verify a token and return the answer that it contains. Raises answers.AnswerError."""
-        found = self._keys()
-        if not found:
+        signing_keys = self._keys()
+        if not signing_keys:
             raise answers.AnswerError("forged", say("answers.no-key"))
-        return answers.read(token, found, self._cluster, int(time.time()))
+        return answers.read(token, signing_keys, self._cluster, int(time.time()))
 
     def _keys(self) -> list[bytes]:
         """Return the signing keys, newest first, or an empty list if no key file can be read."""
         try:
-            return [answers.derived(key.secret) for key in keys.load_keys(self._key_file)]
+            return [answers.derive_key(key.secret) for key in keys.load_keys(self._key_file)]
         except authkey.AuthKeyError:
             pass
         try:
-            return [answers.derived(COROSYNC_KEY.read_bytes())]
+            return [answers.derive_key(COROSYNC_KEY.read_bytes())]
         except OSError:
             return []

@@ -32,8 +32,8 @@ QUESTION_BYTES_MAX = 4 * 1024
 QUERY_FIELDS_MAX = 20
 MANAGER_SECONDS = 20
 NOTHING_YET = say("entry.nothing-yet")
-ASKING_MAX = 16  # concurrent requests to the manager; four are served and the others wait
-_MANAGER = ThreadPoolExecutor(
+PENDING_REQUESTS_MAX = 16  # concurrent requests to the manager; four are served and the others wait
+_EXECUTOR = ThreadPoolExecutor(
     max_workers=4, thread_name_prefix="answers"
 )  # a separate pool, so that anonymous clients cannot delay other work of the process
 TAKEN = say("entry.taken")
@@ -51,16 +51,16 @@ _BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 class Refused(Exception):
     """A request is rejected. The exception has the HTTP `status` and a one-sentence localized message in `said`."""
 
-    def __init__(self, status: int, said: Said) -> None:
-        super().__init__(in_words(said))
-        self.status, self.said = status, said
+    def __init__(self, status: int, message: Said) -> None:
+        super().__init__(in_words(message))
+        self.status, self.said = status, message
 
 
-class Unheard(Refused):
+class ManagerUnavailable(Refused):
     """The answer is well-formed, but no manager was available to validate it."""
 
-    def __init__(self, said: Said) -> None:
-        super().__init__(503, said)
+    def __init__(self, message: Said) -> None:
+        super().__init__(503, message)
 
 
 class Response(msgspec.Struct, frozen=True):
@@ -71,7 +71,7 @@ class Response(msgspec.Struct, frozen=True):
     token: str = ""
     button: str = ""  # the label of the button that submits `token`; "" for a page without a button
 
-    def for_programs(self, message: str) -> dict[str, object]:
+    def as_json(self, message: str) -> dict[str, object]:
         """Return the response as a JSON object. `message` is `said` in the client's language."""
         return {"status": self.status, "message": message}
 
@@ -89,12 +89,12 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()
         if self.body and kind == "application/json":
             try:
-                found = decode_json(self.body)
+                document = decode_json(self.body)
             except ValueError:
                 raise Refused(400, "The body is not JSON.") from None
-            token = str(found.get("token", "")) if isinstance(found, dict) else ""
+            token = str(document.get("token", "")) if isinstance(document, dict) else ""
         else:
-            form = fields(self.body.decode("ascii", "replace"))
+            form = parse_fields(self.body.decode("ascii", "replace"))
             token = (form.get("t") or self.query.get("t") or [""])[0]
         if not answers.PATTERN.fullmatch(token):
             raise Refused(400, say("entry.no-answer-token"))
@@ -105,7 +105,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
         return "application/json" in self.headers.get("accept", "")
 
 
-def fields(text: str) -> dict[str, list[str]]:
+def parse_fields(text: str) -> dict[str, list[str]]:
     """Parse the fields of a form or a query string. Raises Refused."""
     try:
         return parse_qs(text, max_num_fields=QUERY_FIELDS_MAX)
@@ -121,21 +121,21 @@ async def respond(manager: Path, request: HttpRequest, client: str) -> Response:
     """
     token = request.token
     if request.method != "POST":
-        return await _look(manager, token, client)
-    reply = await _asked(manager, protocol.AnswerGiven(serial=1, token=token, client=client))
+        return await _confirmation_page(manager, token, client)
+    reply = await _ask_manager(manager, protocol.AnswerGiven(serial=1, token=token, client=client))
     return Response(_status_of(reply), reply.message or (TAKEN if reply.rc == 0 else ""))
 
 
-async def _look(manager: Path, token: str, client: str) -> Response:
+async def _confirmation_page(manager: Path, token: str, client: str) -> Response:
     """Return the page that a link opens. It changes nothing, and shows only data that the cluster has signed."""
     try:
-        reply = await _asked(manager, protocol.AnswerQuery(serial=1, token=token, client=client))
-    except Unheard:  # the manager may be back by the time the button is pressed
+        reply = await _ask_manager(manager, protocol.AnswerQuery(serial=1, token=token, client=client))
+    except ManagerUnavailable:  # the manager may be back by the time the button is pressed
         return Response(200, NOTHING_YET, token, _SEND)
     if reply.rc:
         return Response(_status_of(reply), reply.message)
-    found = reply.data if isinstance(reply.data, dict) else {}
-    button = f"{_BUTTONS[found['word']]}: {found['target']}" if found.get("word") in _BUTTONS else _SEND
+    details = reply.data if isinstance(reply.data, dict) else {}
+    button = f"{_BUTTONS[details['word']]}: {details['target']}" if details.get("word") in _BUTTONS else _SEND
     return Response(200, NOTHING_YET, token, button)
 
 
@@ -146,23 +146,23 @@ def _status_of(reply: protocol.Reply) -> int:
     return _STATUS.get(code, 409 if reply.rc == 107 else 410 if reply.rc == 105 else 503)
 
 
-class _Asking:
+class _PendingRequests:
     """The number of requests to the manager that are in flight in this process."""
 
     count = 0
 
 
-async def _asked(manager: Path, question: protocol.Request) -> protocol.Reply:
+async def _ask_manager(manager: Path, request: protocol.Request) -> protocol.Reply:
     """Send a request to the manager and return its reply. Raises ManagerUnavailable."""
-    if _Asking.count >= ASKING_MAX:
-        raise Unheard(say("entry.many-answers"))
-    _Asking.count += 1
+    if _PendingRequests.count >= PENDING_REQUESTS_MAX:
+        raise ManagerUnavailable(say("entry.many-answers"))
+    _PendingRequests.count += 1
     try:
-        reply = await asyncio.get_running_loop().run_in_executor(_MANAGER, ask, manager, question, MANAGER_SECONDS)
+        reply = await asyncio.get_running_loop().run_in_executor(_EXECUTOR, ask, manager, request, MANAGER_SECONDS)
     except NotRunning:
         reply = None
     finally:
-        _Asking.count -= 1
+        _PendingRequests.count -= 1
     if not isinstance(reply, protocol.Reply):
-        raise Unheard(say("entry.no-manager"))
+        raise ManagerUnavailable(say("entry.no-manager"))
     return reply

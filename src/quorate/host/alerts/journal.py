@@ -31,7 +31,7 @@ from quorate.host import clock
 from quorate.host.optional_parts import Guard, guarded
 from quorate.model import alerts
 
-Tell = Callable[[str, str, dict[str, str]], None]
+Report = Callable[[str, str, dict[str, str]], None]
 NAME = "alerts.journal"
 _HEADER = struct.Struct(">II")
 _NUMBER = struct.Struct(">Q")
@@ -43,57 +43,57 @@ class AlertJournal:
     `report(severity, code, fields)` logs a problem. It is also called from the writer thread.
     """
 
-    def __init__(self, run: Path, state: Path, tell: Tell, guard: Guard | None = None) -> None:
+    def __init__(self, run: Path, state: Path, report: Report, guard: Guard | None = None) -> None:
         self.guard = guard or Guard("alerts")
-        self._near = _File(run / NAME, tell, durable=False)
-        self._far = _File(state / NAME, tell, durable=True)
+        self._run_file = _File(run / NAME, report, durable=False)
+        self._state_file = _File(state / NAME, report, durable=True)
         self._number = 0  # sequence number of the last record
         self._thread: threading.Thread | None = None
         self._wake = threading.Event()
-        self._ends = False
+        self._stopping = False
 
     def load(self) -> tuple[alerts.Record, ...]:
         """Read all records, in order. Unreadable records are reported and skipped."""
-        self._number, records = max(self._near.read(), self._far.read(), key=lambda found: found[0])
+        self._number, records = max(self._run_file.read(), self._state_file.read(), key=lambda contents: contents[0])
         return tuple(records)
 
-    def keep(self, record: alerts.Record, replaces: bool) -> None:
+    def store(self, record: alerts.Record, replaces: bool) -> None:
         """Store a record. It is in the run directory on return, and in the state directory soon after.
 
         If `replaces` is true, the record supersedes all earlier ones.
         """
         if isinstance(record, alerts.Queued) and not record.event.wall_us:
-            record = msgspec.structs.replace(record, event=stamped(record.event))
+            record = msgspec.structs.replace(record, event=with_wall_time(record.event))
         self._number += 1
         body = _NUMBER.pack(self._number) + alerts.encode(record)
         data = _HEADER.pack(len(body), zlib.crc32(body)) + body
-        self._near.add(data, replaces)
-        self._near.write()
-        self._far.add(data, replaces)
+        self._run_file.add(data, replaces)
+        self._run_file.write()
+        self._state_file.add(data, replaces)
         if self._thread is None:
-            self._thread = threading.Thread(target=self._work, name="alerts-journal", daemon=True)
+            self._thread = threading.Thread(target=self._run_writer, name="alerts-journal", daemon=True)
             self._thread.start()
         self._wake.set()
 
     def close(self) -> None:
         """Stop the writer thread. Return when everything has been written."""
         if self._thread is not None:
-            self._ends = True
+            self._stopping = True
             self._wake.set()
             self._thread.join()
-            self._thread, self._ends = None, False
+            self._thread, self._stopping = None, False
 
     @guarded(None)
-    def _work(self) -> None:
+    def _run_writer(self) -> None:
         """Run the writer thread: write the pending records to the state directory at each wake-up, until `close` is
         called.
         """
-        ends = False
-        while not ends:
+        stopping = False
+        while not stopping:
             self._wake.wait()
             self._wake.clear()
-            ends = self._ends
-            self._far.write()
+            stopping = self._stopping
+            self._state_file.write()
 
 
 class _File:
@@ -101,14 +101,14 @@ class _File:
     the pending ones.
     """
 
-    def __init__(self, path: Path, tell: Tell, *, durable: bool) -> None:
+    def __init__(self, path: Path, report: Report, *, durable: bool) -> None:
         self._path = path
-        self._tell = tell
+        self._report = report
         self._durable = durable
         self._lock = threading.Lock()
         self._waiting: list[bytes] = []
         self._replaces = False  # the first pending record replaces the content of the file
-        self._is_told = False
+        self._error_reported = False
 
     def read(self) -> tuple[int, list[alerts.Record]]:
         """Return the number of the last record, and all records."""
@@ -117,27 +117,27 @@ class _File:
         except FileNotFoundError:
             return 0, []
         except OSError as error:
-            self._problem("error", str(error.strerror))
+            self._report_problem("error", str(error.strerror))
             return 0, []
-        found: list[alerts.Record] = []
-        at = number = 0
-        while at < len(data):
-            if len(data) - at < _HEADER.size:
-                self._problem("warning", "its last record is cut off")
+        records: list[alerts.Record] = []
+        offset = number = 0
+        while offset < len(data):
+            if len(data) - offset < _HEADER.size:
+                self._report_problem("warning", "its last record is cut off")
                 break
-            length, crc = _HEADER.unpack_from(data, at)
-            body = data[at + _HEADER.size : at + _HEADER.size + length]
+            length, crc = _HEADER.unpack_from(data, offset)
+            body = data[offset + _HEADER.size : offset + _HEADER.size + length]
             if len(body) < max(length, _NUMBER.size) or zlib.crc32(body) != crc:
-                self._problem("warning", f"the record at byte {at} is damaged")
+                self._report_problem("warning", f"the record at byte {offset} is damaged")
                 break
             try:
-                found.append(alerts.decode(body[_NUMBER.size :]))
+                records.append(alerts.decode(body[_NUMBER.size :]))
             except (msgspec.DecodeError, ValueError):
-                self._problem("warning", f"the record at byte {at} is of another version")
+                self._report_problem("warning", f"the record at byte {offset} is of another version")
                 break
             (number,) = _NUMBER.unpack_from(body)
-            at += _HEADER.size + length
-        return number, found
+            offset += _HEADER.size + length
+        return number, records
 
     def add(self, data: bytes, replaces: bool) -> None:
         with self._lock:
@@ -157,20 +157,20 @@ class _File:
                 atomic_file.write(self._path, b"".join(waiting), 0o600, durable=self._durable)
             else:
                 _append(self._path, b"".join(waiting), durable=self._durable)
-            self._is_told = False
+            self._error_reported = False
         except OSError as error:
             with self._lock:
                 if not self._replaces:
                     self._waiting, self._replaces = waiting + self._waiting, replaces
-            if not self._is_told:
-                self._is_told = True
-                self._problem("error", str(error.strerror or error))
+            if not self._error_reported:
+                self._error_reported = True
+                self._report_problem("error", str(error.strerror or error))
 
-    def _problem(self, severity: str, error: str) -> None:
-        self._tell(severity, "alerts-journal", {"file": str(self._path), "error": error})
+    def _report_problem(self, severity: str, error: str) -> None:
+        self._report(severity, "alerts-journal", {"file": str(self._path), "error": error})
 
 
-def stamped(event: alerts.AlertEvent) -> alerts.AlertEvent:
+def with_wall_time(event: alerts.AlertEvent) -> alerts.AlertEvent:
     """Return the event with `wall_us` set to the exact wall-clock time at which it happened."""
     if event.wall_us:
         return event

@@ -41,7 +41,7 @@ from quorate.model.messages import protocol
 from quorate.model.words import in_words
 
 from .alert_links import PATH
-from .answering import MANAGER_SECONDS, SOCKET, HttpRequest, Refused, Response, fields, respond
+from .answering import MANAGER_SECONDS, SOCKET, HttpRequest, Refused, Response, parse_fields, respond
 
 # HTTP parsing and serialization with h11. This part does no socket I/O.
 
@@ -66,7 +66,7 @@ class Exchange:
     def wants_json(self) -> bool:
         return self._head is not None and self._head.wants_json
 
-    def received(self, data: bytes) -> HttpRequest | None:
+    def receive_data(self, data: bytes) -> HttpRequest | None:
         """Process incoming bytes. Return the request once it is complete, and None until then. Raises Refused."""
         try:
             self._state.receive_data(data)
@@ -88,13 +88,13 @@ class Exchange:
                 raise Refused(431, "The head of the request is too long.") from None
             raise Refused(400, f"This is not a request that is understood here: {error}") from None
 
-    def go_on(self) -> bytes:
+    def continue_response(self) -> bytes:
         """Return "100 Continue" if the client is waiting for it before it sends the body, and b"" otherwise."""
         if not self._state.they_are_waiting_for_100_continue:
             return b""
         return self._state.send(h11.InformationalResponse(status_code=HTTPStatus.CONTINUE, headers=[])) or b""
 
-    def answer(self, status: int, headers: dict[str, str], body: bytes) -> bytes:
+    def encode_response(self, status: int, headers: dict[str, str], body: bytes) -> bytes:
         fields = {**headers, "Content-Length": str(len(body)), "Connection": "close"}
         reason = HTTPStatus(status).phrase.encode("ascii")
         sent = self._state.send(h11.Response(status_code=status, headers=list(fields.items()), reason=reason)) or b""
@@ -116,7 +116,9 @@ def _request(head: h11.Request) -> HttpRequest:
             raise ValueError(parts.path)
     except ValueError:
         raise Refused(400, "The address is malformed.") from None
-    return HttpRequest(method=head.method.decode("ascii"), path=parts.path, query=fields(parts.query), headers=headers)
+    return HttpRequest(
+        method=head.method.decode("ascii"), path=parts.path, query=parse_fields(parts.query), headers=headers
+    )
 
 
 CONNECTIONS_MAX = 128
@@ -142,7 +144,7 @@ class Receiver:
         self._socket = socket
         self._log = log
 
-    async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             async with asyncio.timeout(REQUEST_SECONDS + MANAGER_SECONDS):
                 await self._serve(reader, writer)
@@ -156,8 +158,8 @@ class Receiver:
         exchange = Exchange()
         try:
             async with asyncio.timeout(REQUEST_SECONDS):
-                request = await _read(exchange, reader, writer)
-            response = await self._answer(request)
+                request = await _read_request(exchange, reader, writer)
+            response = await self._handle_request(request)
             message = in_words(response.said)
         except Refused as refused:
             response, message = Response(refused.status, refused.said), str(refused)
@@ -166,10 +168,10 @@ class Receiver:
         except Exception as error:  # an internal error must not look like an accepted answer
             self._log.write("error", "internal-error", {"at": f"answering: {type(error).__name__}: {error}"})
             response, message = Response(503, _FAILED), _FAILED
-        writer.write(_shown(exchange, self._cluster, response, message))
+        writer.write(_render_response(exchange, self._cluster, response, message))
         await writer.drain()
 
-    async def _answer(self, request: HttpRequest) -> Response:
+    async def _handle_request(self, request: HttpRequest) -> Response:
         """Return the response to one HTTP request. Raises Refused."""
         if not access.ANSWERS.allows(Role.OTHER, request.path):
             raise Refused(404, "Answers to alerts are received here, and nothing else.")
@@ -178,31 +180,31 @@ class Receiver:
         return await respond(self._socket, request, "answers")
 
 
-async def _read(exchange: Exchange, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> HttpRequest:
+async def _read_request(exchange: Exchange, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> HttpRequest:
     while data := await reader.read(READ_BYTES):
-        if (request := exchange.received(data)) is not None:
+        if (request := exchange.receive_data(data)) is not None:
             return request
-        writer.write(exchange.go_on())
+        writer.write(exchange.continue_response())
     raise ConnectionResetError(None, "closed before the request was whole")
 
 
-def _shown(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
+def _render_response(exchange: Exchange, cluster: str, response: Response, message: str) -> bytes:
     """Render a response as HTTP bytes, with a JSON or HTML body. `message` is the response's message as text."""
     if exchange.wants_json:
         kind = "application/json"
-        body = json.dumps(response.for_programs(message)).encode() + b"\n"
+        body = json.dumps(response.as_json(message)).encode() + b"\n"
     else:
         kind = "text/html; charset=utf-8"
-        body = _page(cluster, message, response.token, response.button).encode()
-    return exchange.answer(response.status, {"Content-Type": kind, **_HEADERS}, body)
+        body = _format_page(cluster, message, response.token, response.button).encode()
+    return exchange.encode_response(response.status, {"Content-Type": kind, **_HEADERS}, body)
 
 
-def _page(cluster: str, message: str, token: str, words: str) -> str:
+def _format_page(cluster: str, message: str, token: str, button_label: str) -> str:
     form = ""
     if token:
         form = (
             f'<form method="post" action="{PATH}"><input type="hidden" name="t" value="{html.escape(token)}">'
-            f"<button>{html.escape(words)}</button></form>"
+            f"<button>{html.escape(button_label)}</button></form>"
         )
     name = html.escape(cluster)
     return (
@@ -215,53 +217,61 @@ def _warm_up() -> None:
     """Trigger all lazy imports now, because the unprivileged user may not be able to read the Python installation."""
     for accepted in (b"application/json", b"text/html"):
         exchange = Exchange()
-        exchange.received(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + accepted + b"\r\n\r\n")
-        _shown(exchange, "", Response(200, "", "x", "x"), "")
+        exchange.receive_data(b"GET /answer?t=x HTTP/1.1\r\nHost: x\r\nAccept: " + accepted + b"\r\n\r\n")
+        _render_response(exchange, "", Response(200, "", "x", "x"), "")
     protocol.decode_answer(protocol.encode(protocol.Reply(serial=1)))
 
 
 async def serve(
-    chosen: settings.Settings, where: places.Places, log: Log, logs: LogForOthers, sockets: Mapping[str, socket.socket]
+    node_settings: settings.Settings,
+    paths: places.Places,
+    log: Log,
+    logs: LogForOthers,
+    sockets: Mapping[str, socket.socket],
 ) -> int:
     """Receive answers until SIGTERM or SIGINT arrives. `sockets[ANSWERS]` is the listening socket, if it could be
     bound.
     """
-    table = chosen.alerts
-    assert table.listen is not None
+    alert_settings = node_settings.alerts
+    assert alert_settings.listen is not None
     context = None
-    if table.certificate:
+    if alert_settings.certificate:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(table.certificate, table.certificate_key)
-    receiver = Receiver(chosen.cluster, where.run / SOCKET, log)
+        context.load_cert_chain(alert_settings.certificate, alert_settings.certificate_key)
+    receiver = Receiver(node_settings.cluster, paths.run / SOCKET, log)
     _warm_up()
     server = None
     if ANSWERS in sockets:
         listening, timeout = let_in(sockets[ANSWERS], CONNECTIONS_MAX), REQUEST_SECONDS if context else None
         server = await asyncio.start_server(
-            receiver.connected, sock=listening, ssl=context, ssl_handshake_timeout=timeout
+            receiver.on_connection, sock=listening, ssl=context, ssl_handshake_timeout=timeout
         )
-    unprivileged.give_up(answers.USER)
-    unprivileged.confine("answers", [Need("run", str(where.run))], log)
-    ended = asyncio.Event()
+    unprivileged.drop_privileges(answers.USER)
+    unprivileged.confine("answers", [Need("run", str(paths.run))], log)
+    stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_reader(logs.fileno(), logs.take, log)
     for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, ended.set)
+        loop.add_signal_handler(number, stop_requested.set)
     if server is not None:
-        log.write("notice", "started", {"process": f"The receiver of answers at {table.base}", "version": __version__})
+        log.write(
+            "notice",
+            "started",
+            {"process": f"The receiver of answers at {alert_settings.base}", "version": __version__},
+        )
     # without a server, just wait: the supervisor restarts this process when the port is free
     async with server or contextlib.nullcontext():
-        await ended.wait()
+        await stop_requested.wait()
     return 0
 
 
-def run(chosen: settings.Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
+def run(node_settings: settings.Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the receiver process after the fork, and return its exit code."""
-    unprivileged.let_go(logs.fileno(), *(each.fileno() for each in sockets.values()))
-    where = places.places(chosen)
-    log = Log(chosen.node, "answers", chosen.log_file)
+    unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
+    paths = places.places(node_settings)
+    log = Log(node_settings.node, "answers", node_settings.log_file)
     try:
-        return asyncio.run(serve(chosen, where, log, logs, sockets))
+        return asyncio.run(serve(node_settings, paths, log, logs, sockets))
     except (OSError, ssl.SSLError) as error:
         log.write("error", "cannot-start", {"error": f"the receiver of answers: {error}"})
         return EXIT_CONFIGURATION

@@ -34,15 +34,15 @@ from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.agents.settings import shipped
 from quorate.host.timers import Loop, Timer
 from quorate.model import alerts, python
-from quorate.model.agents.programs import chooses_code
+from quorate.model.agents.programs import is_unsafe_variable
 from quorate.model.alerts import answers
 from quorate.model.files import is_name
 from quorate.model.sentences import say
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 
 from . import launch
 from .alert_links import ANSWER_SECONDS, Links
-from .journal import stamped
+from .journal import with_wall_time
 
 # The account under which alert agents run. The user may come from a directory service, which is slow or unresponsive
 # when the network is. A thread therefore does the lookup, so that only the alerts wait. A successful result is cached,
@@ -58,11 +58,11 @@ class NoUser(Exception):
     """The configured user cannot be used. The message is one sentence."""
 
 
-class _Silent(Exception):
+class _LookupTimeout(Exception):
     """The directory service did not answer the user lookup in time."""
 
 
-Then = Callable[[_Account | Exception], None]
+AccountCallback = Callable[[_Account | Exception], None]
 
 
 def account_of(name: str) -> _Account:
@@ -74,10 +74,10 @@ def account_of(name: str) -> _Account:
         return None
     for candidate in (name,) if name else USERS:
         try:
-            found = pwd.getpwnam(candidate)
+            account = pwd.getpwnam(candidate)
         except KeyError:
             continue
-        return found if found.pw_uid != 0 else None
+        return account if account.pw_uid != 0 else None
     raise NoUser(
         f"there is no user {name or ' or '.join(USERS)}; make it, or name another as alerts.user in quorate.toml"
     )
@@ -89,47 +89,52 @@ class _Accounts:
     def __init__(self, loop: Loop, name: str) -> None:
         self._loop = loop
         self._name = name
-        self._known: list[_Account] = []
-        self._waiting: dict[int, tuple[Then, Timer]] = {}
-        self._number = 0
-        self._is_asked = False
+        self._cached: list[_Account] = []
+        self._waiting: dict[int, tuple[AccountCallback, Timer]] = {}
+        self._last_request = 0
+        self._lookup_running = False
 
-    def find(self, then: Then, patience_s: float) -> None:
+    def find(self, callback: AccountCallback, timeout_s: float) -> None:
         """Look up the account, and call `callback` exactly once with the account or with an exception.
 
         If the account is cached, the callback runs inside this call. Otherwise it runs within `timeout_s`.
         """
-        if self._known:
-            then(self._known[0])
+        if self._cached:
+            callback(self._cached[0])
             return
-        self._number += 1
-        self._waiting[self._number] = then, self._loop.call_later(patience_s, self._give_up, self._number)
-        if not self._is_asked:
-            self._is_asked = True
+        self._last_request += 1
+        self._waiting[self._last_request] = (
+            callback,
+            self._loop.call_later(timeout_s, self._on_timeout, self._last_request),
+        )
+        if not self._lookup_running:
+            self._lookup_running = True
             threading.Thread(target=self._look_up, name="alert-user", daemon=True).start()
 
-    def _give_up(self, number: int) -> None:
-        then, _ = self._waiting.pop(number)
+    def _on_timeout(self, number: int) -> None:
+        callback, _ = self._waiting.pop(number)
         name = self._name or " or ".join(USERS)
-        then(_Silent(f"this machine does not tell who {name} is; ask it with: getent passwd {name.split()[0]}"))
+        callback(
+            _LookupTimeout(f"this machine does not tell who {name} is; ask it with: getent passwd {name.split()[0]}")
+        )
 
     def _look_up(self) -> None:
-        found: _Account | Exception
+        result: _Account | Exception
         try:
-            found = account_of(self._name)
+            result = account_of(self._name)
         except Exception as error:
-            found = error
+            result = error
         with suppress(RuntimeError):  # the event loop was closed in the meantime
-            self._loop.call_soon_threadsafe(self._found, found)
+            self._loop.call_soon_threadsafe(self._on_lookup_done, result)
 
-    def _found(self, found: _Account | Exception) -> None:
-        self._is_asked = False
-        if not isinstance(found, Exception):
-            self._known = [found]
+    def _on_lookup_done(self, result: _Account | Exception) -> None:
+        self._lookup_running = False
+        if not isinstance(result, Exception):
+            self._cached = [result]
         waiting, self._waiting = self._waiting, {}
-        for then, timer in waiting.values():
+        for callback, timer in waiting.values():
             timer.cancel()
-            then(found)
+            callback(result)
 
 
 SETPRIV = "/usr/bin/setpriv"
@@ -138,7 +143,7 @@ _INHERITED = ("PATH", "LANG", "LC_ALL", "LC_CTYPE", "TZ")
 _REASON_CHARACTERS_MAX = 300
 
 Deliver = Callable[[ev.AlertExited], None]
-Tell = Callable[[str, str, dict[str, str]], None]
+Report = Callable[[str, str, dict[str, str]], None]
 
 
 class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -156,12 +161,12 @@ class AlertSettings(msgspec.Struct, frozen=True, kw_only=True):
 class AlertRunner:
     """Executes `RunAlert` effects, and passes an `AlertExited` event to `deliver` for each."""
 
-    def __init__(self, loop: Loop, deliver: Deliver, settings: AlertSettings, links: Links, tell: Tell) -> None:
+    def __init__(self, loop: Loop, deliver: Deliver, settings: AlertSettings, links: Links, report: Report) -> None:
         self._loop = loop
         self._deliver = deliver
         self._settings = settings
         self._links = links
-        self._tell = tell
+        self._report = report
         self._refused: set[tuple[str, str]] = (
             set()
         )  # the (alert, attribute) pairs already logged as refused; bounded by the configuration
@@ -180,9 +185,9 @@ class AlertRunner:
             self._start(effect, self._program(effect.path), account)
         # no alert may crash the manager, because the next manager would run it again
         except Exception as error:
-            reason, is_late = f"{effect.path} cannot be run: {error}", isinstance(error, _Silent)
+            reason, timed_out = f"{effect.path} cannot be run: {error}", isinstance(error, _LookupTimeout)
             self._loop.call_soon(
-                self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=is_late, reason=reason)
+                self._deliver, ev.AlertExited(key=effect.key, rc=NOT_RUN, timed_out=timed_out, reason=reason)
             )
 
     def _program(self, path: str) -> Path:
@@ -191,12 +196,12 @@ class AlertRunner:
         """
         if not path.startswith("/") and not is_name(path):
             raise SpawnError(say("reasons.whole-path"), missing=True)
-        found = Path(path) if path.startswith("/") else self._settings.agents / path
-        if not found.is_file():
+        executable = Path(path) if path.startswith("/") else self._settings.agents / path
+        if not executable.is_file():
             raise SpawnError(say("reasons.no-file"), missing=True)
-        if not os.access(found, os.X_OK):
+        if not os.access(executable, os.X_OK):
             raise SpawnError(say("reasons.not-executable"), forbidden=True)
-        return found
+        return executable
 
     def _start(self, effect: fx.RunAlert, path: Path, account: _Account) -> None:
         environment = self._environment(effect)
@@ -205,17 +210,17 @@ class AlertRunner:
         if account is None:
             environment |= attributes
         elif attributes:
-            argv = [*launched_as(account), str(path)]
+            argv = [*launcher_argv(account), str(path)]
             stdin = b"".join(os.fsencode(f"{name}={value}\0") for name, value in attributes.items())
         else:
             argv = [*as_user(account), str(path)]
         entry, mark = self._ledger.begin(effect.key, f"{path} alert")
 
-        def ended(exit: Exit) -> None:
+        def on_exit(exit: Exit) -> None:
             if not exit.survives:
                 self._ledger.end(entry)
             self._running.pop(effect.key, None)
-            self._deliver(_exited(effect.key, exit))
+            self._deliver(_exit_event(effect.key, exit))
 
         try:
             self._running[effect.key] = RunningProcess(
@@ -225,8 +230,8 @@ class AlertRunner:
                 directory=Path("/"),
                 stdin=stdin,
                 timeout_s=effect.recipient.timeout_ms / 1000,
-                on_exit=ended,
-                on_spawned=lambda pid: self._ledger.spawned(entry, pid),
+                on_exit=on_exit,
+                on_spawned=lambda pid: self._ledger.record_pid(entry, pid),
             )
         except BaseException:
             self._ledger.end(entry)
@@ -238,66 +243,66 @@ class AlertRunner:
         An attribute may replace an inherited variable such as the locale, which is then removed from `environment`. It
         may replace no other variable.
         """
-        found: dict[str, str] = {}
+        variables: dict[str, str] = {}
         for name, value in effect.recipient.parameters.items():
-            if chooses_code(name):
+            if is_unsafe_variable(name):
                 if (effect.alert, name) not in self._refused:
                     self._refused.add((effect.alert, name))
-                    self._tell("warning", "alert-variable", {"alert": effect.alert, "name": name})
+                    self._report("warning", "alert-variable", {"alert": effect.alert, "name": name})
             elif name and "=" not in name and "\0" not in name and (name in _INHERITED or name not in environment):
-                found[name] = value.replace("\0", "")
+                variables[name] = value.replace("\0", "")
                 environment.pop(name, None)
-        return found
+        return variables
 
     def _environment(self, effect: fx.RunAlert) -> dict[str, str]:
         """Return the agent's environment without the alert's attributes: only variables whose names the cluster
         defines.
         """
-        event = stamped(effect.event)
+        event = with_wall_time(effect.event)
         settings, recipient = self._settings, effect.recipient
-        found = {name: os.environ[name] for name in _INHERITED if name in os.environ}
-        path = found.get("PATH", PATH_DEFAULT)
-        found["PATH"] = f"{settings.commands}:{path}" if settings.commands else path
-        found |= settings.variables
-        found |= contract(event, recipient)
-        found |= {
+        environment = {name: os.environ[name] for name in _INHERITED if name in os.environ}
+        path = environment.get("PATH", PATH_DEFAULT)
+        environment["PATH"] = f"{settings.commands}:{path}" if settings.commands else path
+        environment |= settings.variables
+        environment |= pacemaker_variables(event, recipient)
+        environment |= {
             "QUORATE_alert_id": event.id,
             "QUORATE_alert_cluster": settings.cluster,
             "QUORATE_alert_reporter": settings.node,
             "QUORATE_alert_name": effect.alert,
             "QUORATE_alert_timeout_ms": str(recipient.timeout_ms),
         }
-        found |= {f"QUORATE_alert_{name}": value for name, value in event.fields.items() if name.isidentifier()}
+        environment |= {f"QUORATE_alert_{name}": value for name, value in event.fields.items() if name.isidentifier()}
         if address := self._links.incident(event):
-            found["QUORATE_alert_console"] = address
+            environment["QUORATE_alert_console"] = address
         if event.question is not None and recipient.value:
-            found |= self._answers(event.question, recipient.value)
-        return {name: value.replace("\0", "") for name, value in found.items()}
+            environment |= self._answer_variables(event.question, recipient.value)
+        return {name: value.replace("\0", "") for name, value in environment.items()}
 
-    def _answers(self, question: alerts.TakeoverQuestion, addressee: str) -> dict[str, str]:
+    def _answer_variables(self, question: alerts.TakeoverQuestion, addressee: str) -> dict[str, str]:
         """Return the QUORATE_answer_* variables: the expiry time, and a token and a link for each possible answer."""
         wall = int(time.time())
         until = question.until or wall + ANSWER_SECONDS
-        found = {"QUORATE_answer_until": str(until)}
-        for word in answers.WORDS:
-            token = self._links.token(question, word, addressee, until)
+        variables = {"QUORATE_answer_until": str(until)}
+        for decision in answers.DECISIONS:
+            token = self._links.token(question, decision, addressee, until)
             if token:
-                found[f"QUORATE_answer_{word}_token"] = token
-                found[f"QUORATE_answer_{word}"] = self._links.url(token)
-        return {name: value for name, value in found.items() if value}
+                variables[f"QUORATE_answer_{decision}_token"] = token
+                variables[f"QUORATE_answer_{decision}"] = self._links.url(token)
+        return {name: value for name, value in variables.items() if value}
 
 
-def contract(event: alerts.AlertEvent, recipient: alerts.Recipient) -> dict[str, str]:
+def pacemaker_variables(event: alerts.AlertEvent, recipient: alerts.Recipient) -> dict[str, str]:
     """Return Pacemaker's CRM_alert_* variables, and the same values under the older prefix CRM_notify_*."""
     values = dict(event.values)
     if "desc" not in values and event.code:
-        values["desc"] = sentence(event.code, event.fields)
+        values["desc"] = format_report(event.code, event.fields)
     seconds, microseconds = divmod(event.wall_us, 1_000_000)
     values |= {
         "kind": event.kind,
         "version": alerts.CONTRACT_VERSION,
         "node_sequence": str(event.sequence),
-        "timestamp": timestamp(recipient.timestamp_format, event.wall_us),
+        "timestamp": format_timestamp(recipient.timestamp_format, event.wall_us),
         "timestamp_epoch": str(seconds),
         "timestamp_usec": f"{microseconds:06d}",
     }
@@ -306,11 +311,11 @@ def contract(event: alerts.AlertEvent, recipient: alerts.Recipient) -> dict[str,
     return {prefix + name: value for name, value in values.items() for prefix in ("CRM_alert_", "CRM_notify_")}
 
 
-def timestamp(form: str, wall_us: int) -> str:
+def format_timestamp(pattern: str, wall_us: int) -> str:
     """Format a time in the local zone as date(1) does, including %N, %3N, %06N ... for fractions of a second."""
     seconds, microseconds = divmod(wall_us, 1_000_000)
     fraction = f"{microseconds:06d}000"
-    parts = form.split("%%")
+    parts = pattern.split("%%")
     for index, part in enumerate(parts):
         done, rest = "", part
         while (at := rest.find("%")) >= 0:
@@ -324,7 +329,7 @@ def timestamp(form: str, wall_us: int) -> str:
             else:
                 done, rest = done + rest[: at + 1], rest[at + 1 :]
         parts[index] = done + rest
-    return time.strftime("%%".join(parts), time.localtime(seconds)) if form else ""
+    return time.strftime("%%".join(parts), time.localtime(seconds)) if pattern else ""
 
 
 def as_user(account: pwd.struct_passwd) -> list[str]:
@@ -339,17 +344,17 @@ def as_user(account: pwd.struct_passwd) -> list[str]:
     ]
 
 
-def launched_as(account: pwd.struct_passwd) -> list[str]:
+def launcher_argv(account: pwd.struct_passwd) -> list[str]:
     """Return the command-line prefix that runs a program as `account` through `launch`, which sets variables after
     dropping privileges.
 
     This costs an interpreter start, so it is used only for alerts that have attributes.
     """
-    interpreter = python.file(str(Path(launch.__file__)))
+    interpreter = python.script_argv(str(Path(launch.__file__)))
     return [SETPRIV, "--inh-caps=-all", "--", *interpreter, account.pw_name, str(account.pw_uid), str(account.pw_gid)]
 
 
-def _exited(key: str, exit: Exit) -> ev.AlertExited:
+def _exit_event(key: str, exit: Exit) -> ev.AlertExited:
     lines = exit.errors.decode("utf-8", "replace").strip().splitlines()
     reason = lines[-1].strip()[:_REASON_CHARACTERS_MAX] if lines else ""
     if exit.timed_out:

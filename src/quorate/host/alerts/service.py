@@ -39,28 +39,30 @@ class AlertService:
 
     def __init__(
         self,
-        chosen: settings.Settings,
-        where: Places,
+        node_settings: settings.Settings,
+        paths: Places,
         loop: Loop,
         post: Callable[[events.Event], None],
-        tell: Callable[[str, str, dict[str, str]], None],
+        report: Callable[[str, str, dict[str, str]], None],
         guard: Guard | None = None,
     ) -> None:
         self.guard = guard or Guard("alerts")
-        self._node = chosen.node
-        self._tell = tell
+        self._node = node_settings.node
+        self._report = report
         self._refused_at = -SECOND
-        self._journal = AlertJournal(where.run, where.state, tell, self.guard)
-        self._links = Links(chosen.cluster, Path(chosen.key_file), chosen.alerts.base, where.console / BOOK)
-        given = AlertSettings(
-            run_directory=where.run,
-            node=chosen.node,
-            cluster=chosen.cluster,
-            user=chosen.alerts.user,
-            commands=command_directory(),
-            variables={"QUORATE_CONFIG": chosen.source, "QUORATE_RUN": str(where.run)},
+        self._journal = AlertJournal(paths.run, paths.state, report, self.guard)
+        self._links = Links(
+            node_settings.cluster, Path(node_settings.key_file), node_settings.alerts.base, paths.console / BOOK
         )
-        self._runner = AlertRunner(GuardedLoop(loop, self.guard), post, given, self._links, tell)
+        alert_settings = AlertSettings(
+            run_directory=paths.run,
+            node=node_settings.node,
+            cluster=node_settings.cluster,
+            user=node_settings.alerts.user,
+            commands=command_directory(),
+            variables={"QUORATE_CONFIG": node_settings.source, "QUORATE_RUN": str(paths.run)},
+        )
+        self._runner = AlertRunner(GuardedLoop(loop, self.guard), post, alert_settings, self._links, report)
 
     @guarded(())
     def load(self) -> tuple[alerts.Record, ...]:
@@ -69,7 +71,7 @@ class AlertService:
     @guarded(None)
     def perform(self, effect: effects.KeepAlert | effects.RunAlert) -> None:
         if isinstance(effect, effects.KeepAlert):
-            self._journal.keep(effect.record, effect.replaces)
+            self._journal.store(effect.record, effect.replaces)
         else:
             self._runner.perform(effect)
 
@@ -79,7 +81,7 @@ class AlertService:
         """
         self._journal.close()
 
-    def checked(self, event: events.Event) -> events.Event | effects.Answer:
+    def screen_event(self, event: events.Event) -> events.Event | effects.Answer:
         """Check an event before the manager sees it, and return either the event to handle or a direct reply to the
         client.
 
@@ -107,12 +109,12 @@ class AlertService:
                 isinstance(request, protocol.AnswerGiven) and clock.now() - self._refused_at > SECOND
             ):  # rate limit: anonymous clients must not be able to fill the disk
                 self._refused_at = clock.now()
-                self._tell("warning", "answer-refused", {"code": error.code, "error": str(error)})
+                self._report("warning", "answer-refused", {"code": error.code, "error": str(error)})
             return reply(event, rc=_RC[error.code], message=error.said, data={"code": error.code})
         if isinstance(request, protocol.AnswerQuery):
             return reply(event, data={"word": answer.word, "target": answer.target})
-        self._tell("notice", "answer-taken", {"word": answer.word, "target": answer.target, "by": answer.by})
-        word = protocol.TakeoverAsked(
+        self._report("notice", "answer-taken", {"word": answer.word, "target": answer.target, "by": answer.by})
+        takeover_request = protocol.TakeoverAsked(
             serial=request.serial,
             request=answer.request,
             node=answer.target,
@@ -122,4 +124,4 @@ class AlertService:
             once=True,
             loss=answer.loss,
         )
-        return events.Asked(client=event.client, uid=0, user=answer.by, request=word)
+        return events.Asked(client=event.client, uid=0, user=answer.by, request=takeover_request)

@@ -26,11 +26,11 @@ from quorate.model.files.authkey import AuthKeyError
 from quorate.model.settings import SerialLink, Settings
 
 MARGIN_SECONDS = 0.5
-LEAVE_SECONDS = 3.0  # time for releases that are in flight when the manager exits
+SHUTDOWN_SECONDS = 3.0  # time for releases that are in flight when the manager exits
 # something that a driver needs may not be ready yet, such as a file or the correct time
 OPEN_AGAIN_SECONDS = 5.0
 TASKS_MAX = 64
-WRITTEN_TO = frozenset({"witness"})  # kinds to which every node reports its state continuously
+REPORTING_KINDS = frozenset({"witness"})  # kinds to which every node reports its state continuously
 
 Open = Callable[[Arbiter, Surroundings], Driver]
 
@@ -65,7 +65,7 @@ class ArbiterClient:
         self._openings = [
             loop.create_task(self._open_when_possible(arbiter))
             for arbiter in self._arbiters.values()
-            if arbiter.kind in WRITTEN_TO
+            if arbiter.kind in REPORTING_KINDS
         ]
 
     async def _open_when_possible(self, arbiter: Arbiter) -> None:
@@ -79,22 +79,22 @@ class ArbiterClient:
         """Return the arbiter's driver, and recreate it if the arbiter's settings have changed. Raises ValueError,
         OSError, ImportError.
         """
-        known = self._drivers.get(arbiter.name)
-        if known is not None and known[0] == arbiter:
-            return known[1]
+        cached = self._drivers.get(arbiter.name)
+        if cached is not None and cached[0] == arbiter:
+            return cached[1]
         driver = self._open(arbiter, self._surroundings())
         self._drivers[arbiter.name] = arbiter, driver
-        if known is not None:  # left over from a settings change that was rolled back
-            self._begin(known[1].close())
+        if cached is not None:  # left over from a settings change that was rolled back
+            self._start_task(cached[1].close())
         return driver
 
     def ask(self, question: Question) -> None:
         if len(self._tasks) >= TASKS_MAX:
             self._post(_silent(question, "too many questions are open"))
             return
-        self._begin(self._carry(question))
+        self._start_task(self._ask_and_post(question))
 
-    def _begin(self, work: Coroutine[Any, Any, None]) -> None:
+    def _start_task(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -104,14 +104,14 @@ class ArbiterClient:
         for opening in self._openings:
             opening.cancel()
         if self._tasks:
-            await asyncio.wait(set(self._tasks), timeout=LEAVE_SECONDS)
+            await asyncio.wait(set(self._tasks), timeout=SHUTDOWN_SECONDS)
         for task in list(self._tasks):
             task.cancel()
         drivers, self._drivers = self._drivers, {}
         for _, driver in drivers.values():
             await driver.close()
 
-    async def _carry(self, question: Question) -> None:
+    async def _ask_and_post(self, question: Question) -> None:
         self._post(events.ArbiterAnswered(answer=await self._answer(question)))
 
     async def _answer(self, question: Question) -> ArbiterAnswer:
@@ -128,7 +128,7 @@ class ArbiterClient:
             return _silent(question, str(error)).answer
 
 
-def surroundings(chosen: Settings, where: Places) -> Surroundings:
+def surroundings(settings: Settings, paths: Places) -> Surroundings:
     """Return the facts about this node that drivers may use.
 
     Without a quorate key file (Corosync has its own), the secret is empty. Raises ValueError if the key file exists but
@@ -136,19 +136,19 @@ def surroundings(chosen: Settings, where: Places) -> Surroundings:
     """
     secret = b""
     try:
-        secret = load_keys(Path(chosen.key_file))[0].secret if os.path.exists(chosen.key_file) else b""
+        secret = load_keys(Path(settings.key_file))[0].secret if os.path.exists(settings.key_file) else b""
     except AuthKeyError as error:
         raise ValueError(str(error)) from error
     return Surroundings(
-        cluster=chosen.cluster,
-        node=chosen.node,
-        node_id=chosen.node_id,
+        cluster=settings.cluster,
+        node=settings.node,
+        node_id=settings.node_id,
         boot_id=clock.boot_id(),
-        nodes=tuple((node.name, node.id) for node in chosen.nodes),
-        run_dir=where.run,
-        state_dir=where.state,
+        nodes=tuple((node.name, node.id) for node in settings.nodes),
+        run_dir=paths.run,
+        state_dir=paths.state,
         secret=secret,
-        addresses=tuple(link.addresses[chosen.node] for link in chosen.links if not isinstance(link, SerialLink)),
+        addresses=tuple(link.addresses[settings.node] for link in settings.links if not isinstance(link, SerialLink)),
     )
 
 
@@ -165,43 +165,43 @@ def _silent(question: Question, detail: str) -> events.ArbiterAnswered:
 
 
 # the disk process answers only while the node runs; `quorate disk check` reads the device directly
-NOT_ASKED = ("disk",)
+UNTESTED_KINDS = ("disk",)
 
 
 def try_arbiters(arbiters: tuple[Arbiter, ...], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
     """Test the arbiters. Return a one-sentence problem, by name, for each that cannot be used or does not answer."""
-    found: dict[str, str] = {}
+    problems: dict[str, str] = {}
     drivers: list[tuple[Arbiter, Driver]] = []
     for arbiter in arbiters:
-        if arbiter.nature is Nature.POSTPONE or arbiter.kind in NOT_ASKED:
+        if arbiter.nature is Nature.POSTPONE or arbiter.kind in UNTESTED_KINDS:
             continue
         try:
             drivers.append((arbiter, open_driver(arbiter, surroundings())))
         except (ValueError, OSError) as error:
-            found[arbiter.name] = str(error).removeprefix(f"arbiter {arbiter.name}: ")
-    return found | asyncio.run(_asked(drivers, surroundings)) if drivers else found
+            problems[arbiter.name] = str(error).removeprefix(f"arbiter {arbiter.name}: ")
+    return problems | asyncio.run(_probe_all(drivers, surroundings)) if drivers else problems
 
 
-async def _asked(drivers: list[tuple[Arbiter, Driver]], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
-    answers = await asyncio.gather(*(_ask(arbiter, driver, surroundings()) for arbiter, driver in drivers))
+async def _probe_all(drivers: list[tuple[Arbiter, Driver]], surroundings: Callable[[], Surroundings]) -> dict[str, str]:
+    answers = await asyncio.gather(*(_probe(arbiter, driver, surroundings()) for arbiter, driver in drivers))
     return {arbiter.name: problem for (arbiter, _), problem in zip(drivers, answers, strict=True) if problem}
 
 
-async def _ask(arbiter: Arbiter, driver: Driver, here: Surroundings) -> str:
+async def _probe(arbiter: Arbiter, driver: Driver, local_node: Surroundings) -> str:
     """Send one read-only question and close the driver. Return the problem, or "" if there is none."""
-    look = Question(
+    question = Question(
         arbiter=arbiter.name,
         key=1,
         operation=Operation.LOOK,
-        cluster=here.cluster,
-        holder=here.node,
+        cluster=local_node.cluster,
+        holder=local_node.node,
         epoch=0,
         lineage=0,
         lease_ms=arbiter.lease_ms,
-        members=(here.node,),
+        members=(local_node.node,),
     )
     try:
-        answer = await asyncio.wait_for(driver.ask(look), arbiter.timeout_ms / 1000 + MARGIN_SECONDS)
+        answer = await asyncio.wait_for(driver.ask(question), arbiter.timeout_ms / 1000 + MARGIN_SECONDS)
     except TimeoutError:
         return f"no answer within {arbiter.timeout_ms} ms"
     except OSError as error:

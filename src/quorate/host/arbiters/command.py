@@ -79,27 +79,27 @@ class Driver:
             )
         self._survivor = 0
         try:
-            ended = await self._ended(question)
+            result = await self._run_program(question)
         except SpawnError as error:
             return self._answer(question, Verdict.SILENT, f"{error}; install it or correct `command`")
         except TimeoutError:
             return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} does not end; see what it waits for")
-        if ended.timed_out or ended.survives:
-            cause = "could not be ended" if ended.survives else f"did not end within {self._timeout_s:.1f} s"
+        if result.timed_out or result.survives:
+            cause = "could not be ended" if result.survives else f"did not end within {self._timeout_s:.1f} s"
             return self._answer(question, Verdict.SILENT, f"{self._check.argv[0]} {cause}")
-        said = _reason(ended)
-        if ended.code < 0:
+        reason = _reason(result)
+        if result.code < 0:
             return self._answer(
-                question, Verdict.SILENT, f"{self._check.argv[0]} was ended by signal {-ended.code}{said}"
+                question, Verdict.SILENT, f"{self._check.argv[0]} was ended by signal {-result.code}{reason}"
             )
-        verdict = Verdict.CLEAR if ended.code in self._check.clear else Verdict.OBJECTS
-        return self._answer(question, verdict, f"{self._check.argv[0]} exit {ended.code}{said}")
+        verdict = Verdict.CLEAR if result.code in self._check.clear else Verdict.OBJECTS
+        return self._answer(question, verdict, f"{self._check.argv[0]} exit {result.code}{reason}")
 
     async def close(self) -> None:
         if self._running is not None:
             self._running.kill()
 
-    async def _ended(self, question: Question) -> Exit:
+    async def _run_program(self, question: Question) -> Exit:
         """Start the program unless it is already running, and wait for it to exit."""
         loop = asyncio.get_running_loop()
         waiting: asyncio.Future[Exit] = loop.create_future()
@@ -120,13 +120,13 @@ class Driver:
             if waiting in self._waiting:
                 self._waiting.remove(waiting)
 
-    def _on_exit(self, ended: Exit) -> None:
-        if ended.survives and self._running is not None:
+    def _on_exit(self, result: Exit) -> None:
+        if result.survives and self._running is not None:
             self._survivor = self._running.pid
         self._running = None
         for waiting in self._waiting:
             if not waiting.done():
-                waiting.set_result(ended)
+                waiting.set_result(result)
         self._waiting.clear()
 
     def _environment(self, question: Question) -> dict[str, str]:
@@ -145,10 +145,10 @@ class Driver:
         return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, detail=detail)
 
 
-def _reason(ended: Exit) -> str:
+def _reason(result: Exit) -> str:
     """Return the first line of the program's output as a message suffix (": ..."), shortened and without control
     characters.
     """
-    text = (ended.output or ended.errors).decode("utf-8", "replace").strip().partition("\n")[0]
-    clean = "".join(each if each.isprintable() else " " for each in text[:REASON_CHARACTERS_MAX]).strip()
+    text = (result.output or result.errors).decode("utf-8", "replace").strip().partition("\n")[0]
+    clean = "".join(character if character.isprintable() else " " for character in text[:REASON_CHARACTERS_MAX]).strip()
     return f": {clean}" if clean else ""

@@ -21,8 +21,8 @@ from quorate.host.disk.service import FRAME_BYTES_MAX, socket_of
 from quorate.model.arbiters import COMING, Arbiter, ArbiterAnswer, Question, Verdict
 from quorate.model.untrusted import decode_msgpack
 
-_AGAIN_SECONDS = 0.1
-_NORMAL_SECONDS = 0.5  # a settings change completes within this time, unless a node is lost
+_RETRY_SECONDS = 0.1
+_SETTINGS_CHANGE_SECONDS = 0.5  # a settings change completes within this time, unless a node is lost
 
 
 class Driver:
@@ -63,7 +63,7 @@ class Driver:
                 del self._waiting[question.key]
 
     async def close(self) -> None:
-        self._let_go("the node is being stopped")
+        self._disconnect("the node is being stopped")
         if self._reading is not None:
             self._reading.cancel()
             await asyncio.gather(self._reading, return_exceptions=True)
@@ -77,9 +77,9 @@ class Driver:
             try:
                 return await self._send(question)
             except (FileNotFoundError, ConnectionError):
-                if asyncio.get_running_loop().time() - asked_at >= _NORMAL_SECONDS:
+                if asyncio.get_running_loop().time() - asked_at >= _SETTINGS_CHANGE_SECONDS:
                     coming.note(self._run_dir, self._arbiter)
-                await asyncio.sleep(_AGAIN_SECONDS)
+                await asyncio.sleep(_RETRY_SECONDS)
 
     async def _send(self, question: Question) -> None:
         async with self._connecting:
@@ -92,21 +92,21 @@ class Driver:
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
         cause = "the disk process ended the connection"
-        parts = frames.FrameReader(FRAME_BYTES_MAX)
+        frame_reader = frames.FrameReader(FRAME_BYTES_MAX)
         try:
             while data := await reader.read(FRAME_BYTES_MAX):
-                for one in parts.feed(data):
-                    self._take(decode_msgpack(one, ArbiterAnswer))
+                for frame in frame_reader.feed(data):
+                    self._on_answer(decode_msgpack(frame, ArbiterAnswer))
         except (OSError, frames.FrameTooLong, msgspec.MsgspecError) as error:
             cause = f"the disk process cannot be understood: {error}"
-        self._let_go(cause)
+        self._disconnect(cause)
 
-    def _take(self, answer: ArbiterAnswer) -> None:
+    def _on_answer(self, answer: ArbiterAnswer) -> None:
         future = self._waiting.get(answer.key)
         if future is not None and not future.done():
             future.set_result(answer)
 
-    def _let_go(self, cause: str) -> None:
+    def _disconnect(self, cause: str) -> None:
         """Close the connection to the disk process, and answer all pending questions with SILENT. The next question
         reconnects.
         """

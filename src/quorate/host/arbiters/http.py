@@ -52,7 +52,7 @@ class _Connection:
         self.reader = reader
         self.writer = writer
         self.state = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
-        self.has_heard = False  # whether any byte of the current response has arrived
+        self.has_received = False  # whether any byte of the current response has arrived
 
     async def next(self) -> h11.Event | type[h11.PAUSED]:
         while True:
@@ -60,7 +60,7 @@ class _Connection:
             if event is not h11.NEED_DATA:
                 return event  # type: ignore[return-value]
             data = await self.reader.read(_READ_BYTES)
-            self.has_heard = self.has_heard or bool(data)
+            self.has_received = self.has_received or bool(data)
             if not data and self.state.their_state is h11.SEND_RESPONSE:
                 raise ConnectionResetError(None, "closed the connection without an answer")
             self.state.receive_data(data)
@@ -77,7 +77,7 @@ class HttpClient:
         self._port = parts.port or (443 if parts.scheme == "https" else 80)
         self._context = context if parts.scheme == "https" else None
         self._base = parts.path.rstrip("/")
-        self.place = f"{parts.scheme}://{parts.netloc}"
+        self.origin = f"{parts.scheme}://{parts.netloc}"
         self._netloc = parts.netloc
         self._idle: list[_Connection] = []
 
@@ -88,7 +88,7 @@ class HttpClient:
             try:
                 return await self._exchange(connection, method, path, headers or {}, body)
             except OSError:
-                if connection.has_heard:
+                if connection.has_received:
                     raise
         return await self._exchange(await self._connect(), method, path, headers or {}, body)
 
@@ -105,16 +105,16 @@ class HttpClient:
     async def _exchange(
         self, connection: _Connection, method: str, path: str, headers: dict[str, str], body: bytes
     ) -> HttpAnswer:
-        connection.has_heard = False
-        is_whole = False
+        connection.has_received = False
+        is_complete = False
         try:
             answer = await self._send_and_read(connection, method, path, headers, body)
-            is_whole = connection.state.our_state is h11.DONE and connection.state.their_state is h11.DONE
+            is_complete = connection.state.our_state is h11.DONE and connection.state.their_state is h11.DONE
             return answer
         except h11.ProtocolError as error:
-            raise HttpError(f"{self.place}: does not speak HTTP as it should: {error}") from None
+            raise HttpError(f"{self.origin}: does not speak HTTP as it should: {error}") from None
         finally:
-            if is_whole and len(self._idle) < IDLE_MAX:
+            if is_complete and len(self._idle) < IDLE_MAX:
                 connection.state.start_next_cycle()
                 self._idle.append(connection)
             else:
@@ -141,11 +141,11 @@ class HttpClient:
             elif isinstance(event, h11.Data):
                 received += event.data
                 if len(received) > ANSWER_BYTES_MAX:
-                    raise HttpError(f"{self.place}: its answer is longer than {ANSWER_BYTES_MAX} bytes")
+                    raise HttpError(f"{self.origin}: its answer is longer than {ANSWER_BYTES_MAX} bytes")
             elif isinstance(event, h11.EndOfMessage):
                 return HttpAnswer(status=status, body=bytes(received))
             elif isinstance(event, h11.ConnectionClosed):
-                raise HttpError(f"{self.place}: ended in the middle of an answer")
+                raise HttpError(f"{self.origin}: ended in the middle of an answer")
 
     def close(self) -> None:
         while self._idle:

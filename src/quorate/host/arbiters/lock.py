@@ -44,22 +44,22 @@ class LockAnswer(msgspec.Struct, frozen=True, kw_only=True):
     message: str = ""
 
 
-class _Mistaken(msgspec.Struct, frozen=True, kw_only=True):
+class _ErrorBody(msgspec.Struct, frozen=True, kw_only=True):
     message: str = ""
 
 
-_TOLD, _MISTAKEN = msgspec.json.Decoder(LockAnswer), msgspec.json.Decoder(_Mistaken)
+_ANSWER_DECODER, _ERROR_DECODER = msgspec.json.Decoder(LockAnswer), msgspec.json.Decoder(_ErrorBody)
 
 
-def told_in(body: bytes) -> LockAnswer:
+def decode_lock_answer(body: bytes) -> LockAnswer:
     """Decode a response body of the lock service. Raises msgspec.DecodeError."""
-    return decoded(_TOLD, body)
+    return decoded(_ANSWER_DECODER, body)
 
 
-def message_in(body: bytes) -> str:
+def error_message(body: bytes) -> str:
     """Return the message in the body of an error response."""
     try:
-        return decoded(_MISTAKEN, body).message[:200] or "no reason was given"
+        return decoded(_ERROR_DECODER, body).message[:200] or "no reason was given"
     except msgspec.DecodeError:
         return "no reason was given"
 
@@ -113,46 +113,47 @@ class Driver:
         self._path = f"/v1/locks/{options.get('name') or surroundings.cluster}"
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        place = self._client.place
+        origin = self._client.origin
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
                 answer = await self._client.ask("POST", self._path, self._headers(), _body(question))
-            return self._read(question, answer)
+            return self._interpret_response(question, answer)
         except TimeoutError:
-            return _silent(question, f"{place}: no answer in {self._arbiter.timeout_ms} ms")
+            return _silent(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
         except (OSError, UnicodeError) as error:  # an invalid host name raises UnicodeError
-            tls.trust_again(self._context, self._arbiter.options.get("server_ca", ""), error)
-            return _silent(question, tls.sentence(error, place))
+            tls.reload_authority(self._context, self._arbiter.options.get("server_ca", ""), error)
+            return _silent(question, tls.format_connection_error(error, origin))
         except HttpError as error:
             return _silent(question, str(error))
 
     def _headers(self) -> dict[str, str]:
         return {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
 
-    def _read(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
-        place = self._client.place
+    def _interpret_response(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
+        origin = self._client.origin
         if answer.status == 401:
             self._read_token_again()
         if answer.status not in (200, 409):
-            return _silent(question, f"{place}: {answer.status}: {message_in(answer.body)}")
+            return _silent(question, f"{origin}: {answer.status}: {error_message(answer.body)}")
         try:
-            told = told_in(answer.body)
+            lock_answer = decode_lock_answer(answer.body)
         except msgspec.DecodeError:
-            return _silent(question, f"{place}: its answer is none of a lock service")
-        verdict = verdict_of(told, question)
-        if verdict is None or f"/v1/locks/{told.lock}" != self._path:
+            return _silent(question, f"{origin}: its answer is none of a lock service")
+        verdict = verdict_of(lock_answer, question)
+        if verdict is None or f"/v1/locks/{lock_answer.lock}" != self._path:
             return _silent(
-                question, f"{place}: its answer ({told.outcome!r} for {told.owner!r}) does not fit what was asked"
+                question,
+                f"{origin}: its answer ({lock_answer.outcome!r} for {lock_answer.owner!r}) does not fit what was asked",
             )
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
             verdict=verdict,
-            token=told.token,
-            holder=told.owner,
-            epoch=told.epoch,
-            lineage=told.lineage,
-            detail=told.message[:200],
+            token=lock_answer.token,
+            holder=lock_answer.owner,
+            epoch=lock_answer.epoch,
+            lineage=lock_answer.lineage,
+            detail=lock_answer.message[:200],
         )
 
     def _read_token_again(self) -> None:
@@ -166,20 +167,20 @@ class Driver:
         self._client.close()
 
 
-def verdict_of(told: LockAnswer, question: Question) -> Verdict | None:
+def verdict_of(lock_answer: LockAnswer, question: Question) -> Verdict | None:
     """Return the verdict in the lock service's response, or None if the response does not match the question."""
-    is_mine = told.owner == question.holder
-    if told.outcome == "granted":
-        asked = question.operation in (Operation.ACQUIRE, Operation.RENEW)
-        same = question.operation is not Operation.RENEW or told.token == question.token
-        return Verdict.GRANTED if asked and is_mine and told.token > 0 and same else None
-    if told.outcome in ("released", "free"):
+    is_mine = lock_answer.owner == question.holder
+    if lock_answer.outcome == "granted":
+        is_requested = question.operation in (Operation.ACQUIRE, Operation.RENEW)
+        token_matches = question.operation is not Operation.RENEW or lock_answer.token == question.token
+        return Verdict.GRANTED if is_requested and is_mine and lock_answer.token > 0 and token_matches else None
+    if lock_answer.outcome in ("released", "free"):
         return Verdict.FREE if question.operation in (Operation.RELEASE, Operation.LOOK) else None
-    if told.outcome in ("held", "settling"):
+    if lock_answer.outcome in ("held", "settling"):
         return Verdict.HELD
-    if told.outcome == "lost":
-        return Verdict.HELD if told.expires_in_ms > 0 else Verdict.FREE
-    return Verdict.STALE if told.outcome == "stale" else None
+    if lock_answer.outcome == "lost":
+        return Verdict.HELD if lock_answer.expires_in_ms > 0 else Verdict.FREE
+    return Verdict.STALE if lock_answer.outcome == "stale" else None
 
 
 def _body(question: Question) -> bytes:

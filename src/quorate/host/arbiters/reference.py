@@ -72,33 +72,36 @@ class Driver:
     async def ask(self, question: Question) -> ArbiterAnswer:
         references = self._references
         own = [address for address in references.addresses if echo.is_own(address)]
-        asked = [address for address in references.addresses if address not in own]
+        targets = [address for address in references.addresses if address not in own]
         try:
-            answered = await self._answered(asked)
+            responders = await self._probe(targets)
         except ProbeError as error:
             return ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=str(error))
-        verdict = Verdict.CLEAR if len(answered) >= references.need else Verdict.OBJECTS
+        verdict = Verdict.CLEAR if len(responders) >= references.need else Verdict.OBJECTS
         return ArbiterAnswer(
-            arbiter=question.arbiter, key=question.key, verdict=verdict, detail=_told(references, answered, own)
+            arbiter=question.arbiter,
+            key=question.key,
+            verdict=verdict,
+            detail=_format_detail(references, responders, own),
         )
 
     async def close(self) -> None:
         """Do nothing, because nothing stays open between questions."""
 
-    async def _answered(self, addresses: list[str]) -> list[str]:
+    async def _probe(self, addresses: list[str]) -> list[str]:
         """Probe the addresses and return those that responded, in the configured order. Raises ProbeError if no method
         could be used.
         """
         need = self._references.need
         if not addresses:
             return []
-        looks = []
+        probes = []
         if self._references.method in ("icmp", "either"):
-            looks.append(self._by_echo(addresses, need))
+            probes.append(self._probe_by_echo(addresses, need))
         if self._references.method in ("arp", "either"):
-            looks.append(self._by_neighbour(addresses))
-        outcomes = await asyncio.gather(*looks, return_exceptions=True)
-        found: set[str] = set()
+            probes.append(self._probe_by_neighbour(addresses))
+        outcomes = await asyncio.gather(*probes, return_exceptions=True)
+        reachable: set[str] = set()
         failures = []
         for outcome in outcomes:
             if isinstance(outcome, ProbeError):
@@ -106,21 +109,21 @@ class Driver:
             elif isinstance(outcome, BaseException):
                 raise outcome
             else:
-                found |= outcome
-        if len(failures) == len(looks):
+                reachable |= outcome
+        if len(failures) == len(probes):
             raise failures[0]
-        return [address for address in addresses if address in found]
+        return [address for address in addresses if address in reachable]
 
-    async def _by_echo(self, addresses: list[str], need: int) -> set[str]:
-        seen = await echo.ask(addresses, self._timeout_s, enough=need, interface=self._references.interface)
-        return {address for address, one in seen.items() if one.answered_us is not None}
+    async def _probe_by_echo(self, addresses: list[str], need: int) -> set[str]:
+        results = await echo.ask(addresses, self._timeout_s, enough=need, interface=self._references.interface)
+        return {address for address, result in results.items() if result.answered_us is not None}
 
-    async def _by_neighbour(self, addresses: list[str]) -> set[str]:
-        looks = [
+    async def _probe_by_neighbour(self, addresses: list[str]) -> set[str]:
+        probes = [
             neighbour.holders(address, self._timeout_s, interface_name=self._references.interface, until_first=True)
             for address in addresses
         ]
-        outcomes = await asyncio.gather(*looks, return_exceptions=True)
+        outcomes = await asyncio.gather(*probes, return_exceptions=True)
         failures = [outcome for outcome in outcomes if isinstance(outcome, BaseException)]
         for failure in failures:
             if not isinstance(failure, ProbeError):
@@ -134,11 +137,11 @@ class Driver:
         }
 
 
-def _told(references: References, answered: list[str], own: list[str]) -> str:
-    silent = [address for address in references.addresses if address not in answered and address not in own]
+def _format_detail(references: References, responders: list[str], own: list[str]) -> str:
+    silent = [address for address in references.addresses if address not in responders and address not in own]
     parts = []
-    if answered:
-        parts.append(f"{', '.join(answered)} answered")
+    if responders:
+        parts.append(f"{', '.join(responders)} answered")
     if silent:
         parts.append(f"no answer from {', '.join(silent)}")
     if own:

@@ -17,12 +17,12 @@ class TlsError(Exception):
     """A certificate, key or CA file cannot be used. The message is one sentence that includes the remedy."""
 
 
-def _readable(path: str, what: str) -> None:
+def _check_readable(path: str, label: str) -> None:
     try:
         with open(path, "rb") as file:
             file.read(1)
     except OSError as error:
-        raise TlsError(f"{what} {path}: cannot be read: {error.strerror}; correct its place or its rights") from None
+        raise TlsError(f"{label} {path}: cannot be read: {error.strerror}; correct its place or its rights") from None
 
 
 def server_context(certificate: str, key: str, *, checks_time: bool = True) -> ssl.SSLContext:
@@ -30,8 +30,8 @@ def server_context(certificate: str, key: str, *, checks_time: bool = True) -> s
 
     With `checks_time`, also check that the certificate is valid now, which imports a large library. Raises `TlsError`.
     """
-    _readable(certificate, "certificate")
-    _readable(key, "key")
+    _check_readable(certificate, "certificate")
+    _check_readable(key, "key")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     try:
@@ -66,7 +66,7 @@ def client_context(authority: str = "") -> ssl.SSLContext:
     accept the same certificates.
     """
     if authority:
-        _readable(authority, "authority")
+        _check_readable(authority, "authority")
     try:
         context = ssl.create_default_context(cafile=authority or None)
     except ssl.SSLError:
@@ -78,7 +78,7 @@ def client_context(authority: str = "") -> ssl.SSLContext:
     return context
 
 
-def trust_again(context: ssl.SSLContext, authority: str, error: BaseException) -> None:
+def reload_authority(context: ssl.SSLContext, authority: str, error: BaseException) -> None:
     """Reload the CA file if `error` is a certificate verification error. The file may have been updated for a renewed
     certificate.
     """
@@ -93,44 +93,42 @@ def validity_problem(certificate: str, *, soon_days: int = 0) -> str:
     """
     from cryptography import x509
 
-    _readable(certificate, "certificate")
+    _check_readable(certificate, "certificate")
     try:
-        found = x509.load_pem_x509_certificate(Path(certificate).read_bytes())
+        parsed = x509.load_pem_x509_certificate(Path(certificate).read_bytes())
     except ValueError:
         return f"certificate {certificate}: is not a certificate in PEM form; give another"
     now = clock.wall()
-    begin = int(found.not_valid_before_utc.astimezone(UTC).timestamp())
-    end = int(found.not_valid_after_utc.astimezone(UTC).timestamp())
+    begin = int(parsed.not_valid_before_utc.astimezone(UTC).timestamp())
+    end = int(parsed.not_valid_after_utc.astimezone(UTC).timestamp())
     if now < begin:
-        begins = f"{found.not_valid_before_utc:%F}"
+        begins = f"{parsed.not_valid_before_utc:%F}"
         return (
             f"certificate {certificate}: is not valid before {begins}; correct this machine's clock or the certificate"
         )
     if now >= end:
-        return f"certificate {certificate}: has expired on {found.not_valid_after_utc:%F}; renew it"
+        return f"certificate {certificate}: has expired on {parsed.not_valid_after_utc:%F}; renew it"
     if now >= end - soon_days * 86_400:
-        return f"certificate {certificate}: expires on {found.not_valid_after_utc:%F}; renew it before"
+        return f"certificate {certificate}: expires on {parsed.not_valid_after_utc:%F}; renew it before"
     return ""
 
 
-def sentence(error: BaseException, place: str, *, authority: str = "server_ca") -> str:
+def format_connection_error(error: BaseException, origin: str, *, authority: str = "server_ca") -> str:
     """Return a message that explains why the connection to `origin` failed. `authority` is the name of the setting for
     the CA file.
     """
     if isinstance(error, ssl.SSLCertVerificationError):
         return (
-            f"{place}: its certificate is not accepted: {error.verify_message.rstrip('.')}; "
+            f"{origin}: its certificate is not accepted: {error.verify_message.rstrip('.')}; "
             f"correct the certificate, or name who signed it by {authority}"
         )
     if isinstance(error, ssl.SSLError):
-        return (
-            f"{place}: TLS failed: {(error.reason or 'the connection was cut').lower().replace('_', ' ')}; is it https?"
-        )
+        return f"{origin}: TLS failed: {(error.reason or 'the connection was cut').lower().replace('_', ' ')}; is it https?"
     if isinstance(error, TimeoutError):
-        return f"{place}: no answer in time"
+        return f"{origin}: no answer in time"
     if isinstance(error, OSError):
-        said = (
+        reason = (
             os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
         )  # asyncio's own message is longer
-        return f"{place}: {said or error}"
-    return f"{place}: {error}"
+        return f"{origin}: {reason or error}"
+    return f"{origin}: {error}"

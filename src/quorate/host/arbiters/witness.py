@@ -17,7 +17,7 @@ from lxml import etree
 
 from quorate.host.arbiters import Surroundings, tls
 from quorate.host.arbiters.http import HttpAnswer, HttpClient, HttpError
-from quorate.host.arbiters.lock import message_in, read_token, told_in, verdict_of
+from quorate.host.arbiters.lock import decode_lock_answer, error_message, read_token, verdict_of
 from quorate.host.engine.carrier import fault_of
 from quorate.host.manager_client import ask_async
 from quorate.model.arbiters import Arbiter, ArbiterAnswer, Operation, Question, Verdict
@@ -64,7 +64,7 @@ class Driver:
         self._surroundings = surroundings
         self._report_s = int(options.get("report_ms", str(REPORT_MS_DEFAULT))) / 1000
         self._path = f"/v1/clusters/{surroundings.cluster}"
-        self._looker = ManagersFacts(surroundings)
+        self._facts_source = ManagerFactsSource(surroundings)
         self._highest_token = 0
         self._reporting: asyncio.Task[None] | None = None
         self.begin()
@@ -72,19 +72,19 @@ class Driver:
     def begin(self) -> None:
         """Start the periodic state reports, if an event loop is running."""
         with contextlib.suppress(RuntimeError):
-            self._reporting = asyncio.get_running_loop().create_task(self._report())
+            self._reporting = asyncio.get_running_loop().create_task(self._report_periodically())
 
     async def ask(self, question: Question) -> ArbiterAnswer:
-        place = self._client.place
+        origin = self._client.origin
         try:
             async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
                 answer = await self._post("grant", _body(question))
-            return self._read(question, answer)
+            return self._interpret_response(question, answer)
         except TimeoutError:
-            return _silent(question, f"{place}: no answer in {self._arbiter.timeout_ms} ms")
+            return _silent(question, f"{origin}: no answer in {self._arbiter.timeout_ms} ms")
         except (OSError, UnicodeError) as error:
-            tls.trust_again(self._context, self._arbiter.options.get("server_ca", ""), error)
-            return _silent(question, tls.sentence(error, place))
+            tls.reload_authority(self._context, self._arbiter.options.get("server_ca", ""), error)
+            return _silent(question, tls.format_connection_error(error, origin))
         except HttpError as error:
             return _silent(question, str(error))
 
@@ -97,19 +97,19 @@ class Driver:
             self._reporting = None
             with contextlib.suppress(TimeoutError, OSError, UnicodeError, HttpError):
                 async with asyncio.timeout(_LEAVING_SECONDS):
-                    await self._write(NodeFacts(members=(self._surroundings.node,)), leaving=True)
+                    await self._send_state(NodeFacts(members=(self._surroundings.node,)), leaving=True)
         self._client.close()
 
-    async def _report(self) -> None:
+    async def _report_periodically(self) -> None:
         while True:
             with contextlib.suppress(TimeoutError, OSError, UnicodeError, HttpError, ValueError):
                 async with asyncio.timeout(self._arbiter.timeout_ms / 1000):
-                    facts = await self._looker.look()
+                    facts = await self._facts_source.query()
                     if facts is not None:
-                        await self._write(facts)
+                        await self._send_state(facts)
             await asyncio.sleep(self._report_s)
 
-    async def _write(self, facts: NodeFacts, *, leaving: bool = False) -> None:
+    async def _send_state(self, facts: NodeFacts, *, leaving: bool = False) -> None:
         state = {
             "boot_id": self._surroundings.boot_id,
             "members": facts.members,
@@ -119,46 +119,46 @@ class Driver:
         }
         await self._post("state", msgspec.json.encode(state))
 
-    async def _post(self, what: str, body: bytes) -> HttpAnswer:
+    async def _post(self, endpoint: str, body: bytes) -> HttpAnswer:
         headers = {"Authorization": f"Bearer {self._token}", "Content-Type": "application/json"}
-        answer = await self._client.ask("POST", f"{self._path}/{what}", headers, body)
+        answer = await self._client.ask("POST", f"{self._path}/{endpoint}", headers, body)
         if answer.status == 401:
             with contextlib.suppress(ValueError):
                 # the file may have changed since it was read
                 self._token = read_token(self._arbiter.options["token_file"])
         return answer
 
-    def _read(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
-        place = self._client.place
+    def _interpret_response(self, question: Question, answer: HttpAnswer) -> ArbiterAnswer:
+        origin = self._client.origin
         if answer.status not in (200, 409):
-            return _silent(question, f"{place}: {answer.status}: {message_in(answer.body)}")
+            return _silent(question, f"{origin}: {answer.status}: {error_message(answer.body)}")
         try:
-            told = told_in(answer.body)
+            lock_answer = decode_lock_answer(answer.body)
         except msgspec.DecodeError:
-            return _silent(question, f"{place}: its answer is none of a witness")
-        verdict = verdict_of(told, question)
-        if verdict is None or told.lock != self._surroundings.cluster:
-            return _silent(question, f"{place}: its answer ({told.outcome!r}) does not fit what was asked")
-        if verdict is Verdict.GRANTED and told.token < self._highest_token:
+            return _silent(question, f"{origin}: its answer is none of a witness")
+        verdict = verdict_of(lock_answer, question)
+        if verdict is None or lock_answer.lock != self._surroundings.cluster:
+            return _silent(question, f"{origin}: its answer ({lock_answer.outcome!r}) does not fit what was asked")
+        if verdict is Verdict.GRANTED and lock_answer.token < self._highest_token:
             return _silent(
                 question,
-                f"{place}: its token has gone back from {self._highest_token} to {told.token}: it has lost its store, or two "
+                f"{origin}: its token has gone back from {self._highest_token} to {lock_answer.token}: it has lost its store, or two "
                 "witnesses answer there; it is not believed",
             )
-        self._highest_token = max(self._highest_token, told.token)
+        self._highest_token = max(self._highest_token, lock_answer.token)
         return ArbiterAnswer(
             arbiter=question.arbiter,
             key=question.key,
             verdict=verdict,
-            token=told.token,
-            holder=told.owner,
-            epoch=told.epoch,
-            lineage=told.lineage,
-            detail=told.message[:200],
+            token=lock_answer.token,
+            holder=lock_answer.owner,
+            epoch=lock_answer.epoch,
+            lineage=lock_answer.lineage,
+            detail=lock_answer.message[:200],
         )
 
 
-class ManagersFacts:
+class ManagerFactsSource:
     """Collects `NodeFacts` from the local manager's socket."""
 
     def __init__(self, surroundings: Surroundings) -> None:
@@ -168,7 +168,7 @@ class ManagersFacts:
         self._serves = 0
         self._count = 0
 
-    async def look(self) -> NodeFacts | None:
+    async def query(self) -> NodeFacts | None:
         """Ask the manager for the facts about this node. Return None if it sends no status. Raises OSError, ValueError."""
         status = await ask_async(self._socket, protocol.StatusQuery(serial=1, cib=False))
         if not isinstance(status, protocol.StatusReply):
@@ -177,7 +177,9 @@ class ManagersFacts:
             xpath = f"//node_state[@uname='{self._node}']"
             reply = await ask_async(self._socket, protocol.CibQuery(serial=1, xpath=xpath))
             if isinstance(reply, protocol.Reply):
-                self._serves = active_in(reply.data) if reply.rc == 0 and isinstance(reply.data, bytes) else 0
+                self._serves = (
+                    count_active_resources(reply.data) if reply.rc == 0 and isinstance(reply.data, bytes) else 0
+                )
         self._count += 1
         members = tuple(node.name for node in status.nodes if node.in_view)
         return NodeFacts(
@@ -187,7 +189,7 @@ class ManagersFacts:
         )
 
 
-def active_in(node_state: bytes) -> int:
+def count_active_resources(node_state: bytes) -> int:
     """Count the resources in a `node_state` element that are active according to their latest operation.
 
     Fence devices are not counted. Raises ValueError.
@@ -200,24 +202,24 @@ def active_in(node_state: bytes) -> int:
     for resource in root.iter("lrm_resource"):
         if resource.get("class") == "stonith":
             continue
-        newest = max(resource.iter("lrm_rsc_op"), key=_call, default=None)
+        newest = max(resource.iter("lrm_rsc_op"), key=_call_id, default=None)
         if newest is not None and newest.get("operation") not in ("stop", "migrate_to"):
             count += newest.get("rc-code", "") in _ACTIVE_CODES
     return count
 
 
-def _call(record: etree._Element) -> int:
+def _call_id(record: etree._Element) -> int:
     text = record.get("call-id", "-1")
     return int(text) if text.isdigit() else -1
 
 
 def _body(question: Question) -> bytes:
-    wants = question.operation in (Operation.ACQUIRE, Operation.RENEW)
+    wants_lease = question.operation in (Operation.ACQUIRE, Operation.RENEW)
     return msgspec.json.encode(
         {
             "operation": question.operation.value,
             "members": question.members,
-            "ttl_ms": question.lease_ms if wants else 0,
+            "ttl_ms": question.lease_ms if wants_lease else 0,
             "token": question.token,
             "epoch": question.epoch,
             "lineage": question.lineage,

@@ -19,7 +19,7 @@ from urllib.parse import quote
 import h11
 import msgspec
 
-from quorate.core.detector import AddressSeen, Judgement, NodeSeen, Observation, ProbeFailure, Role, Truth
+from quorate.core.detector import AddressObservation, Judgement, NodeObservation, Observation, ProbeFailure, Role, Truth
 from quorate.core.detector import keepalived as mismatches
 from quorate.host.arbiters import tls
 from quorate.host.detector.programs import ProbePrograms
@@ -38,14 +38,14 @@ _READ_BYTES = 16 * 1024
 _PORTS = {"http": 80, "https": 443}
 
 
-async def service_answers(service: WatchedService, address: str, timeout_s: float) -> tuple[bool, str]:
+async def probe_service(service: WatchedService, address: str, timeout_s: float) -> tuple[bool, str]:
     """Return whether the service responds as expected and, if not, a short reason. Raises ProbeError if the probe could
     not be run.
     """
     target = service.address or address
     if service.kind == "icmp":
-        seen = (await echo.ask([target], timeout_s))[target]
-        return seen.answered_us is not None, seen.cause or "no answer"
+        result = (await echo.ask([target], timeout_s))[target]
+        return result.answered_us is not None, result.cause or "no answer"
     port = service.port or _PORTS[service.kind]
     try:
         async with asyncio.timeout(timeout_s):
@@ -53,14 +53,14 @@ async def service_answers(service: WatchedService, address: str, timeout_s: floa
                 _, writer = await asyncio.open_connection(target, port)
                 writer.close()
                 return True, ""
-            return await _http(service, target, port)
+            return await _probe_http(service, target, port)
     except TimeoutError:
         return False, f"no answer within {timeout_s:g} s"
     except (OSError, ssl.SSLError) as error:
         return False, str(getattr(error, "strerror", None) or error)
 
 
-async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, str]:
+async def _probe_http(service: WatchedService, target: str, port: int) -> tuple[bool, str]:
     context = None
     if service.kind == "https":
         context = tls.client_context()
@@ -73,9 +73,9 @@ async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, 
     )
     try:
         exchange = h11.Connection(our_role=h11.CLIENT, max_incomplete_event_size=_READ_BYTES)
-        shown = f"[{name}]" if ":" in name else name
+        host_header = f"[{name}]" if ":" in name else name
         headers = [
-            (b"Host", shown.encode("ascii", "replace")),
+            (b"Host", host_header.encode("ascii", "replace")),
             (b"User-Agent", b"quorate-detect"),
             (b"Connection", b"close"),
         ]
@@ -83,7 +83,7 @@ async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, 
         writer.write(exchange.send(h11.Request(method="GET", target=target, headers=headers)) or b"")
         exchange.send(h11.EndOfMessage())
         await writer.drain()
-        status, body = await _answer(exchange, reader, is_body_wanted=bool(service.text))
+        status, body = await _read_response(exchange, reader, is_body_wanted=bool(service.text))
         if status != service.status if service.status else status >= 400:
             return False, f"HTTP status {status}"
         if service.text.encode() not in body:
@@ -95,7 +95,9 @@ async def _http(service: WatchedService, target: str, port: int) -> tuple[bool, 
         writer.close()
 
 
-async def _answer(exchange: h11.Connection, reader: asyncio.StreamReader, *, is_body_wanted: bool) -> tuple[int, bytes]:
+async def _read_response(
+    exchange: h11.Connection, reader: asyncio.StreamReader, *, is_body_wanted: bool
+) -> tuple[int, bytes]:
     """Return the status and as much of the start of the body as arrived. Raises h11.RemoteProtocolError."""
     status, body = 0, b""
     while len(body) < ANSWER_BYTES_MAX:
@@ -144,138 +146,148 @@ class Prober:
         # the last seen MAC addresses by node, so that a dead node's NIC is still recognized
         self._macs: dict[str, frozenset[str]] = {}
 
-    async def look(self) -> ProbeRound:
+    async def run_round(self) -> ProbeRound:
         failures: list[ProbeFailure] = []
-        configurations = await self._keepalived(failures)
+        configurations = await self._load_keepalived_configurations(failures)
         addresses = self._addresses(configurations)
-        asking = [self._address(address, failures) for address in addresses]
-        nodes, seen = await asyncio.gather(self._nodes(failures, addresses), asyncio.gather(*asking))
-        observation = Observation(nodes=nodes, addresses=tuple(seen), failures=tuple(failures))
+        address_probes = [self._probe_address(address, failures) for address in addresses]
+        nodes, address_results = await asyncio.gather(
+            self._probe_nodes(failures, addresses), asyncio.gather(*address_probes)
+        )
+        observation = Observation(nodes=nodes, addresses=tuple(address_results), failures=tuple(failures))
         return ProbeRound(seen=observation, mismatches=mismatches.compare(configurations))
 
     def _addresses(self, configurations: dict[str, KeepalivedConf]) -> list[detector_file.Address]:
         """Return the virtual IPs: those in the detector's file, plus those that the keepalived configurations name."""
-        found = {str(ip_address(each.address)): each for each in self._file.addresses}
+        by_address = {str(ip_address(entry.address)): entry for entry in self._file.addresses}
         for address, primary in mismatches.primaries(configurations).items():
-            found.setdefault(address, detector_file.Address(address=address, primary=primary))
-        return list(found.values())
+            by_address.setdefault(address, detector_file.Address(address=address, primary=primary))
+        return list(by_address.values())
 
-    async def _nodes(
+    async def _probe_nodes(
         self, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
-    ) -> tuple[NodeSeen, ...]:
-        echoes = await _or_told(
+    ) -> tuple[NodeObservation, ...]:
+        echoes = await _await_or_record(
             echo.ask([node.address for node in self._file.nodes], self._timeout_s), "echo", failures
         )
         return tuple(
-            await asyncio.gather(*(self._node(node, echoes, failures, addresses) for node in self._file.nodes))
+            await asyncio.gather(*(self._probe_node(node, echoes, failures, addresses) for node in self._file.nodes))
         )
 
-    async def _node(
+    async def _probe_node(
         self,
         node: detector_file.WatchedNode,
         echoes: dict[str, echo.Echo] | None,
         failures: list[ProbeFailure],
         addresses: Sequence[detector_file.Address],
-    ) -> NodeSeen:
-        outcomes, macs, (has_said, holds, dc, locks) = await asyncio.gather(
-            asyncio.gather(*(self._service(node, service, failures) for service in node.services)),
+    ) -> NodeObservation:
+        outcomes, macs, (command_succeeded, holds, dc, locks) = await asyncio.gather(
+            asyncio.gather(*(self._probe_service(node, service, failures) for service in node.services)),
             self._macs_of(node),
-            self._said(node, failures, addresses),
+            self._query_node(node, failures, addresses),
         )
-        found = {service.name: truth for service, truth in zip(node.services, outcomes, strict=True)}
-        floating = {ip_address(each.address) for each in addresses}
-        shared = {each.name for each in node.services if each.address and ip_address(each.address) in floating}
-        own = {truth for name, truth in found.items() if name not in shared}
-        is_here = echo.is_own(node.address)
-        if is_here:
-            holds = {each.address: Truth.YES if echo.is_own(each.address) else Truth.NO for each in addresses}
+        services = {service.name: truth for service, truth in zip(node.services, outcomes, strict=True)}
+        virtual_ips = {ip_address(entry.address) for entry in addresses}
+        shared = {
+            service.name for service in node.services if service.address and ip_address(service.address) in virtual_ips
+        }
+        own_results = {truth for name, truth in services.items() if name not in shared}
+        is_local = echo.is_own(node.address)
+        if is_local:
+            holds = {entry.address: Truth.YES if echo.is_own(entry.address) else Truth.NO for entry in addresses}
         has_answered = echoes is not None and echoes[node.address].answered_us is not None
-        if is_here or has_said or has_answered or macs.answered or Truth.YES in own:
+        if is_local or command_succeeded or has_answered or macs.answered or Truth.YES in own_results:
             alive = Truth.YES
-        elif echoes is None and not macs.asked and Truth.NO not in own:
+        elif echoes is None and not macs.asked and Truth.NO not in own_results:
             alive = Truth.UNKNOWN
         else:
             alive = Truth.NO
-        return NodeSeen(
+        return NodeObservation(
             name=node.name,
             role=Role(node.role),
             alive=alive,
             macs=macs.macs,
-            services=found,
+            services=services,
             has_shared=bool(shared),
             holds=holds,
             dc=dc,
             locks=locks,
         )
 
-    async def _service(
+    async def _probe_service(
         self, node: detector_file.WatchedNode, service: detector_file.WatchedService, failures: list[ProbeFailure]
     ) -> Truth:
-        asked = await _or_told(
-            service_answers(service, node.address, self._timeout_s), f"{node.name}/{service.name}", failures
+        result = await _await_or_record(
+            probe_service(service, node.address, self._timeout_s), f"{node.name}/{service.name}", failures
         )
-        return Truth.UNKNOWN if asked is None else Truth.YES if asked[0] else Truth.NO
+        return Truth.UNKNOWN if result is None else Truth.YES if result[0] else Truth.NO
 
     async def _macs_of(self, node: detector_file.WatchedNode) -> _Macs:
         if echo.is_own(node.address):
             return _Macs(macs=frozenset(node.macs), asked=False, answered=False)
         try:
-            found = await neighbour.holders(node.address, self._timeout_s, until_first=bool(node.macs))
+            macs = await neighbour.holders(node.address, self._timeout_s, until_first=bool(node.macs))
         except ProbeError:
             return _Macs(
                 macs=frozenset(node.macs) or self._macs.get(node.name, frozenset()), asked=False, answered=False
             )
-        if found:
-            self._macs[node.name] = found
-        known = frozenset(node.macs) or found or self._macs.get(node.name, frozenset())
-        return _Macs(macs=known, asked=True, answered=bool(found))
+        if macs:
+            self._macs[node.name] = macs
+        known = frozenset(node.macs) or macs or self._macs.get(node.name, frozenset())
+        return _Macs(macs=known, asked=True, answered=bool(macs))
 
-    async def _said(
+    async def _query_node(
         self, node: detector_file.WatchedNode, failures: list[ProbeFailure], addresses: Sequence[detector_file.Address]
     ) -> tuple[bool, dict[str, Truth], str | None, dict[str, Truth]]:
         """Run the node's query commands. Return whether any succeeded, which addresses the node holds, its DC, and
         which locks it holds.
         """
-        asked = [command for command in node.commands if command.what != "keepalived"]
+        commands = [command for command in node.commands if command.what != "keepalived"]
         timeout_s = self._file.command_timeout_ms / 1000
         runs = await asyncio.gather(
-            *(_or_told(self._programs.run(c.argv, timeout_s), f"{node.name}/{c.what}", failures) for c in asked)
+            *(
+                _await_or_record(self._programs.run(c.argv, timeout_s), f"{node.name}/{c.what}", failures)
+                for c in commands
+            )
         )
         holds: dict[str, Truth] = {}
         dc: str | None = None
         locks: dict[str, Truth] = {}
-        for command, run in zip(asked, runs, strict=True):
+        for command, run in zip(commands, runs, strict=True):
             text = "" if run is None else run.output.decode("utf-8", "replace")
             if command.what == "lock":
                 code = None if run is None else run.code
                 locks[command.name] = {0: Truth.YES, 1: Truth.NO}.get(-1 if code is None else code, Truth.UNKNOWN)
                 if run is not None and code not in (0, 1):
-                    failures.append(_exit_told(node.name, command, code))
+                    failures.append(_exit_failure(node.name, command, code))
             elif run is None:
                 continue
             elif run.code != 0:
-                failures.append(_exit_told(node.name, command, run.code))
+                failures.append(_exit_failure(node.name, command, run.code))
             elif command.what == "addresses":
-                own = addresses_in(text)
+                own = parse_addresses(text)
                 holds = {
-                    each.address: Truth.YES if str(ip_address(each.address)) in own else Truth.NO for each in addresses
+                    entry.address: Truth.YES if str(ip_address(entry.address)) in own else Truth.NO
+                    for entry in addresses
                 }
             else:
-                dc = dc_in(text)
+                dc = parse_dc(text)
         return any(run is not None and run.code == 0 for run in runs), holds, dc, locks
 
-    async def _address(self, floating: detector_file.Address, failures: list[ProbeFailure]) -> AddressSeen:
-        address, is_here = floating.address, echo.is_own(floating.address)
+    async def _probe_address(
+        self, virtual_ip: detector_file.Address, failures: list[ProbeFailure]
+    ) -> AddressObservation:
+        address, is_local = virtual_ip.address, echo.is_own(virtual_ip.address)
         try:
-            name = floating.interface or (self._interface_of_nodes() if is_here else "")
+            name = virtual_ip.interface or (self._interface_of_nodes() if is_local else "")
             macs = await neighbour.holders(address, self._timeout_s, interface_name=name)
-            if is_here:
+            if is_local:
                 macs |= {interface.state_of(name).mac.hex(":")}
         except ProbeError as error:
-            if not all(_says(node) for node in self._file.nodes):
+            if not all(_reports_own_addresses(node) for node in self._file.nodes):
                 failures.append(ProbeFailure(subject=address, what=str(error)))
-            return AddressSeen(address=address, could_ask=False, primary=floating.primary)
-        return AddressSeen(address=address, macs=macs, primary=floating.primary)
+            return AddressObservation(address=address, could_ask=False, primary=virtual_ip.primary)
+        return AddressObservation(address=address, macs=macs, primary=virtual_ip.primary)
 
     def _interface_of_nodes(self) -> str:
         """Return the interface that leads to the other nodes. It is used to probe an address that this machine holds
@@ -285,34 +297,36 @@ class Prober:
         """
         for node in self._file.nodes:
             try:
-                way = interface.route_to(node.address)
+                route = interface.route_to(node.address)
             except ProbeError:
                 continue
-            if not way.is_local:
-                return way.interface
+            if not route.is_local:
+                return route.interface
         raise ProbeError(
             "this machine holds a floating address and has no way to another node: who else holds it cannot be asked"
         )
 
-    async def _keepalived(self, failures: list[ProbeFailure]) -> dict[str, KeepalivedConf]:
-        found: dict[str, KeepalivedConf] = {}
+    async def _load_keepalived_configurations(self, failures: list[ProbeFailure]) -> dict[str, KeepalivedConf]:
+        configurations: dict[str, KeepalivedConf] = {}
         timeout_s = self._file.command_timeout_ms / 1000
         for node in self._file.nodes:
             if node.keepalived:
                 try:
-                    found[node.name] = read_keepalived(Path(node.keepalived), node.name)
+                    configurations[node.name] = read_keepalived(Path(node.keepalived), node.name)
                 except ProbeError as error:
                     failures.append(ProbeFailure(subject=f"{node.name}/keepalived", what=str(error)))
                     continue
             for command in node.commands:
                 if command.what != "keepalived":
                     continue
-                run = await _or_told(self._programs.run(command.argv, timeout_s), f"{node.name}/keepalived", failures)
+                run = await _await_or_record(
+                    self._programs.run(command.argv, timeout_s), f"{node.name}/keepalived", failures
+                )
                 if run is not None and run.code == 0:
-                    found[node.name] = keepalived_conf.parse(run.output.decode("utf-8", "replace"), node.name)
+                    configurations[node.name] = keepalived_conf.parse(run.output.decode("utf-8", "replace"), node.name)
                 elif run is not None:
-                    failures.append(_exit_told(node.name, command, run.code))
-        return found
+                    failures.append(_exit_failure(node.name, command, run.code))
+        return configurations
 
 
 class _Macs(msgspec.Struct, frozen=True, kw_only=True):
@@ -323,36 +337,36 @@ class _Macs(msgspec.Struct, frozen=True, kw_only=True):
     answered: bool  # whether the node responded
 
 
-def _says(node: detector_file.WatchedNode) -> bool:
+def _reports_own_addresses(node: detector_file.WatchedNode) -> bool:
     """Return whether the node itself can tell which addresses it holds."""
     return echo.is_own(node.address) or any(command.what == "addresses" for command in node.commands)
 
 
-async def _or_told(asking: Awaitable[_T], subject: str, failures: list[ProbeFailure]) -> _T | None:
+async def _await_or_record(probe: Awaitable[_T], subject: str, failures: list[ProbeFailure]) -> _T | None:
     """Return the result of a probe. If it raises ProbeError, append that to `failures` and return None."""
     try:
-        return await asking
+        return await probe
     except ProbeError as error:
         failures.append(ProbeFailure(subject=subject, what=str(error)))
         return None
 
 
-def _exit_told(node: str, command: detector_file.Command, code: int | None) -> ProbeFailure:
+def _exit_failure(node: str, command: detector_file.Command, code: int | None) -> ProbeFailure:
     return ProbeFailure(subject=f"{node}/{command.what}", what=f"{' '.join(command.argv)[:200]}: exit {code}")
 
 
-def addresses_in(text: str) -> frozenset[str]:
+def parse_addresses(text: str) -> frozenset[str]:
     """Parse IP addresses from the output of `ip address`, or from a text with one address per line."""
-    found: set[str] = set()
+    addresses: set[str] = set()
     for word in [*_ADDRESS.findall(text), *(line.strip().partition("/")[0] for line in text.splitlines())]:
         try:
-            found.add(str(ip_address(word)))
+            addresses.add(str(ip_address(word)))
         except ValueError:
             continue
-    return frozenset(found)
+    return frozenset(addresses)
 
 
-def dc_in(text: str) -> str:
+def parse_dc(text: str) -> str:
     """Return the DC's name, which is the last word of the last non-empty line, or "" if there is no DC."""
     for line in reversed(text.splitlines()):
         words = line.replace(",", " ").split()
@@ -364,19 +378,19 @@ def dc_in(text: str) -> str:
 
 def read_keepalived(path: Path, node: str) -> KeepalivedConf:
     """Read a keepalived.conf and the files that it includes. Raises ProbeError."""
-    return keepalived_conf.parse(_text_of(path), node, file=str(path), include=_included)
+    return keepalived_conf.parse(_read_text(path), node, file=str(path), include=_read_includes)
 
 
-def _included(pattern: str, file: str) -> list[tuple[str, str]]:
+def _read_includes(pattern: str, file: str) -> list[tuple[str, str]]:
     """Return (path, text) for each file that matches an include pattern. A relative pattern starts in the directory of
     the including file.
     """
     directory = Path(file).parent
-    found = [directory / name for name in sorted(glob(pattern, root_dir=directory))]
-    return [(str(path), _text_of(path)) for path in found if path.is_file()]
+    paths = [directory / name for name in sorted(glob(pattern, root_dir=directory))]
+    return [(str(path), _read_text(path)) for path in paths if path.is_file()]
 
 
-def _text_of(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         with open(path, "rb") as file:
             return file.read(keepalived_conf.FILE_BYTES_MAX + 1).decode("utf-8", "replace")

@@ -13,37 +13,39 @@ from pathlib import Path
 from quorate.host.agents.process import Exit, RunningProcess, SpawnError
 from quorate.host.probes import ProbeError
 
-AT_ONCE_MAX = 16
+CONCURRENT_MAX = 16
 
 
 class ProbePrograms:
     """Runs at most CONCURRENT_MAX programs at a time. Further ones wait."""
 
     def __init__(self) -> None:
-        self._turns = asyncio.Semaphore(AT_ONCE_MAX)
+        self._slots = asyncio.Semaphore(CONCURRENT_MAX)
 
-    async def run(self, argv: Sequence[str], timeout_s: float, more: Mapping[str, str] | None = None) -> Exit:
+    async def run(
+        self, argv: Sequence[str], timeout_s: float, extra_environment: Mapping[str, str] | None = None
+    ) -> Exit:
         """Run a program and return its exit status and output. Raises ProbeError if it could not be executed or timed
         out.
         """
         path = shutil.which(argv[0])
         if path is None:
             raise ProbeError(f"{argv[0]}: there is no such program; install it or name its path")
-        async with self._turns:
-            ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
+        async with self._slots:
+            exit_future: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
             try:
                 running = RunningProcess(
                     asyncio.get_running_loop(),
                     [path, *argv[1:]],
-                    {**os.environ, **(more or {})},
+                    {**os.environ, **(extra_environment or {})},
                     directory=Path("/"),
                     timeout_s=timeout_s,
-                    on_exit=lambda exit: None if ended.done() else ended.set_result(exit),
+                    on_exit=lambda exit: None if exit_future.done() else exit_future.set_result(exit),
                 )
             except SpawnError as error:
                 raise ProbeError(str(error)) from None
             try:
-                outcome = await ended
+                outcome = await exit_future
             except asyncio.CancelledError:
                 running.kill()
                 raise

@@ -11,43 +11,43 @@ from quorate.core.detector import Judgement, Observation, PluginState, Truth, ho
 from quorate.model.harmless import one_line
 from quorate.model.words import in_words
 
-WORDS = {
+STATE_LABELS = {
     PluginState.OK: "all well",
     PluginState.WARNING: "warning",
     PluginState.SPLIT_BRAIN: "SPLIT BRAIN",
     PluginState.UNKNOWN: "not everything could be seen",
 }
-_PLUGIN = {
+_PLUGIN_LABELS = {
     PluginState.OK: "OK",
     PluginState.WARNING: "WARNING",
     PluginState.SPLIT_BRAIN: "CRITICAL",
     PluginState.UNKNOWN: "UNKNOWN",
 }
-_VALUE = {Truth.YES: "1", Truth.NO: "0", Truth.UNKNOWN: "NaN"}
-_FIRST_MAX = 3
+_METRIC_VALUES = {Truth.YES: "1", Truth.NO: "0", Truth.UNKNOWN: "NaN"}
+_PLUGIN_FINDINGS_MAX = 3
 
 
-def text(findings: Sequence[Judgement], seen: Observation) -> str:
+def text(findings: Sequence[Judgement], observation: Observation) -> str:
     """Format the findings, the addresses and the nodes as text for people."""
-    lines = [WORDS[worst(findings)]]
+    lines = [STATE_LABELS[worst(findings)]]
     for finding in findings:
         remedy = f"; {in_words(finding.remedy)}" if finding.remedy else ""
-        lines.append(f"{_PLUGIN[finding.state].lower()} {finding.code}: {in_words(finding.what)}{remedy}")
-    for address in seen.addresses:
-        held = ", ".join(holders(address, seen.nodes)) or (
+        lines.append(f"{_PLUGIN_LABELS[finding.state].lower()} {finding.code}: {in_words(finding.what)}{remedy}")
+    for address in observation.addresses:
+        holder_names = ", ".join(holders(address, observation.nodes)) or (
             "nobody" if address.could_ask and not address.macs else "unknown"
         )
-        cards = f" (answered by {', '.join(sorted(address.macs))})" if address.macs else ""
-        lines.append(f"address {address.address}: {held}{cards}")
-    for node in seen.nodes:
+        mac_note = f" (answered by {', '.join(sorted(address.macs))})" if address.macs else ""
+        lines.append(f"address {address.address}: {holder_names}{mac_note}")
+    for node in observation.nodes:
         services = "".join(f", {name} {truth.value}" for name, truth in node.services.items())
         lines.append(f"node {node.name} ({node.role.value}): alive {node.alive.value}{services}")
     return "\n".join(map(one_line, lines))
 
 
-def as_json(findings: Sequence[Judgement], seen: Observation) -> str:
+def as_json(findings: Sequence[Judgement], observation: Observation) -> str:
     state = worst(findings)
-    told = {
+    document = {
         "state": state.name.lower().replace("_", "-"),
         "exit_code": int(state),
         "findings": [
@@ -63,12 +63,12 @@ def as_json(findings: Sequence[Judgement], seen: Observation) -> str:
         ],
         "addresses": [
             {
-                "address": each.address,
-                "holders": list(holders(each, seen.nodes)),
-                "macs": sorted(each.macs),
-                "asked": each.could_ask,
+                "address": address.address,
+                "holders": list(holders(address, observation.nodes)),
+                "macs": sorted(address.macs),
+                "asked": address.could_ask,
             }
-            for each in seen.addresses
+            for address in observation.addresses
         ],
         "nodes": [
             {
@@ -79,60 +79,72 @@ def as_json(findings: Sequence[Judgement], seen: Observation) -> str:
                 "dc": node.dc,
                 "locks": {name: truth.value for name, truth in node.locks.items()},
             }
-            for node in seen.nodes
+            for node in observation.nodes
         ],
     }
-    return json.dumps(told, separators=(",", ":"))
+    return json.dumps(document, separators=(",", ":"))
 
 
-def plugin(findings: Sequence[Judgement], seen: Observation) -> str:
+def plugin(findings: Sequence[Judgement], observation: Observation) -> str:
     """Format one status line with performance data, as monitoring plugins print it."""
     state = worst(findings)
-    named = [f"{finding.code}: {in_words(finding.what)}" for finding in findings if finding.state == state][:_FIRST_MAX]
-    said = "; ".join(named).replace("|", "/") or WORDS[state]
-    alive = sum(node.alive is Truth.YES for node in seen.nodes)
+    named = [f"{finding.code}: {in_words(finding.what)}" for finding in findings if finding.state == state][
+        :_PLUGIN_FINDINGS_MAX
+    ]
+    summary = "; ".join(named).replace("|", "/") or STATE_LABELS[state]
+    alive = sum(node.alive is Truth.YES for node in observation.nodes)
     return one_line(
-        f"DETECT {_PLUGIN[state]} - {said} | nodes_alive={alive};;;0;{len(seen.nodes)} "
+        f"DETECT {_PLUGIN_LABELS[state]} - {summary} | nodes_alive={alive};;;0;{len(observation.nodes)} "
         f"split_brains={_count(findings, PluginState.SPLIT_BRAIN)};;1;0; warnings={_count(findings, PluginState.WARNING)};1;;0;"
     )
 
 
-def metrics(findings: Sequence[Judgement], seen: Observation, wall_s: int) -> str:
+def metrics(findings: Sequence[Judgement], observation: Observation, wall_s: int) -> str:
     """Format the findings as metrics in Prometheus' text format."""
     lines: list[str] = []
 
-    def metric(name: str, what: str, values: Sequence[tuple[dict[str, str], str]]) -> None:
-        lines.append(f"# HELP quorate_detect_{name} {what}")
+    def add_metric(name: str, help_text: str, values: Sequence[tuple[dict[str, str], str]]) -> None:
+        lines.append(f"# HELP quorate_detect_{name} {help_text}")
         lines.append(f"# TYPE quorate_detect_{name} gauge")
-        lines.extend(f"quorate_detect_{name}{_labels(labels)} {value}" for labels, value in values)
+        lines.extend(f"quorate_detect_{name}{_format_labels(labels)} {value}" for labels, value in values)
 
-    metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst(findings))))])
-    metric("look_timestamp_seconds", "When the last look was taken.", [({}, str(wall_s))])
-    metric("split_brain", "Findings that are a split brain.", [({}, str(_count(findings, PluginState.SPLIT_BRAIN)))])
-    metric(
+    add_metric("state", "0 all well, 1 warning, 2 split brain, 3 unknown.", [({}, str(int(worst(findings))))])
+    add_metric("look_timestamp_seconds", "When the last look was taken.", [({}, str(wall_s))])
+    add_metric(
+        "split_brain", "Findings that are a split brain.", [({}, str(_count(findings, PluginState.SPLIT_BRAIN)))]
+    )
+    add_metric(
         "finding",
         "1 for each finding.",
         [({"code": f.code, "subject": f.subject, "nodes": " ".join(f.nodes)}, "1") for f in _distinct(findings)],
     )
-    metric("node_alive", "Whether the node answers.", [({"node": n.name}, _VALUE[n.alive]) for n in seen.nodes])
-    metric(
+    add_metric(
+        "node_alive",
+        "Whether the node answers.",
+        [({"node": n.name}, _METRIC_VALUES[n.alive]) for n in observation.nodes],
+    )
+    add_metric(
         "service_up",
         "Whether the service answers.",
-        [({"node": n.name, "service": s}, _VALUE[truth]) for n in seen.nodes for s, truth in n.services.items()],
+        [
+            ({"node": n.name, "service": s}, _METRIC_VALUES[truth])
+            for n in observation.nodes
+            for s, truth in n.services.items()
+        ],
     )
-    metric(
+    add_metric(
         "address_held",
         "Whether the node holds the address.",
         [
-            ({"address": a.address, "node": n.name}, "1" if n.name in holders(a, seen.nodes) else "0")
-            for a in seen.addresses
-            for n in seen.nodes
+            ({"address": a.address, "node": n.name}, "1" if n.name in holders(a, observation.nodes) else "0")
+            for a in observation.addresses
+            for n in observation.nodes
         ],
     )
-    metric(
+    add_metric(
         "address_cards",
         "How many cards answer for the address.",
-        [({"address": a.address}, str(len(a.macs))) for a in seen.addresses if a.could_ask],
+        [({"address": a.address}, str(len(a.macs))) for a in observation.addresses if a.could_ask],
     )
     return "\n".join(lines) + "\n"
 
@@ -145,12 +157,12 @@ def _count(findings: Sequence[Judgement], state: PluginState) -> int:
     return sum(finding.state == state for finding in findings)
 
 
-def _labels(labels: dict[str, str]) -> str:
+def _format_labels(labels: dict[str, str]) -> str:
     if not labels:
         return ""
-    shown = (f'{name}="{_escaped(value)}"' for name, value in labels.items())
-    return "{" + ",".join(shown) + "}"
+    pairs = (f'{name}="{_escape(value)}"' for name, value in labels.items())
+    return "{" + ",".join(pairs) + "}"
 
 
-def _escaped(value: str) -> str:
+def _escape(value: str) -> str:
     return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")

@@ -68,22 +68,22 @@ class DiskFile:
         """
         if not self.is_device:
             return 512, 4096
-        found = [
+        sizes = [
             struct.unpack("i", fcntl.ioctl(self._descriptor, request, bytes(4)))[0]
             for request in (_BLKSSZGET, _BLKPBSZGET)
         ]
-        return found[0], found[1]
+        return sizes[0], sizes[1]
 
     def read(self, offset: int, count: int) -> bytes:
         """Read up to `count` bytes. `offset` and `count` must be multiples of the block size."""
-        done = os.preadv(self._descriptor, [self._view[:count]], offset)
-        return bytes(self._view[:done])
+        transferred = os.preadv(self._descriptor, [self._view[:count]], offset)
+        return bytes(self._view[:transferred])
 
     def write(self, offset: int, data: bytes) -> None:
         self._view[: len(data)] = data
-        done = os.pwrite(self._descriptor, self._view[: len(data)], offset)
-        if done != len(data):
-            raise OSError(errno.EIO, f"only {done} of {len(data)} bytes were written")
+        transferred = os.pwrite(self._descriptor, self._view[: len(data)], offset)
+        if transferred != len(data):
+            raise OSError(errno.EIO, f"only {transferred} of {len(data)} bytes were written")
 
 
 def _open(path: Path, writable: bool) -> int:
@@ -140,26 +140,26 @@ class QuorumDisk:
         self.header = form.read_again(data, self.header) or self.header
         if len(self.header.nodes) > len(nodes):
             return self.read_records()
-        found: list[Record | Fault] = []
+        records: list[Record | Fault] = []
         for slot, node in enumerate(nodes):
-            places = [form.record_at(block, slot, copy) for copy in (0, 1)]
-            copies = [data[at : at + block] for at in places]
+            offsets = [form.record_at(block, slot, copy) for copy in (0, 1)]
+            copies = [data[offset : offset + block] for offset in offsets]
             if node:
-                found.append(form.read_record(copies, slot, node, self.header))
+                records.append(form.read_record(copies, slot, node, self.header))
             else:
-                found.append(Record(node_id=0, boot=form.NO_BOOT))
-        return tuple(found)
+                records.append(Record(node_id=0, boot=form.NO_BOOT))
+        return tuple(records)
 
     @contextlib.contextmanager
     def _device(self) -> Iterator[DiskFile]:
         """Yield the device and count failed operations. Reopen the device first if too many have failed in a row."""
         if self._failures >= _FAILURES_MAX:
-            self._open_again()
+            self._reopen()
         self._failures += 1
         yield self.file
         self._failures = 0
 
-    def _open_again(self) -> None:
+    def _reopen(self) -> None:
         """Reopen the disk by its path. The kernel treats a device that was removed and has returned as a new one, and
         the old descriptor fails forever.
         """
@@ -248,15 +248,15 @@ class DiskThread:
                 pass
         except BlockingIOError:
             pass  # the socket is drained
-        found = []
+        finished = []
         while not self._outcomes.empty():
-            found.append(self._outcomes.get())
-        return found
+            finished.append(self._outcomes.get())
+        return finished
 
-    def close(self, patience_s: float = 1.0) -> None:
+    def close(self, timeout_s: float = 1.0) -> None:
         """Stop the thread and wait for at most `timeout_s`. A thread that hangs on the disk is abandoned."""
         self._jobs.put(None)
-        self._thread.join(patience_s)
+        self._thread.join(timeout_s)
         if not self._thread.is_alive():
             self._waker.close()
         self.readable.close()

@@ -20,14 +20,14 @@ from quorate.model.decoding import decoded
 _DECODER = msgspec.msgpack.Decoder(tuple[Arbiter, ...])
 
 
-def place_of(run_dir: Path) -> Path:
+def list_path(run_dir: Path) -> Path:
     return run_dir / "disks-coming"
 
 
 def noted(run_dir: Path) -> tuple[Arbiter, ...]:
     """Return the quorum disks that are being added. They have temporary names, with the suffix `COMING`."""
     try:
-        return decoded(_DECODER, place_of(run_dir).read_bytes())
+        return decoded(_DECODER, list_path(run_dir).read_bytes())
     except (OSError, msgspec.MsgspecError):
         return ()  # there are none, or the next question records them again
 
@@ -36,10 +36,10 @@ def note(run_dir: Path, arbiter: Arbiter) -> None:
     """Record a quorum disk that is being added. Raises OSError."""
     known = noted(run_dir)
     if arbiter not in known:
-        others = tuple(each for each in known if each.name != arbiter.name)
-        run_reserve.write(place_of(run_dir), msgspec.msgpack.encode((*others, arbiter)), 0o600)
+        others = tuple(disk for disk in known if disk.name != arbiter.name)
+        run_reserve.write(list_path(run_dir), msgspec.msgpack.encode((*others, arbiter)), 0o600)
 
 
-def forget(run_dir: Path) -> None:
+def clear_pending(run_dir: Path) -> None:
     with contextlib.suppress(OSError):
-        place_of(run_dir).unlink()
+        list_path(run_dir).unlink()

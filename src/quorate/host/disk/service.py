@@ -57,11 +57,11 @@ from .access import DiskError, DiskThread, QuorumDisk, open_disk
 EXIT_CONFIGURATION = 78
 FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_MAX = QUORUM_DISK.limits[CONNECTIONS].root
-_OPEN_AGAIN_NS = SECOND
-_ALONE_AGAIN_NS = 100 * MILLISECOND
+_OPEN_RETRY_NS = SECOND
+_LOCK_RETRY_NS = 100 * MILLISECOND
 _STAMP_NS = disk_timing.STAMP_MS * MILLISECOND
 _QUESTION = msgspec.msgpack.Decoder(Question)
-_OPENED, _ENDED = -1, -2  # keys of the disk-thread jobs that do not come from the state machine
+_OPEN_JOB, _SELF_FENCE_JOB = -1, -2  # keys of the disk-thread jobs that do not come from the state machine
 _STACK_BYTES = 512 * 1024  # stack size per thread; all of it is locked in memory
 
 
@@ -91,38 +91,38 @@ class DiskService:
     `stopped` is set.
     """
 
-    def __init__(self, chosen: settings.Settings, where: places.Places, arbiter: Arbiter, log: Log) -> None:
+    def __init__(self, local_settings: settings.Settings, paths: places.Places, arbiter: Arbiter, log: Log) -> None:
         for part in ("disk", "flaws"):
             table(LANGUAGES[0], part)  # load the message tables now: while a disk hangs, no file can be read
-        self._settings = chosen
+        self._settings = local_settings
         self._arbiter = arbiter
         self._log = log
         self._device = Path(arbiter.options.get("device", ""))
-        self._times = disk_timing.times_of(chosen, arbiter)
-        self._key_file = Path(chosen.key_file)
+        self._times = disk_timing.times_of(local_settings, arbiter)
+        self._key_file = Path(local_settings.key_file)
         self._keys = disk_keys(self._key_file)
-        self._keys_seen = self._key_file.stat().st_mtime_ns
+        self._keys_mtime_ns = self._key_file.stat().st_mtime_ns
         self._boot = disk_format.boot_digest(clock.boot_id())
-        self._run_dir = where.run
+        self._run_dir = paths.run
         self._lock = -1  # descriptor of the lock file, once this process may write
         self._thread = DiskThread(f"disk-{arbiter.name}")
         self._disk: QuorumDisk | None = None
         self._machine: disk.DiskNode | None = None
         self._slot = -1
-        self._trouble = "the disk is not open yet"
+        self._problem = "the disk is not open yet"
         self._open_at = 0
         self._opening = False
         self._timers = Timers()
-        self._manager = StampReader(where.stamp)
-        self._watchdog = StampReader(watchdog_stamp_of(where.run))
-        self._stamp = StampWriter(stamp_of(where.run, arbiter.name), 0)
+        self._manager = StampReader(paths.stamp)
+        self._watchdog = StampReader(watchdog_stamp_of(paths.run))
+        self._stamp = StampWriter(stamp_of(paths.run, arbiter.name), 0)
         self._stamp_at = 0
-        self._listener = sockets.listen(socket_of(where.run, arbiter.name), backlog=CLIENTS_MAX)
+        self._listener = sockets.listen(socket_of(paths.run, arbiter.name), backlog=CLIENTS_MAX)
         self._clients: dict[int, tuple[socket.socket, frames.FrameReader]] = {}
         self._deadlines = Deadlines()
         # question number -> descriptor of the connection that waits for the answer
-        self._asked: dict[int, int] = {}
-        self._number = 0
+        self._pending: dict[int, int] = {}
+        self._last_question = 0
         self._poll = select.poll()
         for file in (self._thread.readable, self._listener):
             self._poll.register(file, select.POLLIN)
@@ -150,27 +150,27 @@ class DiskService:
         self._open(now)
         opens_at = None if self._disk is not None or self._opening else self._open_at
         due = min(at for at in (self._timers.next_at(), self._stamp_at, opens_at) if at is not None)
-        ready = {number for number, _ in self._poll.poll(max(0, -((now - due) // MILLISECOND)))}
+        ready = {descriptor for descriptor, _ in self._poll.poll(max(0, -((now - due) // MILLISECOND)))}
         for key, outcome in self._thread.outcomes():
-            self._over(key, outcome)
+            self._on_job_done(key, outcome)
         if self._listener.fileno() in ready:
             self._accept()
-        for number in sorted(ready & self._clients.keys()):
-            if number in self._clients:  # otherwise a reply in this same iteration found it disconnected
-                self._receive(number)
+        for descriptor in sorted(ready & self._clients.keys()):
+            if descriptor in self._clients:  # otherwise a reply in this same iteration found it disconnected
+                self._receive(descriptor)
         now = clock.now()
         while (name := self._timers.pop_due(now)) is not None:
-            self._give(disk.Fired(name=name))
+            self._dispatch(disk.TimerFired(name=name))
         if now >= self._stamp_at:
-            self._stand(now)
+            self._tick(now)
 
     def _open(self, now: int) -> None:
         if self._disk is not None or self._opening or now < self._open_at:
             return
         self._opening = True
-        self._thread.put(_OPENED, lambda: open_disk(self._device, self._settings.cluster, self._keys))
+        self._thread.put(_OPEN_JOB, lambda: open_disk(self._device, self._settings.cluster, self._keys))
 
-    def _take_turn(self, header: disk_format.Header) -> bool:
+    def _acquire_lock(self, header: disk_format.Header) -> bool:
         """Try to become this node's only writer to the disk. Return False if the previous process still holds the lock."""
         path = lock_of(self._run_dir, header)
         lock = run_reserve.with_room(path, lambda: os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
@@ -178,43 +178,43 @@ class DiskService:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             os.close(lock)
-            self._trouble = f"{self._device}: the process that used it before has not ended yet"
+            self._problem = f"{self._device}: the process that used it before has not ended yet"
             return False
         self._lock = lock
         return True
 
-    def _opened(self, outcome: object) -> None:
+    def _on_opened(self, outcome: object) -> None:
         self._opening = False
-        self._open_at = clock.now() + _OPEN_AGAIN_NS
+        self._open_at = clock.now() + _OPEN_RETRY_NS
         if isinstance(outcome, QuorumDisk):
             slot = outcome.header.slot_of(self._settings.node_id)
-            if slot is not None and self._take_turn(outcome.header):
-                self._begin(outcome, slot)
+            if slot is not None and self._acquire_lock(outcome.header):
+                self._start_machine(outcome, slot)
                 return
             outcome.file.close()
             if slot is not None:
-                self._open_at = clock.now() + _ALONE_AGAIN_NS
+                self._open_at = clock.now() + _LOCK_RETRY_NS
                 return
             outcome = DiskError(
                 f"{self._device}: has no slot for {self._settings.node} (id {self._settings.node_id}); give it one with "
                 "`quorate disk init --add`"
             )
         error = str(outcome)
-        if error != self._trouble:
-            self._trouble = error
+        if error != self._problem:
+            self._problem = error
             self._log.write("error", "disk-fails", {"arbiter": self._arbiter.name, "error": error})
 
-    def _begin(self, opened: QuorumDisk, slot: int) -> None:
-        self._disk, self._slot, self._trouble = opened, slot, ""
+    def _start_machine(self, quorum_disk: QuorumDisk, slot: int) -> None:
+        self._disk, self._slot, self._problem = quorum_disk, slot, ""
         name_of = self._settings.name_of
         times = self._times
         self._machine = disk.DiskNode(
             disk.Setup(
                 arbiter=self._arbiter.name,
-                header=opened.header,
+                header=quorum_disk.header,
                 slot=slot,
                 boot=self._boot,
-                names=tuple((name_of(node) or f"node {node}") if node else "" for node in opened.header.nodes),
+                names=tuple((name_of(node) or f"node {node}") if node else "" for node in quorum_disk.header.nodes),
                 interval_ms=times.interval_ms,
                 # leave time for the answer to reach the manager
                 timeout_ms=max(50, times.timeout_ms * 9 // 10),
@@ -225,108 +225,108 @@ class DiskService:
                 end_ms=COMMAND_MS if self._settings.self_fence_command else 0,
             )
         )
-        self._stand(clock.now())
-        self._give(disk.Begun())
+        self._tick(clock.now())
+        self._dispatch(disk.DiskOpened())
 
-    def _over(self, key: int, outcome: object) -> None:
-        if key == _OPENED:
-            self._opened(outcome)
+    def _on_job_done(self, key: int, outcome: object) -> None:
+        if key == _OPEN_JOB:
+            self._on_opened(outcome)
             return
-        if key == _ENDED:
-            self._give(disk.EndFailed())
+        if key == _SELF_FENCE_JOB:
+            self._dispatch(disk.SelfFenceFailed())
             return
         error = ""
         slots: tuple[disk_format.Record | disk_format.Fault, ...] = ()
-        letter: disk_format.Letter | disk_format.Fault | None = None
+        poison_pill: disk_format.Letter | disk_format.Fault | None = None
         if isinstance(outcome, OSError):
             error = f"{self._device}: {outcome.strerror}"
         elif isinstance(outcome, Exception):
             error = str(outcome)
         elif isinstance(outcome, tuple):
-            slots, letter = outcome
-        self._give(disk.DiskDone(key=key, error=error, slots=slots, letter=letter))
+            slots, poison_pill = outcome
+        self._dispatch(disk.DiskDone(key=key, error=error, slots=slots, letter=poison_pill))
 
-    def _give(self, event: disk.Event) -> None:
+    def _dispatch(self, event: disk.Event) -> None:
         """Pass an event to the state machine, and execute the resulting effects."""
         if self._machine is None:
             return
         for effect in self._machine.handle(event, clock.now()):
-            self._do(effect)
+            self._perform(effect)
 
-    def _do(self, effect: disk.Effect) -> None:
-        opened, slot = self._disk, self._slot
-        assert opened is not None
+    def _perform(self, effect: disk.Effect) -> None:
+        quorum_disk, slot = self._disk, self._slot
+        assert quorum_disk is not None
         match effect:
             case disk.Write():
                 record, copy = effect.record, effect.copy
-                self._thread.put(effect.key, lambda: opened.write_record(slot, copy, record))
+                self._thread.put(effect.key, lambda: quorum_disk.write_record(slot, copy, record))
             case disk.Read():
-                self._thread.put(effect.key, lambda: opened.read_all(slot))
+                self._thread.put(effect.key, lambda: quorum_disk.read_all(slot))
             case disk.Alarm():
                 self._timers.set(effect.name, effect.at)
             case disk.DiskReply():
                 self._reply(effect.client, effect.answer)
-            case disk.Say():
+            case disk.LogMessage():
                 self._log.write(effect.severity, effect.code, effect.fields)
             case disk.EndNode():
-                self._end(effect)
+                self._self_fence(effect)
 
-    def _end(self, effect: disk.EndNode) -> None:
+    def _self_fence(self, effect: disk.EndNode) -> None:
         """Self-fence this node, in a thread. The command may be slow, and meanwhile the heartbeat must show the others
         that the node is still up.
         """
         at_once(lambda: self._log.write("critical", "self-fencing", {"how": effect.how, "cause": effect.cause}))
 
-        def end() -> None:
+        def fence() -> None:
             end_node(effect.how, self._settings.self_fence_command, self._log)
             time.sleep(COMMAND_MS / 1000)  # a fence device may need a moment after it has accepted the command
-            self._thread.put(_ENDED, lambda: None)
+            self._thread.put(_SELF_FENCE_JOB, lambda: None)
 
-        threading.Thread(target=end, name="end", daemon=True).start()
+        threading.Thread(target=fence, name="end", daemon=True).start()
 
-    def _stand(self, now: int) -> None:
+    def _tick(self, now: int) -> None:
         """Do the periodic work: drop stalled clients, reload the keys, read the manager's status, and update the
         liveness timestamp if healthy.
         """
         self._stamp_at = now + _STAMP_NS
-        for number in self._deadlines.late(now):
-            self._hang_up(number)
-        self._read_keys()
-        standing = self._standing(now)
+        for descriptor in self._deadlines.late(now):
+            self._disconnect(descriptor)
+        self._reload_keys()
+        status = self._manager_status(now)
         if self._machine is None:
-            content = standing.is_majority(now)
+            is_healthy = status.is_majority(now)
         else:
-            self._give(standing)
-            content = self._machine.is_content(now)
-        if content:
+            self._dispatch(status)
+            is_healthy = self._machine.is_healthy(now)
+        if is_healthy:
             self._stamp.stamp(now)
 
-    def _standing(self, now: int) -> disk.ManagerWord:
+    def _manager_status(self, now: int) -> disk.ManagerStatus:
         """Return the manager's membership view and the watchdog's state, as both are published in shared memory."""
-        read = self._manager.read_all()
-        if read is None:
-            return disk.ManagerWord()
-        _, at, view = read
+        published = self._manager.read_all()
+        if published is None:
+            return disk.ManagerStatus()
+        _, at, view = published
         nodes = self._settings.nodes
-        seen = [node for place, node in enumerate(nodes) if view >> place & 1]
-        slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in seen]
+        members = [node for index, node in enumerate(nodes) if view >> index & 1]
+        slots = [] if self._disk is None else [self._disk.header.slot_of(node.id) for node in members]
         watchdog = self._watchdog.read_all()
         armed = watchdog is not None and watchdog[2] == ARMED
-        return disk.ManagerWord(
+        return disk.ManagerStatus(
             sees=sum(1 << slot for slot in slots if slot is not None),
-            majority=2 * sum(node.votes for node in seen) > sum(node.votes for node in nodes),
+            majority=2 * sum(node.votes for node in members) > sum(node.votes for node in nodes),
             at=at,
             armed=armed,
             wall_ms=clock.wall() * 1000,
         )
 
-    def _read_keys(self) -> None:
+    def _reload_keys(self) -> None:
         """Reload the keys if the key file has changed."""
         try:
-            changed = self._key_file.stat().st_mtime_ns
-            if changed == self._keys_seen:
+            mtime_ns = self._key_file.stat().st_mtime_ns
+            if mtime_ns == self._keys_mtime_ns:
                 return
-            self._keys_seen = changed
+            self._keys_mtime_ns = mtime_ns
             self._keys = disk_keys(self._key_file)
         except (OSError, authkey.AuthKeyError) as error:
             self._log.write("error", "keys-refused", {"error": str(error)})
@@ -349,82 +349,82 @@ class DiskService:
         self._deadlines.heard(connection.fileno(), reader, clock.now())
         self._poll.register(connection, select.POLLIN)
 
-    def _receive(self, number: int) -> None:
-        connection, reader = self._clients[number]
+    def _receive(self, descriptor: int) -> None:
+        connection, reader = self._clients[descriptor]
         try:
             data = frames.read_available(connection)
             if data is None:
                 return
-            questions = [decoded(_QUESTION, one) for one in reader.feed(data)]
+            questions = [decoded(_QUESTION, frame) for frame in reader.feed(data)]
         except (OSError, frames.FrameTooLong, msgspec.MsgspecError) as error:
             self._log.write("warning", "client-cut", {"cause": f"what it asked cannot be read: {error}"})
-            self._hang_up(number)
+            self._disconnect(descriptor)
             return
         if not data:
-            self._hang_up(number)
+            self._disconnect(descriptor)
             return
-        self._deadlines.heard(number, reader, clock.now())
+        self._deadlines.heard(descriptor, reader, clock.now())
         for question in questions:
-            self._number += 1
-            self._asked[self._number] = number
+            self._last_question += 1
+            self._pending[self._last_question] = descriptor
             is_ours = question.party is None or question.party.option("device") == self._arbiter.option("device")
             if self._machine is None or not is_ours:
                 detail = (
-                    self._trouble
+                    self._problem
                     if is_ours
                     else f"this node still uses {self._device}; it changes to the new device in a moment"
                 )
                 self._reply(
-                    self._number,
+                    self._last_question,
                     ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=Verdict.SILENT, detail=detail),
                 )
             else:
-                self._give(disk.Questioned(client=self._number, question=question))
+                self._dispatch(disk.QuestionReceived(client=self._last_question, question=question))
 
     def _reply(self, client: int, answer: ArbiterAnswer) -> None:
-        number = self._asked.pop(client, -1)
-        if number not in self._clients:
+        descriptor = self._pending.pop(client, -1)
+        if descriptor not in self._clients:
             return
         try:
-            self._clients[number][0].sendall(frames.frame(msgspec.msgpack.encode(answer)))
+            self._clients[descriptor][0].sendall(frames.frame(msgspec.msgpack.encode(answer)))
         except OSError:
-            self._hang_up(number)  # the client has disconnected or does not read
+            self._disconnect(descriptor)  # the client has disconnected or does not read
 
-    def _hang_up(self, number: int) -> None:
-        connection, _ = self._clients.pop(number)
-        self._deadlines.gone(number)
-        self._asked = {client: waits for client, waits in self._asked.items() if waits != number}
+    def _disconnect(self, descriptor: int) -> None:
+        connection, _ = self._clients.pop(descriptor)
+        self._deadlines.gone(descriptor)
+        self._pending = {client: waiter for client, waiter in self._pending.items() if waiter != descriptor}
         self._poll.unregister(connection)
         connection.close()
 
 
-def arbiter_of(chosen: settings.Settings, name: str) -> Arbiter:
+def arbiter_of(local_settings: settings.Settings, name: str) -> Arbiter:
     """Return the quorum disk with this name, or the first one if `name` is empty.
 
     Raises PlaceError if no such disk is configured or being added.
     """
-    to_come = coming.noted(places.places(chosen).run) if name.endswith(COMING) else ()
-    for arbiter in (*chosen.arbiters, *to_come):
+    pending = coming.noted(places.places(local_settings).run) if name.endswith(COMING) else ()
+    for arbiter in (*local_settings.arbiters, *pending):
         if arbiter.kind == "disk" and name in ("", arbiter.name):
             return arbiter
-    wanted = f"no arbiter {name} of kind disk" if name else "no arbiter of kind disk"
-    raise places.PlaceError(f"{chosen.source}: has {wanted}; add one under [[arbiters]]")
+    missing = f"no arbiter {name} of kind disk" if name else "no arbiter of kind disk"
+    raise places.PlaceError(f"{local_settings.source}: has {missing}; add one under [[arbiters]]")
 
 
-def run(chosen: settings.Settings, name: str) -> int:
+def run(local_settings: settings.Settings, name: str) -> int:
     """Run the disk process for the arbiter `name`, and return its exit code."""
-    where = places.places(chosen)
-    log = Log(chosen.node, f"disk-{name}", chosen.log_file)
+    paths = places.places(local_settings)
+    log = Log(local_settings.node, f"disk-{name}", local_settings.log_file)
     threading.stack_size(_STACK_BYTES)
     try:
-        places.make_places(where)
-        arbiter = arbiter_of(chosen, name)
-        service = DiskService(chosen, where, arbiter, log)
+        places.make_places(paths)
+        arbiter = arbiter_of(local_settings, name)
+        service = DiskService(local_settings, paths, arbiter, log)
     except (places.PlaceError, authkey.AuthKeyError) as error:
         log.write("critical", "cannot-start", {"error": str(error)})
         return EXIT_CONFIGURATION
-    for refused in realtime.become_realtime(realtime.PRIORITY - 1):
-        log.write("warning", "realtime-refused", {"what": refused})
+    for refusal in realtime.become_realtime(realtime.PRIORITY - 1):
+        log.write("warning", "realtime-refused", {"what": refusal})
 
     def stop(*_: object) -> None:
         service.stopped = True
@@ -445,12 +445,12 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument("--arbiter", required=True, help="name of the arbiter of kind disk")
     parser.add_argument(WAIT, action="store_true", help="be ready, and open nothing before SIGUSR1")
-    chosen = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     os.environ.setdefault("LC_ALL", "C.UTF-8")
-    if chosen.wait:
+    if options.wait:
         wait_for_go()
     try:
-        return run(node_settings(places.config_path(chosen.config)), chosen.arbiter)
+        return run(node_settings(places.config_path(options.config)), options.arbiter)
     except (places.PlaceError, settings.SettingsError) as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION

@@ -24,23 +24,23 @@ from .access import BUFFER_BYTES, DiskError, DiskFile, QuorumDisk, open_disk, wr
 
 # Two samples of the slots are taken this far apart, or `_SAMPLE_HEARTBEATS` heartbeat intervals if that is longer. A
 # live node writes in between.
-_LOOK_SECONDS = 1.5
-_LOOK_BEATS = 3
-_FOREIGN_LOOK_SECONDS = 6.0  # longer than the slowest heartbeat that the settings allow
+_SAMPLE_SECONDS = 1.5
+_SAMPLE_HEARTBEATS = 3
+_FOREIGN_SAMPLE_SECONDS = 6.0  # longer than the slowest heartbeat that the settings allow
 _BASE_TERM_SHIFT = 20  # so that the terms of a new disk exceed those of any earlier disk
 
 
 def living_slots(disk: QuorumDisk, pause: Callable[[float], None] = time.sleep) -> list[int]:
     """Return the slots that are currently being written, whether or not their content is valid."""
-    beats_ms = [record.interval_ms for record in disk.read_records() if isinstance(record, Record)]
+    intervals_ms = [record.interval_ms for record in disk.read_records() if isinstance(record, Record)]
     before = disk.file.read(0, BUFFER_BYTES)
-    pause(max(_LOOK_SECONDS, _LOOK_BEATS * max(beats_ms, default=0) / 1000))
+    pause(max(_SAMPLE_SECONDS, _SAMPLE_HEARTBEATS * max(intervals_ms, default=0) / 1000))
     return _changed_slots(disk.header, before, disk.file.read(0, BUFFER_BYTES))
 
 
 def _changed_slots(header: Header, before: bytes, after: bytes) -> list[int]:
-    places = [form.record_at(header.block_bytes, slot, 0) for slot in range(len(header.nodes) + 1)]
-    return [slot for slot, (begin, end) in enumerate(pairwise(places)) if before[begin:end] != after[begin:end]]
+    offsets = [form.record_at(header.block_bytes, slot, 0) for slot in range(len(header.nodes) + 1)]
+    return [slot for slot, (begin, end) in enumerate(pairwise(offsets)) if before[begin:end] != after[begin:end]]
 
 
 def make_disk(
@@ -61,10 +61,10 @@ def make_disk(
         block = 4096 if max(logical, physical) > 512 else 512
         if logical > 4096:
             raise DiskError(f"{path}: writes {logical} bytes at a time, more than 4096; use another device")
-        need = form.disk_bytes(block)
-        if file.size < need:
+        needed_bytes = form.disk_bytes(block)
+        if file.size < needed_bytes:
             raise DiskError(
-                f"{path}: is of the wrong size: {file.size} bytes, and a quorum disk needs {need}; use a larger one"
+                f"{path}: is of the wrong size: {file.size} bytes, and a quorum disk needs {needed_bytes}; use a larger one"
             )
         header = Header(
             disk=os.urandom(form.ID_BYTES),
@@ -111,7 +111,7 @@ def renew_slot(
             raise DiskError(f"{path}: has no slot for node {node}; give it one with `quorate disk init --add`")
         if slot in living_slots(disk, pause):
             raise DiskError(f"{path}: the slot of node {node} is being written: stop quorate there first")
-        newest = max((each.decided for each in disk.read_records() if isinstance(each, Record)), default=0)
+        newest = max((record.decided for record in disk.read_records() if isinstance(record, Record)), default=0)
         _write_slots(disk.file, disk.header, [slot], newest)
 
 
@@ -147,24 +147,24 @@ def _refuse_foreign(
         return
     header = form.read_header(before[:8192], cluster, keys, file.size)
     if not force:
-        raise DiskError(f"{path}: {_what_is_there(before, header)}")
-    pause(_FOREIGN_LOOK_SECONDS)
+        raise DiskError(f"{path}: {_describe_content(before, header)}")
+    pause(_FOREIGN_SAMPLE_SECONDS)
     after = file.read(0, BUFFER_BYTES)
     if after != before:
         nodes = (
             [header.nodes[slot] for slot in _changed_slots(header, before, after)] if isinstance(header, Header) else []
         )
-        who = ", ".join(f"node {node}" for node in nodes) or "another machine"
-        raise DiskError(f"{path}: {who} writes to it; stop quorate there first, or what else uses the disk")
+        writers = ", ".join(f"node {node}" for node in nodes) or "another machine"
+        raise DiskError(f"{path}: {writers} writes to it; stop quorate there first, or what else uses the disk")
 
 
-def _what_is_there(first: bytes, header: Header | Fault) -> str:
+def _describe_content(data: bytes, header: Header | Fault) -> str:
     if isinstance(header, Header):
         return "is this cluster's quorum disk already; --force makes it anew and forgets who held what"
-    what = header.text.partition(";")[0]
+    description = header.text.partition(";")[0]
     if header.blank:
-        what = f"is not empty, there is something at byte {len(first) - len(first.lstrip(bytes(1)))}"
-    return f"{what}; what is on it now will be lost, so say --force if this is the right device"
+        description = f"is not empty, there is something at byte {len(data) - len(data.lstrip(bytes(1)))}"
+    return f"{description}; what is on it now will be lost, so say --force if this is the right device"
 
 
 def _write_slots(file: DiskFile, header: Header, slots: range | list[int], decided: int = 0) -> None:

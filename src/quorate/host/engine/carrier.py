@@ -15,10 +15,10 @@ from quorate.host.probes import ProbeError
 from quorate.host.probes.interface import card_of, state_of
 from quorate.model.ids import MILLISECOND
 
-LOOK_NS = 500 * MILLISECOND
-LOOK_AGAIN_NS = 10 * MILLISECOND  # minimum time between polls, however often interfaces change
+POLL_NS = 500 * MILLISECOND
+POLL_GAP_MIN_NS = 10 * MILLISECOND  # minimum time between polls, however often interfaces change
 _GROUPS = 0x1 | 0x10 | 0x100  # linux/rtnetlink.h: RTMGRP_LINK, RTMGRP_IPV4_IFADDR, RTMGRP_IPV6_IFADDR
-_NEWS_MAX = 65_536
+_EVENT_BYTES_MAX = 65_536
 _READS_MAX = 64
 
 
@@ -33,13 +33,13 @@ class Carriers:
 
     def __init__(self, links: Iterable[AddressedLink]) -> None:
         self._links = tuple(link for link in links if link.own_address())
-        self._look_at = 0
-        self._dark: dict[str, bool] = {}
-        self._turns: list[tuple[str, bool]] = []
+        self._poll_at = 0
+        self._no_carrier: dict[str, bool] = {}
+        self._carrier_changes: list[tuple[str, bool]] = []
 
     def changed(self, now: int) -> None:
         """Bring the next poll forward, because some interface has changed."""
-        self._look_at = min(self._look_at, max(now, self._look_at - LOOK_NS + LOOK_AGAIN_NS))
+        self._poll_at = min(self._poll_at, max(now, self._poll_at - POLL_NS + POLL_GAP_MIN_NS))
 
     def faults(self, now: int) -> tuple[tuple[str, str], ...]:
         """Return (link, cause) for each link whose NIC cannot send.
@@ -47,42 +47,42 @@ class Carriers:
         The NICs are polled at most twice a second, or sooner after a call of `changed`. Between polls the result is
         empty.
         """
-        if now < self._look_at or not self._links:
+        if now < self._poll_at or not self._links:
             return ()
-        self._look_at = now + LOOK_NS
-        found = []
+        self._poll_at = now + POLL_NS
+        faults = []
         for link in self._links:
-            cause, is_dark = _look(link.own_address())
-            if self._dark.get(link.name) is not is_dark:
-                self._dark[link.name] = is_dark
-                self._turns.append((link.name, not is_dark))
+            cause, has_no_carrier = _check_nic(link.own_address())
+            if self._no_carrier.get(link.name) is not has_no_carrier:
+                self._no_carrier[link.name] = has_no_carrier
+                self._carrier_changes.append((link.name, not has_no_carrier))
             if cause:
-                found.append((link.name, cause))
-        return tuple(found)
+                faults.append((link.name, cause))
+        return tuple(faults)
 
     def turns(self) -> list[tuple[str, bool]]:
         """Return (link, has carrier) for each carrier change since the last call."""
-        turns, self._turns = self._turns, []
-        return turns
+        changes, self._carrier_changes = self._carrier_changes, []
+        return changes
 
 
-def fault_of(own: str) -> str:
+def fault_of(address: str) -> str:
     """Return why the NIC with this address cannot send, or "" if it can or its state is unknown."""
-    return _look(own)[0]
+    return _check_nic(address)[0]
 
 
-def _look(own: str) -> tuple[str, bool]:
+def _check_nic(address: str) -> tuple[str, bool]:
     """Return the NIC's fault as `fault_of` does, and whether the fault is a missing carrier."""
     try:
-        card = card_of(own)
-        state = state_of(card) if card else None
+        nic = card_of(address)
+        state = state_of(nic) if nic else None
     except ProbeError:
         return "", False
     if state is None:
-        return f"no interface has the address {own}", False
+        return f"no interface has the address {address}", False
     if not state.is_up:
-        return f"{card} is switched off; `ip link set {card} up`", False
-    return ("", False) if state.has_carrier else (f"{card} has no carrier; is its cable plugged in?", True)
+        return f"{nic} is switched off; `ip link set {nic} up`", False
+    return ("", False) if state.has_carrier else (f"{nic} has no carrier; is its cable plugged in?", True)
 
 
 def interface_news() -> socket.socket | None:
@@ -90,22 +90,22 @@ def interface_news() -> socket.socket | None:
 
     Return None if the kernel does not allow the subscription. Only the regular polling remains then.
     """
-    news = socket.socket(
+    netlink = socket.socket(
         socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
     )
     try:
-        news.bind((0, _GROUPS))
+        netlink.bind((0, _GROUPS))
     except OSError:
-        news.close()
+        netlink.close()
         return None
-    return news
+    return netlink
 
 
-def read_news(news: socket.socket) -> None:
+def read_news(netlink: socket.socket) -> None:
     """Discard the pending netlink messages. Neither their content nor their loss matters."""
     for _ in range(_READS_MAX):
         try:
-            news.recv(_NEWS_MAX)
+            netlink.recv(_EVENT_BYTES_MAX)
         except BlockingIOError:
             return
         except OSError:

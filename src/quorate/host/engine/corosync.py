@@ -55,54 +55,61 @@ from .process import cannot_start, turn_until_stopped
 GROUP_PREFIX = "quorate/"
 
 _DISPATCH_MAX = 256
-_FIND_NS = 50 * MILLISECOND
-_LINKS_NS = SECOND
+_RETRY_NS = 50 * MILLISECOND
+_LINK_POLL_NS = SECOND
 _TURNS_MAX = 10_000  # limit on multicasts per loop iteration
 _UNSAFE_NS = SECOND  # time until a Corosync with unsafe settings is checked again
 _PEER_WAIT_NS = 30 * SECOND  # after this time, a node that has not joined is logged once
 _FIRST_WAIT_NS = 15 * SECOND  # after this time, an unresponsive Corosync is logged
 STACK_BYTES = 256 * 1024  # of the thread that reconfigures Corosync; all memory of this process is locked
-_TOLD_BY_MANAGER = frozenset({"view", "paused"})
+_LOGGED_BY_MANAGER = frozenset({"view", "paused"})
 
 
 class CorosyncEngine:
     """One node's engine on Corosync. Each call of `turn` waits until the next timer at most, and then does what is due."""
 
     def __init__(
-        self, chosen: settings.Settings, listener: socket.socket, stamp: StampReader, log: Log, first_number: int = 0
+        self,
+        node_settings: settings.Settings,
+        listener: socket.socket,
+        stamp: StampReader,
+        log: Log,
+        first_number: int = 0,
     ) -> None:
         for part in ("conf", "flaws"):
             table(LANGUAGES[0], part)  # load the message tables now: an upgrade may replace the files later
-        self._settings = chosen
+        self._settings = node_settings
         self._log = log
-        self._machine = CorosyncGroup(NodeId(chosen.node_id), chosen.token_ms, first_number)
+        self._machine = CorosyncGroup(NodeId(node_settings.node_id), node_settings.token_ms, first_number)
         self._timers = Timers()
         self._events: list[interface.Event] = []
         self._poll = select.epoll()
-        layer = GroupLayer(NodeId(chosen.node_id), {NodeId(node.id): node.name for node in chosen.nodes})
-        stall_ns = chosen.manager_stall_ms * MILLISECOND
+        layer = GroupLayer(NodeId(node_settings.node_id), {NodeId(node.id): node.name for node in node_settings.nodes})
+        stall_ns = node_settings.manager_stall_ms * MILLISECOND
         self._local = LocalSocket(self._poll, listener, stamp, stall_ns, layer, self, log)
         self._group: GroupHandle | None = None
         self._group_descriptor = -1
         self._quorum: QuorumHandle | None = None
         self._quorum_descriptor = -1
         self._wants_group = False
-        self._links = LinkWatch(chosen)
-        self._away_since: dict[int, int] = {}  # configured peers that are not in the ring; -1 once logged
+        self._links = LinkWatch(node_settings)
+        self._absent_since: dict[int, int] = {}  # configured peers that are not in the ring; -1 once logged
         self._signals: socket.socket | None = None
         self._change: corosync_process.Reconfiguration | None = None
-        self._asked: list[Agreed] = []  # settings to apply; while `_change` is set, the first is being applied
+        self._pending_settings: list[
+            Agreed
+        ] = []  # settings to apply; while `_change` is set, the first is being applied
         self._problem = ""
-        self._token_ns = chosen.token_ms * MILLISECOND
+        self._token_ns = node_settings.token_ms * MILLISECOND
         now = clock.now()
         self._turn_ended = now
-        self._find_at = now
+        self._connect_at = now
         self._join_at = 0
         self._links_at = now
         self._waited_for = 0
         self._missing_since = now
-        self._missing_told = False
-        self._unsafe_told = False
+        self._missing_logged = False
+        self._unsafe_logged = False
 
     def watch_signals(self, wakeups: socket.socket) -> None:
         self._signals = wakeups
@@ -114,16 +121,16 @@ class CorosyncEngine:
         self._notice_pause(now - self._turn_ended - self._waited_for, now)
         descriptors = [descriptor for descriptor, _ in ready]
         if self._quorum is not None and self._quorum_descriptor in descriptors:
-            self._hear_quorum()
+            self._dispatch_quorum()
         if self._group is not None and self._group_descriptor in descriptors:
-            self._hear_group()
+            self._dispatch_group()
         for descriptor in descriptors:
             if self._local.serves(descriptor):
                 self._local.serve(descriptor, now)
             elif self._signals is not None and descriptor == self._signals.fileno():
                 frames.read_available(self._signals)
         self._advance()
-        self._fire(clock.now())
+        self._run_due_work(clock.now())
         self._local.settle(clock.now())
         self._turn_ended = clock.now()
         # a library call may have blocked on a stalled Corosync
@@ -137,9 +144,9 @@ class CorosyncEngine:
         self._local.close()
         self._poll.close()
 
-    def _find(self, now: int) -> None:
+    def _connect(self, now: int) -> None:
         """Try to connect to Corosync's quorum service. This is repeated while Corosync is not running."""
-        self._find_at = now + _FIND_NS
+        self._connect_at = now + _RETRY_NS
         quorum = QuorumHandle()
         try:
             quorum.open()
@@ -149,13 +156,13 @@ class CorosyncEngine:
                 return
         except CorosyncError as error:
             quorum.close()
-            if not self._missing_told and now - self._missing_since > _FIRST_WAIT_NS:
-                self._missing_told = True
+            if not self._missing_logged and now - self._missing_since > _FIRST_WAIT_NS:
+                self._missing_logged = True
                 self._log.write("error", "corosync-missing", {"error": str(error)})
             return
         self._quorum = quorum
         self._poll.register(self._quorum_descriptor, select.EPOLLIN)
-        self._missing_told = False
+        self._missing_logged = False
         self._log.write("notice", "corosync-found", {})
         self._events.append(interface.CorosyncFound())
 
@@ -165,18 +172,18 @@ class CorosyncEngine:
 
         Raises CorosyncError.
         """
-        facts = MapHandle()
+        cmap = MapHandle()
         try:
-            known = {**facts.read("totem."), **facts.read("runtime.config.totem.")}
+            totem_values = {**cmap.read("totem."), **cmap.read("runtime.config.totem.")}
         finally:
-            facts.close()
-        faults = corosync_conf.running_faults(known, self._settings)
+            cmap.close()
+        faults = corosync_conf.check_running(totem_values, self._settings)
         if not faults:
-            self._unsafe_told = False
+            self._unsafe_logged = False
             return True
-        self._find_at = now + _UNSAFE_NS
-        if not self._unsafe_told:
-            self._unsafe_told = True
+        self._connect_at = now + _UNSAFE_NS
+        if not self._unsafe_logged:
+            self._unsafe_logged = True
             fields: dict[str, Said] = {
                 "error": say("flaws.together", sentences=tuple(faults)),
                 "file": str(locations.corosync_conf_path()),
@@ -184,19 +191,19 @@ class CorosyncEngine:
             self._log.write("critical", "corosync-unsafe", fields)
         return False
 
-    def _corosync_failed(self, error: CorosyncError) -> None:
+    def _on_corosync_error(self, error: CorosyncError) -> None:
         """Close all handles after an error on any of them. They are recreated later."""
         self._close_group(leave=False)
         if self._quorum is not None:
-            self._forget(self._quorum_descriptor)
+            self._unregister(self._quorum_descriptor)
             self._quorum.close()
             self._quorum = None
         self._links.close()
         self._missing_since = clock.now()
-        self._find_at = self._missing_since + _FIND_NS
+        self._connect_at = self._missing_since + _RETRY_NS
         self._events.append(interface.Lost(cause=f"Corosync is gone ({error})"))
 
-    def _forget(self, descriptor: int) -> None:
+    def _unregister(self, descriptor: int) -> None:
         try:
             self._poll.unregister(descriptor)
         except OSError:
@@ -216,37 +223,37 @@ class CorosyncEngine:
         except CorosyncError as error:
             handle.close()
             if error.code not in (TRY_AGAIN, EXIST):
-                self._corosync_failed(error)
-            self._join_at = now + _FIND_NS
+                self._on_corosync_error(error)
+            self._join_at = now + _RETRY_NS
             return
         self._group = handle
         self._poll.register(self._group_descriptor, select.EPOLLIN)
 
     def _close_group(self, leave: bool) -> None:
         if self._group is not None:
-            self._forget(self._group_descriptor)
+            self._unregister(self._group_descriptor)
             if leave:
                 self._group.leave()
             self._group.close()
             self._group = None
 
-    def _hear_quorum(self) -> None:
+    def _dispatch_quorum(self) -> None:
         assert self._quorum is not None
         try:
-            heard, _ = self._quorum.dispatch(_DISPATCH_MAX)
+            events, _ = self._quorum.dispatch(_DISPATCH_MAX)
         except CorosyncError as error:
-            self._corosync_failed(error)
+            self._on_corosync_error(error)
             return
-        self._events += heard
+        self._events += events
 
-    def _hear_group(self) -> None:
+    def _dispatch_group(self) -> None:
         assert self._group is not None
         try:
-            heard, emptied = self._group.dispatch(_DISPATCH_MAX)
+            events, emptied = self._group.dispatch(_DISPATCH_MAX)
         except CorosyncError as error:
-            self._corosync_failed(error)
+            self._on_corosync_error(error)
             return
-        self._events += heard
+        self._events += events
         if emptied:
             self._events.append(interface.Drained())
 
@@ -256,46 +263,46 @@ class CorosyncEngine:
         try:
             accepted = self._group.multicast(data)
         except CorosyncError as error:
-            self._corosync_failed(error)
+            self._on_corosync_error(error)
             return
         self._events.append(interface.Sent(accepted=accepted))
 
-    def _look_at_links(self, now: int) -> None:
+    def _poll_links(self, now: int) -> None:
         """Ask Corosync for the state of the links. This also detects a frozen Corosync, because the call blocks until
         it answers.
         """
-        self._links_at = now + min(_LINKS_NS, self._token_ns // 2)
+        self._links_at = now + min(_LINK_POLL_NS, self._token_ns // 2)
         if self._quorum is None:
             return
         try:
-            changes = self._links.look()
+            changes = self._links.poll()
         except CorosyncError as error:
             if error.code == TRY_AGAIN:
                 return
-            self._corosync_failed(error)
+            self._on_corosync_error(error)
             return
         for change in changes:
-            self._local.tell_manager(change, now)
+            self._local.send_to_manager(change, now)
         for fault in self._links.faults(now):
-            self._local.tell_manager(fault, now)
-        self._look_for_peers(now)
+            self._local.send_to_manager(fault, now)
+        self._check_missing_peers(now)
 
-    def _look_for_peers(self, now: int) -> None:
+    def _check_missing_peers(self, now: int) -> None:
         """Log peers that have been absent from the ring for long. Corosync cannot see a node that runs another engine,
         so absence is the only sign.
         """
-        here = self._machine.ring_nodes
-        if here is None:
-            self._away_since = {}
+        ring_nodes = self._machine.ring_nodes
+        if ring_nodes is None:
+            self._absent_since = {}
             return
         late: list[str] = []
         for node in self._settings.nodes:
-            if node.id in here or node.id == self._settings.node_id:
-                self._away_since.pop(node.id, None)
+            if node.id in ring_nodes or node.id == self._settings.node_id:
+                self._absent_since.pop(node.id, None)
                 continue
-            since = self._away_since.setdefault(node.id, now)
+            since = self._absent_since.setdefault(node.id, now)
             if since >= 0 and now - since > _PEER_WAIT_NS:
-                self._away_since[node.id] = -1
+                self._absent_since[node.id] = -1
                 late.append(node.name)
         if late:
             fields = {"nodes": " ".join(late), "seconds": str(_PEER_WAIT_NS // SECOND)}
@@ -303,15 +310,15 @@ class CorosyncEngine:
 
     def _notice_pause(self, gap: int, now: int) -> None:
         if gap > self._token_ns // 2:
-            self._local.slept(now)
+            self._local.on_pause(now)
             self._events.append(interface.Paused(gap_ms=gap // MILLISECOND))
 
     def manager_asks(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.StatusAsked):
             self._advance()
-            self._local.tell_manager(self._status(), clock.now())
+            self._local.send_to_manager(self._status(), clock.now())
         elif isinstance(request, group.Reconfigure):
-            self._asked.append(request.agreed)
+            self._pending_settings.append(request.agreed)
         else:
             self._events.append(interface.ManagerRequest(request=request))
 
@@ -326,44 +333,44 @@ class CorosyncEngine:
             cause="this engine is Corosync, and the key is its own: put the new one on all nodes, then `corosync-cfgtool -R`"
         )
 
-    def _change_over(self, now: int) -> None:
+    def _apply_pending_settings(self, now: int) -> None:
         """Apply the pending settings one at a time. A separate thread reconfigures Corosync while this loop continues."""
         if self._change is not None and self._change.is_alive():
             return
         if self._change is not None:
-            self._take(self._asked.pop(0), self._change)
+            self._finish_change(self._pending_settings.pop(0), self._change)
             self._change = None
-        while self._asked and self._change is None:
-            agreed = self._asked[0]
+        while self._pending_settings and self._change is None:
+            agreed = self._pending_settings[0]
             own_name = agreed.name_of(self._settings.node_id)
             if agreed.epoch < self._machine.epoch:
-                self._answer(self._problem, now)
+                self._send_reconfigured(self._problem, now)
             elif own_name is None or agreed.cluster != self._settings.cluster:
-                self._answer(_not_ours(agreed, self._settings), now)
+                self._send_reconfigured(_format_mismatch(agreed, self._settings), now)
             else:
-                following = msgspec.structs.replace(agreed.over(self._settings), node=own_name)
-                runs = self._quorum is not None or locations.corosync_runs()
-                self._change = corosync_process.Reconfiguration(self._settings, following, runs)
+                following = msgspec.structs.replace(agreed.apply_to(self._settings), node=own_name)
+                is_running = self._quorum is not None or locations.is_corosync_running()
+                self._change = corosync_process.Reconfiguration(self._settings, following, is_running)
                 threading.stack_size(STACK_BYTES)
                 self._change.start()
                 return
-            self._asked.pop(0)
+            self._pending_settings.pop(0)
 
-    def _take(self, agreed: Agreed, change: corosync_process.Reconfiguration) -> None:
+    def _finish_change(self, agreed: Agreed, change: corosync_process.Reconfiguration) -> None:
         """Handle a finished reconfiguration. Changes that Corosync refused are tried again with the next settings."""
         self._problem = change.problem
         if change.problem:
             self._log.write("error", "corosync-unchanged", {"error": change.problem})
         else:
-            chosen = self._settings = change.following
-            self._token_ns = chosen.token_ms * MILLISECOND
+            node_settings = self._settings = change.following
+            self._token_ns = node_settings.token_ms * MILLISECOND
             self._links.close()
-            self._links = LinkWatch(chosen)
-            self._local.follow({NodeId(node.id): node.name for node in chosen.nodes})
+            self._links = LinkWatch(node_settings)
+            self._local.follow({NodeId(node.id): node.name for node in node_settings.nodes})
         self._events.append(interface.ManagerRequest(request=group.Reconfigure(agreed=agreed)))
 
-    def _answer(self, problem: str, now: int) -> None:
-        self._local.tell_manager(group.Reconfigured(epoch=self._machine.epoch, problem=problem), now)
+    def _send_reconfigured(self, problem: str, now: int) -> None:
+        self._local.send_to_manager(group.Reconfigured(epoch=self._machine.epoch, problem=problem), now)
 
     def _status(self) -> group.EngineStatus:
         try:
@@ -384,31 +391,31 @@ class CorosyncEngine:
     def _timeout(self) -> float:
         now = clock.now()
         due = [self._local.check_at, self._links_at]
-        if self._asked:
-            due.append(now + _FIND_NS)
+        if self._pending_settings:
+            due.append(now + _RETRY_NS)
         timer = self._timers.next_at()
         if timer is not None:
             due.append(timer)
         if self._quorum is None:
-            due.append(self._find_at)
+            due.append(self._connect_at)
         elif self._wants_group and self._group is None:
             due.append(self._join_at)
         self._waited_for = max(0, min(due) - now)
         return self._waited_for / SECOND
 
-    def _fire(self, now: int) -> None:
+    def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
             self._events.append(interface.TimerFired(name=name))
         if now >= self._local.check_at:
             self._local.check(now)
-        if self._quorum is None and now >= self._find_at:
-            self._find(now)
+        if self._quorum is None and now >= self._connect_at:
+            self._connect(now)
         if self._quorum is not None and self._wants_group and self._group is None and now >= self._join_at:
             self._join(now)
         if now >= self._links_at:
-            self._look_at_links(now)
-        if self._asked:
-            self._change_over(now)
+            self._poll_links(now)
+        if self._pending_settings:
+            self._apply_pending_settings(now)
         self._advance()
 
     def _advance(self) -> None:
@@ -416,16 +423,16 @@ class CorosyncEngine:
         for _ in range(_TURNS_MAX):
             if not self._events:
                 return
-            gathered, self._events = self._events, []
-            for effect in self._machine.handle_all(gathered, clock.now()):
-                self._carry_out(effect)
+            events, self._events = self._events, []
+            for effect in self._machine.handle_all(events, clock.now()):
+                self._perform(effect)
 
-    def _carry_out(self, effect: interface.Effect) -> None:
+    def _perform(self, effect: interface.Effect) -> None:
         match effect:
             case interface.ToManager(event=group.Reconfigured()):
-                self._answer(self._problem, clock.now())
+                self._send_reconfigured(self._problem, clock.now())
             case interface.ToManager(event=event):
-                self._local.tell(event, clock.now())
+                self._local.dispatch(event, clock.now())
             case interface.Multicast(data=data):
                 self._multicast(data)
             case interface.SetTimer(name=name, at=at):
@@ -442,11 +449,11 @@ class CorosyncEngine:
                 )  # closing blocks on Corosync, so the manager first gets the outcome of its submissions
                 self._close_group(leave=True)
             case interface.EngineReport(code=code, fields=fields):
-                told = self._local.has_manager and code in _TOLD_BY_MANAGER
-                self._log.write("debug" if told else "notice", code, dict(fields))
+                is_logged_by_manager = self._local.has_manager and code in _LOGGED_BY_MANAGER
+                self._log.write("debug" if is_logged_by_manager else "notice", code, dict(fields))
 
 
-def _not_ours(agreed: Agreed, present: settings.Settings) -> str:
+def _format_mismatch(agreed: Agreed, present: settings.Settings) -> str:
     """Explain why settings do not apply here: they name another cluster, or do not include this node."""
     if agreed.cluster != present.cluster:
         return (
@@ -456,18 +463,22 @@ def _not_ours(agreed: Agreed, present: settings.Settings) -> str:
     return f"this node (id {present.node_id}) is not in these settings; it goes on with those that it had"
 
 
-def run(chosen: settings.Settings, is_restart: bool) -> int:
+def run(node_settings: settings.Settings, is_restart: bool) -> int:
     """Run the engine until SIGTERM. Returns the exit code."""
-    where = places.places(chosen)
-    log = Log(chosen.node, "engine", chosen.log_file)
+    paths = places.places(node_settings)
+    log = Log(node_settings.node, "engine", node_settings.log_file)
     try:
-        places.make_places(where)
+        places.make_places(paths)
         for name in ("libcpg.so.4", "libquorum.so.5", "libcmap.so.4"):
             load(name)
     except (places.PlaceError, CorosyncAbsent) as error:
-        return cannot_start(error, log, chosen)
+        return cannot_start(error, log, node_settings)
     process = CorosyncEngine(
-        chosen, open_socket(where.engine_socket), StampReader(where.stamp), log, clock.wall() if is_restart else 0
+        node_settings,
+        open_socket(paths.engine_socket),
+        StampReader(paths.stamp),
+        log,
+        clock.wall() if is_restart else 0,
     )
     turn_until_stopped(process, log)
     process.close()

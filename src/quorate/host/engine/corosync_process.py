@@ -26,24 +26,24 @@ DIRECTORIES = (
     Path("/var/log/corosync"),
 )  # since Corosync 3.1.10 only its systemd unit creates these, and the unit may never have run
 _RELOAD_SECONDS = 30
-_BETWEEN_SECONDS = 1.0  # pause between reload steps, so that a removed link is gone before it is added again
+_STEP_PAUSE_SECONDS = 1.0  # pause between reload steps, so that a removed link is gone before it is added again
 
 
-def check(chosen: settings.Settings) -> None:
+def check(node_settings: settings.Settings) -> None:
     """Check corosync.conf and the key file. Raises PlaceError, with one sentence per fault, if this node must not run
     with them.
     """
     path = locations.corosync_conf_path()
-    _take_next(path)
+    _activate_next(path)
     try:
         text = path.read_text(encoding="utf-8", errors="replace")
     except FileNotFoundError:
         raise PlaceError(f"{path}: there is no such file; `quorate init --engine corosync` writes one") from None
     except OSError as error:
         raise PlaceError(f"{path}: cannot be read: {error.strerror}; run as root") from None
-    text = _corrected(path, text, chosen)
-    problems = corosync_conf.check(text, chosen, str(path))
-    faults = [str(each) for each in problems if each.severity == "error"]
+    text = _correct_file(path, text, node_settings)
+    problems = corosync_conf.check(text, node_settings, str(path))
+    faults = [str(problem) for problem in problems if problem.severity == "error"]
     if not faults:
         fault = key_fault(Path(corosync_conf.key_file(text, str(path))))
         faults += [fault] if fault else []
@@ -56,28 +56,28 @@ def next_path(path: Path) -> Path:
 
     It holds what the running Corosync could not apply, or was applying when this node went down.
     """
-    place = path.resolve()
-    return place.with_name(place.name + ".next")
+    real_path = path.resolve()
+    return real_path.with_name(real_path.name + ".next")
 
 
-def _take_next(path: Path) -> None:
-    if next_path(path).exists() and not locations.corosync_runs():
+def _activate_next(path: Path) -> None:
+    if next_path(path).exists() and not locations.is_corosync_running():
         os.replace(next_path(path), path.resolve())
 
 
-def _corrected(path: Path, text: str, chosen: settings.Settings) -> str:
+def _correct_file(path: Path, text: str, node_settings: settings.Settings) -> str:
     """Write the corrected corosync.conf if Corosync is not running, and return the text now in the file.
 
     A running Corosync gets the corrections with the next settings change.
     """
-    better = corosync_change.corrected(text, chosen)
-    if better == text or locations.corosync_runs():
+    corrected_text = corosync_change.update_pings(text, node_settings)
+    if corrected_text == text or locations.is_corosync_running():
         return text
     try:
-        _write(path, better)
+        _write(path, corrected_text)
     except OSError:
         return text  # `quorate check` reports what is wrong with the file
-    return better
+    return corrected_text
 
 
 class Reconfiguration(threading.Thread):
@@ -86,12 +86,12 @@ class Reconfiguration(threading.Thread):
     `problem` is valid once the thread has finished, and is "" on success.
     """
 
-    def __init__(self, present: settings.Settings, following: settings.Settings, runs: bool) -> None:
+    def __init__(self, present: settings.Settings, following: settings.Settings, is_running: bool) -> None:
         super().__init__(daemon=True)
         self.following = following
         self.problem = ""
         self._present = present
-        self._runs = runs
+        self._is_running = is_running
 
     def run(self) -> None:
         path = locations.corosync_conf_path()
@@ -104,42 +104,45 @@ class Reconfiguration(threading.Thread):
 
     def _change(self, path: Path) -> str:
         text = path.read_text(encoding="utf-8", errors="replace")
-        wanted = corosync_change.plan(text, self._present, self.following)
-        if wanted.final == text:
+        plan = corosync_change.plan(text, self._present, self.following)
+        if plan.final == text:
             return ""
         try:
-            problem = self._install(path, text, wanted)
+            problem = self._install(path, text, plan)
         except OSError:
-            if wanted.is_asked:
+            if plan.is_asked:
                 raise
             return ""  # the file stays unchanged; `quorate check` reports the timing values
-        return problem if wanted.is_asked else ""
+        return problem if plan.is_asked else ""
 
-    def _install(self, path: Path, text: str, wanted: corosync_change.ReloadPlan) -> str:
-        if not self._runs:
-            _write(path, wanted.final)
+    def _install(self, path: Path, text: str, plan: corosync_change.ReloadPlan) -> str:
+        if not self._is_running:
+            _write(path, plan.final)
             return ""
-        _write(path, wanted.final, next_path(path))
-        for number, step in enumerate(wanted.steps):
-            time.sleep(_BETWEEN_SECONDS if number else 0)
+        _write(path, plan.final, next_path(path))
+        for number, step in enumerate(plan.steps):
+            time.sleep(_STEP_PAUSE_SECONDS if number else 0)
             _write(path, step)
             if problem := _reload():
                 _write(path, text)
                 return f"Corosync does not take its new file ({problem}); it is used from the next start on"
-        if wanted.problem is None:
+        if plan.problem is None:
             next_path(path).unlink()
             return ""
-        return in_words(wanted.problem)
+        return in_words(plan.problem)
 
 
-def _write(path: Path, text: str, place: Path | None = None) -> None:
+def _write(path: Path, text: str, destination: Path | None = None) -> None:
     """Write corosync.conf, or write `destination` with the same owner and permissions.
 
     The file belongs to the administrator, so a symlink to it stays a symlink, and its owner and permissions are
     preserved.
     """
     atomic_file.write(
-        place or path.resolve(), text.encode(errors="replace"), 0o600, prepare=atomic_file.like(path.stat())
+        destination or path.resolve(),
+        text.encode(errors="replace"),
+        0o600,
+        prepare=atomic_file.copy_permissions(path.stat()),
     )
 
 
@@ -149,24 +152,24 @@ def _reload() -> str:
     if program is None:
         return "corosync-cfgtool is not installed"
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             [program, "-R"], capture_output=True, text=True, errors="replace", timeout=_RELOAD_SECONDS, check=False
         )
     except subprocess.TimeoutExpired:
         return f"no answer within {_RELOAD_SECONDS} s"
-    lines = (done.stdout + done.stderr).strip().splitlines() or [""]
-    return "" if done.returncode == 0 and lines[-1] == "Done" else lines[-1]
+    lines = (result.stdout + result.stderr).strip().splitlines() or [""]
+    return "" if result.returncode == 0 and lines[-1] == "Done" else lines[-1]
 
 
 def key_fault(key: Path) -> str:
     """Return the problem with Corosync's key file, including its path, or "" if there is none."""
     try:
-        facts = os.stat(key)
+        status = os.stat(key)
     except FileNotFoundError:
         return f"{key}: there is no key file; `quorate init --engine corosync` makes one, the same for all nodes"
     except OSError as error:
         return f"{key}: cannot be read ({error.strerror}); run as root"
-    problem = corosync_conf.key_problem(facts.st_size, stat.S_IMODE(facts.st_mode), facts.st_uid)
+    problem = corosync_conf.key_problem(status.st_size, stat.S_IMODE(status.st_mode), status.st_uid)
     return f"{key}: {in_words(problem)}" if problem else ""
 
 
@@ -174,7 +177,7 @@ def children() -> list[list[str]]:
     """Return the command that the supervisor must run, as a list of one, or an empty list if Corosync is already
     running.
     """
-    if locations.corosync_runs():
+    if locations.is_corosync_running():
         return []
     program = locations.corosync_program()
     if program is None:
@@ -182,11 +185,11 @@ def children() -> list[list[str]]:
             'corosync is not installed, and engine = "corosync" needs it: apt-get install corosync, or use '
             'engine = "heartbeat"'
         )
-    for place in DIRECTORIES:
+    for directory in DIRECTORIES:
         try:
-            directories.make(place, 0o755)
+            directories.make(directory, 0o755)
         except OSError as error:
             raise PlaceError(
-                f"{place}: cannot be made, and Corosync does not start without it: {error.strerror}"
+                f"{directory}: cannot be made, and Corosync does not start without it: {error.strerror}"
             ) from None
     return [[program, "-f", "-c", str(locations.corosync_conf_path())]]

@@ -68,9 +68,9 @@ _PAUSE_NS = SECOND
 _RENEWALS_NS = 150 * MILLISECOND  # time between updates for the watchdog feeder
 _ADVANCES_MAX = 100  # events that remain after this many rounds wait for the next turn
 _RUN_BITS = 63
-_TROUBLES_MAX = 256
+_PROBLEM_KINDS_MAX = 256
 _STACK_BYTES = 256 * 1024  # of the thread that writes the view counter; all memory of this process is locked
-_TOLD_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
+_LOGGED_BY_MANAGER = frozenset({"link-up", "link-down", "view", "proposing", "diagnosis", "paused"})
 
 
 class EngineProcess:
@@ -105,33 +105,33 @@ class EngineProcess:
         self._log = log
         self._poll = select.epoll()
         self._links = LinkSet(links, self._poll, log)
-        self._asked: Agreed | None = None  # new settings that the state machine has not answered yet
-        self._answer: group.Reconfigured | None = None  # the state machine's answer to the latest settings
-        self._told_problem = ""
+        self._pending_settings: Agreed | None = None  # new settings that the state machine has not answered yet
+        self._last_reconfigured: group.Reconfigured | None = None  # the state machine's answer to the latest settings
+        self._reported_problem = ""
         self._gatekeeper = replay.Gatekeeper(())
         self._rotation = Rotation({}, tuple(key.epoch for key in secret))
         self._seal.send_with(self._rotation.sends)
         self._keys_check_at = 0
-        self._keys_told: group.KeyState | None = None
+        self._reported_key_state: group.KeyState | None = None
         self._timers = Timers()
-        self._gathered: list[interface.Event] = []
+        self._events: list[interface.Event] = []
         self._assembler = parts.Assembler()
         # the second of the last report, by (code, peer, link number)
-        self._troubled: dict[tuple[str, NodeId | None, int], int] = {}
+        self._problem_reported_at: dict[tuple[str, NodeId | None, int], int] = {}
         self._turn_began = 0
         self._counter_file = counter_file
-        self._counter_asked = 0
+        self._counter_requested = 0
         self._counter_writer: threading.Thread | None = None
         layer = GroupLayer(config.node, {node.id: node.name for node in config.nodes})
         stamp = StampReader(stamp_file)
         self._local = LocalSocket(self._poll, listener, stamp, stall_ms * MILLISECOND, layer, self, log)
-        self._follow(config)
+        self._adopt_configuration(config)
         self._turn_ended = 0
         self._waited_for = 0
         self._signals: socket.socket | None = None
-        self._news = interface_news()
-        if self._news is not None:
-            self._poll.register(self._news.fileno(), select.EPOLLIN)
+        self._netlink = interface_news()
+        if self._netlink is not None:
+            self._poll.register(self._netlink.fileno(), select.EPOLLIN)
 
     def watch_signals(self, wakeups: socket.socket) -> None:
         """Watch the signal wake-up socket, so that a signal interrupts the wait in `turn` (see signal.set_wakeup_fd)."""
@@ -142,14 +142,14 @@ class EngineProcess:
         now = clock.now()
         self._turn_ended = now
         self._links.start(now)
-        self._handle(interface.Started(incarnation=self._incarnation, counter_floor=self._counter_floor()))
+        self._enqueue(interface.Started(incarnation=self._incarnation, counter_floor=self._counter_floor()))
         self._advance(now)
 
     def turn(self) -> None:
         ready = self._poll.poll(self._timeout())
         self._turn_began = now = clock.now()
         if now - self._turn_ended > _PAUSE_NS + self._waited_for:
-            self._local.slept(now)
+            self._local.on_pause(now)
         others: list[int] = []
         for descriptor, _ in ready:
             link = self._links.at(descriptor)
@@ -161,46 +161,46 @@ class EngineProcess:
             self._serve(descriptor, now)
         self._advance(now)
         self._turn_ended = now = clock.now()
-        self._fire(now)
-        self._settle(now)
+        self._run_due_work(now)
+        self._flush(now)
 
     def _serve(self, descriptor: int, now: int) -> None:
         if self._local.serves(descriptor):
             self._local.serve(descriptor, now)
         elif self._signals is not None and descriptor == self._signals.fileno():
             frames.read_available(self._signals)
-        elif self._news is not None and descriptor == self._news.fileno():
-            read_news(self._news)
+        elif self._netlink is not None and descriptor == self._netlink.fileno():
+            read_news(self._netlink)
             # with a short token timeout, a node may be declared lost before the next regular poll
             if self._config.token_min_ms:
                 self._links.carriers.changed(now)
 
     def stop(self, cause: str) -> None:
         """Notify the peers that this engine is leaving. No turn may follow."""
-        self._handle(interface.StopRequested(cause=cause))
+        self._enqueue(interface.StopRequested(cause=cause))
         self._advance(clock.now())
-        self._settle(clock.now())
+        self._flush(clock.now())
 
     def close(self) -> None:
         self._links.close()
         self._local.close()
-        if self._news is not None:
-            self._news.close()
+        if self._netlink is not None:
+            self._netlink.close()
         self._poll.close()
 
     def _drain(self, link: Link, now: int) -> None:
         try:
             received = link.receive(_PACKETS_PER_TURN)
         except OSError as error:
-            self._link_failed(link, str(error.strerror), now)
+            self._on_link_failed(link, str(error.strerror), now)
             return
         for datagram, source in received:
             if datagram[:1] != parts.MAGIC:
-                self._take_datagram(link, datagram, source, now)
-            elif (packet := self._put_together(link, datagram, source, now)) is not None:
-                self._take_datagram(link, packet, source, now)
+                self._on_datagram(link, datagram, source, now)
+            elif (packet := self._reassemble(link, datagram, source, now)) is not None:
+                self._on_datagram(link, packet, source, now)
 
-    def _put_together(self, link: Link, part: bytes, source: str, now: int) -> bytes | None:
+    def _reassemble(self, link: Link, part: bytes, source: str, now: int) -> bytes | None:
         """Add a fragment to its packet, and return the packet once it is complete.
 
         Return None while fragments are missing, and for a fragment that no peer sent.
@@ -210,102 +210,107 @@ class EngineProcess:
             return None
         sender = NodeId(peer)
 
-        def may_come(run: int, sequence: int) -> bool:
-            incarnation = self._gatekeeper.admitted(sender)
-            if incarnation is None or not parts.is_of(incarnation, run):
+        def is_expected(run: int, sequence: int) -> bool:
+            incarnation = self._gatekeeper.admitted_incarnation(sender)
+            if incarnation is None or not parts.matches_incarnation(incarnation, run):
                 return False
             return not self._gatekeeper.is_replay(sender, link.number, incarnation, sequence)
 
-        return self._assembler.take((link.number, peer), part, now, may_come)
+        return self._assembler.take((link.number, peer), part, now, is_expected)
 
-    def _take_datagram(self, link: Link, datagram: bytes, source: str, now: int) -> None:
+    def _on_datagram(self, link: Link, datagram: bytes, source: str, now: int) -> None:
         """Check, decrypt and decode one datagram, and pass the packet on. Report the reason if it is rejected."""
         try:
             header = wire.unpack_header(datagram)
         except wire.HeaderFault as fault:
-            self._not_ours(fault.code, link, source)
+            self._report_foreign_packet(fault.code, link, source)
             return
         if header.cluster != self._tag:
-            self._trouble("foreign-cluster", None, link, source=source)
+            self._report_problem("foreign-cluster", None, link, source=source)
             return
         sender = NodeId(header.source)
-        known = sender in self._peers
-        if not known and (sender != self._config.node or header.incarnation == self._incarnation):
-            self._trouble("unknown-node", None, link, source=source, claims=str(sender))
+        is_peer = sender in self._peers
+        if not is_peer and (sender != self._config.node or header.incarnation == self._incarnation):
+            self._report_problem("unknown-node", None, link, source=source, claims=str(sender))
             return
-        if known and header.link != link.number:
-            self._trouble("garbage", sender, link, source=source)
+        if is_peer and header.link != link.number:
+            self._report_problem("garbage", sender, link, source=source)
             return
         if sender in self._config.leaving and not link.is_from(sender, source):
             return  # the sender was removed from the cluster and does not know yet
-        if known and not link.is_from(sender, source):
-            self._trouble("address-mismatch", sender, link, source=source, configured=link.address_of(sender))
+        if is_peer and not link.is_from(sender, source):
+            self._report_problem("address-mismatch", sender, link, source=source, configured=link.address_of(sender))
             return
-        if known and self._gatekeeper.is_replay(sender, header.link, header.incarnation, header.sequence):
-            self._trouble("replay", sender, link, source=source)
+        if is_peer and self._gatekeeper.is_replay(sender, header.link, header.incarnation, header.sequence):
+            self._report_problem("replay", sender, link, source=source)
             return
         try:
             body = self._seal.open(header, datagram, now)
         except SealBroken as broken:
             if broken.code == "key-epoch":
                 epoch, held = str(header.key_epoch), " and ".join(map(str, self._rotation.accepts))
-                self._trouble(broken.code, sender if known else None, link, source=source, epoch=epoch, held=held)
+                self._report_problem(
+                    broken.code, sender if is_peer else None, link, source=source, epoch=epoch, held=held
+                )
             elif broken.code:
-                self._trouble(broken.code, sender if known else None, link, source=source)
+                self._report_problem(broken.code, sender if is_peer else None, link, source=source)
             return
-        if not known:
-            self._trouble("duplicate-id", sender, link, source=source)
+        if not is_peer:
+            self._report_problem("duplicate-id", sender, link, source=source)
             return
         if not wire.VERSION_OLDEST <= header.version <= wire.VERSION_NEWEST:
-            self._trouble("version", sender, link, version=str(header.version), oldest=str(header.oldest))
+            self._report_problem("version", sender, link, version=str(header.version), oldest=str(header.oldest))
             return
         try:
             packet = wire.decode(body)
         except ValueError:
-            self._trouble("undecodable", sender, link, source=source)
+            self._report_problem("undecodable", sender, link, source=source)
             return
         if self._rotation.is_past(sender, header.incarnation, header.key_epoch):
             return  # the sender already uses a newer key, so this packet is late or forged
-        self._take_packet(link, header, packet, len(datagram), now)
+        self._on_packet(link, header, packet, len(datagram), now)
 
-    def _not_ours(self, code: str, link: Link, source: str) -> None:
+    def _report_foreign_packet(self, code: str, link: Link, source: str) -> None:
         """Report a packet that is not from this cluster.
 
         If it comes from the address of a peer that is otherwise silent, that peer probably runs another engine
         (Corosync sends to the same port).
         """
-        at = link.sender_at(source) if link.kind != "serial" else None
-        peer = NodeId(at) if at is not None else None
+        sender_id = link.sender_at(source) if link.kind != "serial" else None
+        peer = NodeId(sender_id) if sender_id is not None else None
         if code == "garbage" and peer is not None and not self._engine.detector.hears(peer):
-            self._trouble("other-engine", peer, link, source=source)
+            self._report_problem("other-engine", peer, link, source=source)
         else:
-            self._trouble(code, None, link, source=source)
+            self._report_problem(code, None, link, source=source)
 
-    def _take_packet(self, link: Link, header: wire.Header, packet: wire.Packet, size: int, now: int) -> None:
+    def _on_packet(self, link: Link, header: wire.Header, packet: wire.Packet, size: int, now: int) -> None:
         """Apply replay protection to an authenticated packet, send any challenge or response, and pass the packet to
         the state machine.
         """
         sender = NodeId(header.source)
-        known = header.incarnation == self._gatekeeper.admitted(sender)
-        nonce = 0 if known else int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS)
-        outcome = self._gatekeeper.opened(sender, header.link, header.incarnation, header.sequence, packet, now, nonce)
+        is_admitted = header.incarnation == self._gatekeeper.admitted_incarnation(sender)
+        nonce = 0 if is_admitted else int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS)
+        outcome = self._gatekeeper.check_packet(
+            sender, header.link, header.incarnation, header.sequence, packet, now, nonce
+        )
         if outcome.admitted:
             self._seal.admit(header)
         if outcome.code is not None:
-            self._trouble(outcome.code, sender, link)
-        seen = self._rotation.seen[sender]
-        if (seen.sends != header.key_epoch or seen.incarnation != header.incarnation) and (
-            outcome.admitted or (outcome.code is None and header.incarnation == self._gatekeeper.admitted(sender))
+            self._report_problem(outcome.code, sender, link)
+        peer_keys = self._rotation.seen[sender]
+        if (peer_keys.sends != header.key_epoch or peer_keys.incarnation != header.incarnation) and (
+            outcome.admitted
+            or (outcome.code is None and header.incarnation == self._gatekeeper.admitted_incarnation(sender))
         ):
             is_probe = isinstance(packet, wire.Challenge | wire.ChallengeAnswer)
-            self._rotation.heard(sender, header.incarnation, header.key_epoch, is_probe)
+            self._rotation.on_packet(sender, header.incarnation, header.key_epoch, is_probe)
         control = interface.Priority.CONTROL
         for answer in outcome.answers:
             self._send(
                 [interface.SendPacket(link.name, (sender,), answer, control, header.version)], now, header.key_epoch
             )
         if outcome.deliver:
-            self._handle(
+            self._enqueue(
                 interface.PacketReceived(
                     link=self._link_names.get(link.number, link.name),
                     peer=sender,
@@ -315,32 +320,32 @@ class EngineProcess:
                 )
             )
 
-    def _trouble(self, code: str, peer: NodeId | None, link: Link, **fields: str) -> None:
+    def _report_problem(self, code: str, peer: NodeId | None, link: Link, **fields: str) -> None:
         """Report a link problem to the state machine, at most once a second per kind. A flood of garbage must cost
         little more than reading it.
         """
         kind = (code, peer, link.number)
         second = self._turn_began // SECOND
-        if self._troubled.get(kind) == second:
+        if self._problem_reported_at.get(kind) == second:
             return
-        if len(self._troubled) >= _TROUBLES_MAX:
-            self._troubled.clear()
-        self._troubled[kind] = second
-        self._handle(interface.LinkTrouble(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
+        if len(self._problem_reported_at) >= _PROBLEM_KINDS_MAX:
+            self._problem_reported_at.clear()
+        self._problem_reported_at[kind] = second
+        self._enqueue(interface.LinkProblem(code=code, peer=peer, link=link.name, fields=tuple(sorted(fields.items()))))
 
-    def _send(self, run: list[interface.SendPacket], now: int, epoch: int = 0) -> None:
+    def _send(self, batch: list[interface.SendPacket], now: int, epoch: int = 0) -> None:
         """Send a batch of packets through the link's adapter. While the link is being reconfigured, also send through
         the previous adapter.
         """
-        first = run[0]
+        first = batch[0]
         configured = self._configured.get(first.link)
         if configured is None:
             return  # the link was removed in the meantime
         if fault := self._links.fault_of(configured.number):
             self._report_not_open(configured, fault)
             return
-        peers = configured.widened(first.peers, first.packet)
-        bodies = [(wire.encode(each.packet), each.version) for each in run]
+        peers = configured.recipients(first.peers, first.packet)
+        bodies = [(wire.encode(item.packet), item.version) for item in batch]
         adapters = self._links.of(configured.number)
         causes = []
         for link in adapters:
@@ -348,29 +353,29 @@ class EngineProcess:
             for body, version in bodies:
                 sealed = self._seal.seal(configured.number, body, version, epoch)
                 in_parts = version >= wire.LARGE_BLOCKS_SINCE and not configured.is_slow
-                room = first.datagram_bytes or (configured.mtu_bytes if in_parts else len(sealed))
-                datagrams += parts.cut(sealed, room)
+                datagram_bytes = first.datagram_bytes or (configured.mtu_bytes if in_parts else len(sealed))
+                datagrams += parts.cut(sealed, datagram_bytes)
             cause = link.send(peers, datagrams, int(first.priority))
             if cause is not None and link.kind == "serial":
-                self._link_failed(link, cause, now)
+                self._on_link_failed(link, cause, now)
             elif cause is not None:
                 causes.append(cause)
         if causes and len(causes) == len(adapters):
-            self._handle(interface.LinkFault(link=first.link, cause=causes[0]))
+            self._enqueue(interface.LinkFault(link=first.link, cause=causes[0]))
 
     def _report_not_open(self, configured: configuration.LinkConfiguration, fault: str) -> None:
         """Report a link that cannot be opened. The fencer must also learn that this node cannot send on it."""
         cause = fault.removeprefix(f"link {configured.name}: ")
-        self._trouble("not-open", None, self._links.of(configured.number)[0], cause=cause)
-        self._handle(interface.LinkFault(link=configured.name, cause=cause))
+        self._report_problem("not-open", None, self._links.of(configured.number)[0], cause=cause)
+        self._enqueue(interface.LinkFault(link=configured.name, cause=cause))
 
-    def _link_failed(self, link: Link, cause: str, now: int) -> None:
+    def _on_link_failed(self, link: Link, cause: str, now: int) -> None:
         """Close a link whose device has disappeared, and report that once."""
-        if self._links.failed(link, now):
+        if self._links.on_failure(link, now):
             self._log.write("warning", "link-fault", {"link": link.name, "cause": cause})
-            self._handle(interface.LinkFault(link=link.name, cause=cause))
+            self._enqueue(interface.LinkFault(link=link.name, cause=cause))
 
-    def _follow(self, config: configuration.EngineConfiguration) -> None:
+    def _adopt_configuration(self, config: configuration.EngineConfiguration) -> None:
         """Update the tables of peers, links and names from the configuration that the state machine now uses."""
         self._config = config
         self._configured = {link.name: link for link in config.links}
@@ -380,55 +385,58 @@ class EngineProcess:
         peer_names = {int(node): name for node, name in names.items() if node != config.node}
         self._names = {int(node): name for node, name in names.items()}
         self._peers = frozenset(peer_names)
-        self._gatekeeper.follow(tuple(NodeId(peer) for peer in peer_names))
+        self._gatekeeper.set_peers(tuple(NodeId(peer) for peer in peer_names))
         self._rotation.follow(peer_names)
         self._local.follow(names)
 
-    def _change_over(self, now: int) -> None:
+    def _on_configuration_changed(self, now: int) -> None:
         """Update the links after the state machine has adopted new settings or has finished with the previous ones."""
         config = self._engine.configuration
-        if self._asked is not None and config.epoch == self._asked.epoch:
-            self._links.change(make_links(self._asked, config.node), now)
-            self._asked = None
-        self._follow(config)
+        if self._pending_settings is not None and config.epoch == self._pending_settings.epoch:
+            self._links.change(make_links(self._pending_settings, config.node), now)
+            self._pending_settings = None
+        self._adopt_configuration(config)
         if self._engine.is_settled:
             self._links.settle(now)
-            self._tell_problem(now)
+            self._resend_changed_problem(now)
 
-    def _answered(self, answer: group.Reconfigured, now: int) -> None:
-        self._asked = None
-        self._answer = answer
-        self._told_problem = answer.problem or self._links.problem
-        self._local.tell_manager(msgspec.structs.replace(answer, problem=self._told_problem), now)
+    def _send_reconfigured(self, answer: group.Reconfigured, now: int) -> None:
+        self._pending_settings = None
+        self._last_reconfigured = answer
+        self._reported_problem = answer.problem or self._links.problem
+        self._local.send_to_manager(msgspec.structs.replace(answer, problem=self._reported_problem), now)
 
-    def _tell_problem(self, now: int) -> None:
+    def _resend_changed_problem(self, now: int) -> None:
         """Resend the answer to the latest settings if its problem has changed."""
-        if self._answer is not None and (self._answer.problem or self._links.problem) != self._told_problem:
-            self._answered(self._answer, now)
+        if (
+            self._last_reconfigured is not None
+            and (self._last_reconfigured.problem or self._links.problem) != self._reported_problem
+        ):
+            self._send_reconfigured(self._last_reconfigured, now)
 
     def _reopen(self, now: int) -> None:
         self._links.reopen(now)
-        self._tell_problem(now)
+        self._resend_changed_problem(now)
 
     def manager_asks(self, request: group.EngineRequest) -> None:
         if isinstance(request, group.StatusAsked):
-            self._keys_told = None
-            self._tell_keys()
+            self._reported_key_state = None
+            self._send_key_state()
         elif isinstance(request, group.Reconfigure):
             self._advance(clock.now())  # finish any earlier reconfiguration first
-            self._asked = request.agreed
-        self._handle(interface.ManagerRequest(request=request))
+            self._pending_settings = request.agreed
+        self._enqueue(interface.ManagerRequest(request=request))
 
     def manager_gone(self, cause: str) -> None:
-        self._handle(interface.ManagerGone(cause=cause))
+        self._enqueue(interface.ManagerGone(cause=cause))
 
     def manager_back(self) -> None:
-        self._handle(interface.ManagerBack())
+        self._enqueue(interface.ManagerBack())
 
     def control(self, request: engine_control.ControlRequest) -> engine_control.ControlAnswer:
         problem = self.reload_keys() if isinstance(request, engine_control.KeysReload) else ""
         # `quorate keygen --finish` asks the manager, which must be at least as up to date as this answer
-        self._tell_keys()
+        self._send_key_state()
         return self._rotation.status(self._engine.detector.heard_peers, problem)
 
     def reload_keys(self) -> str:
@@ -438,45 +446,45 @@ class EngineProcess:
         now = clock.now()
         problem = ""
         try:
-            found = keys.load_keys(self._key_file)
+            file_keys = keys.load_keys(self._key_file)
         except authkey.AuthKeyError as error:
             problem = str(error)
         else:
             running = self._seal.secrets
-            altered = [key.epoch for key in found if running.get(key.epoch, key.secret) != key.secret]
-            epochs = tuple(key.epoch for key in found)
+            altered = [key.epoch for key in file_keys if running.get(key.epoch, key.secret) != key.secret]
+            epochs = tuple(key.epoch for key in file_keys)
             if altered and not self._engine.detector.heard_peers:  # no peer is in contact, so none can be lost
                 self._seal.accept((), ())
-                self._rotation.begin_anew(epochs)
+                self._rotation.reset(epochs)
             elif altered:
                 problem = (
                     f"{self._key_file}: the key of epoch {altered[0]} is another than the one in use; copy the file of a node "
                     "where it works, and change a key with `quorate keygen --rotate` only"
                 )
             else:
-                refused = self._rotation.reload(epochs, self._engine.detector.heard_peers, now)
-                problem = f"{self._key_file}: {refused}" if refused else ""
+                refusal = self._rotation.reload(epochs, self._engine.detector.heard_peers, now)
+                problem = f"{self._key_file}: {refusal}" if refusal else ""
         if problem:
             self._log.write("error", "keys-refused", {"error": problem})
             return problem
         is_same = tuple(running) == self._rotation.accepts and not altered
-        self._seal.accept(found, self._rotation.accepts)
+        self._seal.accept(file_keys, self._rotation.accepts)
         self._seal.send_with(self._rotation.sends)
         self._keys_check_at = now
-        self._tell_keys()
+        self._send_key_state()
         if is_same:
             return ""  # log nothing: SIGHUP is also sent for log rotation
         epochs_text = " and ".join(map(str, self._rotation.accepts))
         self._log.write("notice", "keys-read", {"accepts": epochs_text, "sends": str(self._rotation.sends)})
         return ""
 
-    def _tell_keys(self) -> None:
+    def _send_key_state(self) -> None:
         """Send the key state to the manager if it has changed."""
         behind = tuple(NodeId(peer) for peer in self._rotation.behind(self._engine.detector.heard_peers))
         state = group.KeyState(newest=self._rotation.newest, sends=self._rotation.sends, behind=behind)
-        if state != self._keys_told:
-            self._keys_told = state
-            self._local.tell_manager(state, clock.now())
+        if state != self._reported_key_state:
+            self._reported_key_state = state
+            self._local.send_to_manager(state, clock.now())
 
     def hang_up(self) -> None:
         """Reload the key file on SIGHUP, which is also sent when logs are rotated."""
@@ -485,12 +493,12 @@ class EngineProcess:
     def _check_keys(self, now: int) -> None:
         """Advance a key rotation. This is called once a second while one is in progress."""
         self._keys_check_at = now + SECOND
-        for told in self._rotation.tick(self._engine.detector.heard_peers, now):
-            severity = "warning" if told.code in ("key-waiting", "key-old") else "notice"
-            self._log.write(severity, told.code, told.fields)
+        for notice in self._rotation.tick(self._engine.detector.heard_peers, now):
+            severity = "warning" if notice.code in ("key-waiting", "key-old") else "notice"
+            self._log.write(severity, notice.code, notice.fields)
         self._seal.accept((), self._rotation.accepts)
         self._seal.send_with(self._rotation.sends)
-        self._tell_keys()
+        self._send_key_state()
         if self._rotation.wants_probe:
             probe = wire.Challenge(int.from_bytes(self._random(8), "big") >> (64 - _RUN_BITS))
             for name, link in self._configured.items():
@@ -506,7 +514,7 @@ class EngineProcess:
             due = timer
         if (reopen_at := self._links.next_at) is not None:
             due = min(due, reopen_at)
-        if self._rotation.is_under_way:
+        if self._rotation.is_in_progress:
             due = min(due, self._keys_check_at)
         for link in self._links.paced:
             if link.wants_write:
@@ -514,34 +522,34 @@ class EngineProcess:
         self._waited_for = max(0, due - now)
         return self._waited_for / SECOND
 
-    def _fire(self, now: int) -> None:
+    def _run_due_work(self, now: int) -> None:
         while (name := self._timers.pop_due(now)) is not None:
-            self._handle(interface.TimerFired(name=name))
+            self._enqueue(interface.TimerFired(name=name))
         if now >= self._local.check_at:
             self._local.check(now)
         if self._links.next_at is not None:
             self._reopen(now)
-        self._assembler.forget(now)
+        self._assembler.expire(now)
         for link, cause in self._links.carriers.faults(now):
-            self._handle(interface.LinkFault(link=link, cause=cause))
+            self._enqueue(interface.LinkFault(link=link, cause=cause))
         for link, has_carrier in self._links.carriers.turns():
-            self._handle(interface.CarrierTurned(link=link, has_carrier=has_carrier))
-        if self._rotation.is_under_way and now >= self._keys_check_at:
+            self._enqueue(interface.CarrierChanged(link=link, has_carrier=has_carrier))
+        if self._rotation.is_in_progress and now >= self._keys_check_at:
             self._check_keys(now)
         self._advance(now)
 
-    def _settle(self, now: int) -> None:
+    def _flush(self, now: int) -> None:
         """Write pending data: to slow links as much as their pacing allows, and to the manager as much as it accepts."""
         for link in self._links.paced:
             if link.wants_write:
                 cause = link.flush()
                 if cause is not None:
-                    self._link_failed(link, cause, now)
+                    self._on_link_failed(link, cause, now)
         self._local.settle(now)
 
-    def _handle(self, event: interface.Event) -> None:
+    def _enqueue(self, event: interface.Event) -> None:
         """Queue an event. `_advance` passes all queued events to the state machine with one timestamp."""
-        self._gathered.append(event)
+        self._events.append(event)
 
     def _advance(self, now: int) -> None:
         """Pass the queued events to the state machine and execute its effects, until no event is left.
@@ -549,15 +557,15 @@ class EngineProcess:
         Executing an effect may queue further events, for example when a link fails.
         """
         for _ in range(_ADVANCES_MAX):
-            if not self._gathered:
+            if not self._events:
                 return
-            gathered, self._gathered = self._gathered, []
-            wanted = self._engine.handle_all(gathered, now)
+            events, self._events = self._events, []
+            effects = self._engine.handle_all(events, now)
             if self._engine.configuration is not self._config:
-                self._change_over(now)
+                self._on_configuration_changed(now)
             self._publish_renewals(now)
-            for effect in interface.in_runs(wanted):
-                self._carry_out(effect, now)
+            for effect in interface.batch_effects(effects):
+                self._perform(effect, now)
 
     def _publish_renewals(self, now: int) -> None:
         """Publish the lease renewals for the watchdog feeder. A new view is published before the manager learns of it."""
@@ -568,14 +576,14 @@ class EngineProcess:
             self._renewals_at, self._renewals_view = now, renewals.view
             self._renewals.write(renewals.snapshot())
 
-    def _carry_out(self, effect: list[interface.SendPacket] | interface.Local, now: int) -> None:
+    def _perform(self, effect: list[interface.SendPacket] | interface.Local, now: int) -> None:
         if isinstance(effect, list):
             self._send(effect, now)
         elif isinstance(effect, interface.ToManager):
             if isinstance(effect.event, group.Reconfigured):
-                self._answered(effect.event, now)
+                self._send_reconfigured(effect.event, now)
             else:
-                self._local.tell(effect.event, now)
+                self._local.dispatch(effect.event, now)
         elif isinstance(effect, interface.SetTimer):
             self._timers.set(effect.name, effect.at)
         elif isinstance(effect, interface.CancelTimer):
@@ -592,8 +600,8 @@ class EngineProcess:
         fields = dict(effect.fields)
         if fields.get("peer", "").isdecimal():
             fields["peer"] = self._names.get(int(fields["peer"]), fields["peer"])
-        told = self._local.has_manager and effect.code in _TOLD_BY_MANAGER
-        self._log.write("debug" if told else "notice", effect.code, fields)
+        is_logged_by_manager = self._local.has_manager and effect.code in _LOGGED_BY_MANAGER
+        self._log.write("debug" if is_logged_by_manager else "notice", effect.code, fields)
 
     def _counter_floor(self) -> int:
         """Return the last stored view counter. On a new or damaged disk, return the wall-clock time, which exceeds any
@@ -613,70 +621,72 @@ class EngineProcess:
         A disk write may take longer than the token timeout, and when one engine starts, all engines store at the same
         moment.
         """
-        if effect.value > self._counter_asked:
-            self._counter_asked = effect.value
-            before = self._counter_writer
+        if effect.value > self._counter_requested:
+            self._counter_requested = effect.value
+            previous_writer = self._counter_writer
             threading.stack_size(_STACK_BYTES)
             self._counter_writer = threading.Thread(
-                target=self._write_counter, args=(effect.value, before), daemon=True
+                target=self._write_counter, args=(effect.value, previous_writer), daemon=True
             )
             self._counter_writer.start()
         if effect.is_used and self._counter_writer is not None:
             self._counter_writer.join()
 
-    def _write_counter(self, value: int, before: threading.Thread | None) -> None:
-        if before is not None:
-            before.join()
+    def _write_counter(self, value: int, previous_writer: threading.Thread | None) -> None:
+        if previous_writer is not None:
+            previous_writer.join()
         try:
             atomic_file.write(self._counter_file, str(value).encode(), 0o644)
         except OSError as error:
             self._log.write("error", "storage-failed", {"what": "The engine's counter", "error": str(error.strerror)})
 
 
-def run(chosen: settings.Settings, tolerant: bool) -> int:
+def run(node_settings: settings.Settings, tolerant: bool) -> int:
     """Run the engine until SIGTERM. Returns the exit code."""
     for part in ("flaws", "keys"):
         # load the message tables now: the key file is reloaded at run time, when no other file may be read
         table(LANGUAGES[0], part)
-    where = places.places(chosen)
-    log = Log(chosen.node, "engine", chosen.log_file)
-    agreed = Agreed.of(chosen)
-    links = make_links(agreed, chosen.node_id)
+    paths = places.places(node_settings)
+    log = Log(node_settings.node, "engine", node_settings.log_file)
+    agreed = Agreed.from_settings(node_settings)
+    links = make_links(agreed, node_settings.node_id)
     incarnation = int.from_bytes(os.urandom(16), "big")
     try:
-        places.make_places(where)
-        secret = keys.load_keys(Path(chosen.key_file))
+        places.make_places(paths)
+        secret = keys.load_keys(Path(node_settings.key_file))
         open_links(links, tolerant, log)
     except (places.PlaceError, authkey.AuthKeyError, LinkError) as error:
-        return cannot_start(error, log, chosen)
+        return cannot_start(error, log, node_settings)
     process = EngineProcess(
-        configuration_of(agreed, NodeId(chosen.node_id)),
+        configuration_of(agreed, NodeId(node_settings.node_id)),
         links,
         secret,
-        Path(chosen.key_file),
+        Path(node_settings.key_file),
         incarnation,
-        open_socket(where.engine_socket),
-        where.counter,
-        where.stamp,
-        chosen.manager_stall_ms,
+        open_socket(paths.engine_socket),
+        paths.counter,
+        paths.stamp,
+        node_settings.manager_stall_ms,
         log,
-        renewals=RecordWriter(where.renewals),
+        renewals=RecordWriter(paths.renewals),
     )
-    confinement.enter_and_tell("engine", _needs(chosen, where), log)
+    confinement.enter_and_log("engine", _needs(node_settings, paths), log)
     process.stop(turn_until_stopped(process, log, process.start, process.hang_up, rehearse))
     process.close()
     return 0
 
 
-def _needs(chosen: settings.Settings, where: places.Places) -> list[Need]:
+def _needs(node_settings: settings.Settings, paths: places.Places) -> list[Need]:
     """Return the paths that the engine must be able to use under SELinux or AppArmor confinement."""
-    lines = [link.devices[chosen.node] for link in chosen.my_links if isinstance(link, settings.SerialLink)]
+    lines = [
+        link.devices[node_settings.node] for link in node_settings.my_links if isinstance(link, settings.SerialLink)
+    ]
     return [
-        Need("read", chosen.key_file),
-        Need("run", str(where.run)),
-        Need("state", str(where.state)),
-        Need("read", str(where.stamp)),
-        Need("read", str(where.counter)),
+        Need("read", node_settings.key_file),
+        Need("run", str(paths.run)),
+        Need("state", str(paths.state)),
+        Need("read", str(paths.stamp)),
+        Need("read", str(paths.counter)),
         *(Need("device", line) for line in lines),
     ]
 

@@ -29,28 +29,28 @@ class LinkSet:
     """The engine's links. Each link is either open or retried every second."""
 
     def __init__(self, links: Iterable[Link], poll: select.epoll, log: Log) -> None:
-        self._present = {link.number: link for link in links}
+        self._current = {link.number: link for link in links}
         # adapters of the previous settings that are still open, by link number
-        self._former: dict[int, list[Link]] = {}
+        self._previous: dict[int, list[Link]] = {}
         self._poll = poll
         self._log = log
         self._watched: dict[int, Link] = {}  # by descriptor
         self._reopen_at: dict[int, int] = {}  # by number
         self._faults: dict[int, str] = {}  # why a link is not open, by number
-        self._look_anew()
+        self._rebuild_indexes()
 
-    def _look_anew(self) -> None:
+    def _rebuild_indexes(self) -> None:
         """Rebuild the NIC watcher (`carriers`) and the list of links that need paced writing (`paced`)."""
-        self.carriers = Carriers(link for link in self._present.values() if isinstance(link, UdpLink))
+        self.carriers = Carriers(link for link in self._current.values() if isinstance(link, UdpLink))
         self.paced = tuple(link for link in self.all() if link.kind == "serial")
 
     def all(self) -> list[Link]:
-        return [*self._present.values(), *(link for links in self._former.values() for link in links)]
+        return [*self._current.values(), *(link for links in self._previous.values() for link in links)]
 
     def of(self, number: int) -> list[Link]:
         """Return the adapters of a link: the current one, if any, and during a reconfiguration also the previous ones."""
-        present = self._present.get(number)
-        return [*([present] if present is not None else []), *self._former.get(number, ())]
+        present = self._current.get(number)
+        return [*([present] if present is not None else []), *self._previous.get(number, ())]
 
     def at(self, descriptor: int) -> Link | None:
         """Return the link that has this file descriptor, or None."""
@@ -66,14 +66,14 @@ class LinkSet:
         """Why links of the current settings are not open. A link that only waits for its previous adapter to close is
         not listed.
         """
-        return "; ".join(fault for number, fault in sorted(self._faults.items()) if not self._former.get(number))
+        return "; ".join(fault for number, fault in sorted(self._faults.items()) if not self._previous.get(number))
 
     def fault_of(self, number: int) -> str:
         """Return why a link cannot be opened, or "" if it is open or only waits for its previous adapter to close."""
-        return "" if self._former.get(number) else self._faults.get(number, "")
+        return "" if self._previous.get(number) else self._faults.get(number, "")
 
     def start(self, now: int) -> None:
-        for link in self._present.values():
+        for link in self._current.values():
             if link.fileno() >= 0:
                 self._watch(link)
             else:
@@ -83,19 +83,19 @@ class LinkSet:
         for link in self.all():
             link.close()
 
-    def failed(self, link: Link, now: int) -> bool:
+    def on_failure(self, link: Link, now: int) -> bool:
         """Close a link whose device has disappeared, and retry it every second. Return whether it was open."""
         if link.fileno() < 0:
             return False
         self._unwatch(link)
-        if link is self._present.get(link.number):
+        if link is self._current.get(link.number):
             self._reopen_at[link.number] = now + REOPEN_NS
         return True
 
     def reopen(self, now: int) -> None:
         for number, at in list(self._reopen_at.items()):
-            if at <= now and self._open(self._present[number], now):
-                self._log.write("notice", "link-open", {"link": self._present[number].name})
+            if at <= now and self._open(self._current[number], now):
+                self._log.write("notice", "link-open", {"link": self._current[number].name})
 
     def _open(self, link: Link, now: int) -> bool:
         try:
@@ -121,38 +121,38 @@ class LinkSet:
 
     def change(self, links: Iterable[Link], now: int) -> None:
         """Switch to the links of new settings. `links` are unopened adapters that were built from those settings."""
-        before, self._present = self._present, {}
+        old_links, self._current = self._current, {}
         self._reopen_at.clear()
         self._faults.clear()
-        wanted = []
+        to_open = []
         for link in links:
-            old = before.get(link.number)
+            old = old_links.get(link.number)
             if old is not None and old.fileno() >= 0 and old.adopt(link):
-                self._present[link.number] = before.pop(link.number)
+                self._current[link.number] = old_links.pop(link.number)
             else:
-                self._present[link.number] = link
-                wanted.append(link)
-        for old in before.values():
+                self._current[link.number] = link
+                to_open.append(link)
+        for old in old_links.values():
             if old.fileno() >= 0:
-                self._former.setdefault(old.number, []).append(old)
-        for link in wanted:
+                self._previous.setdefault(old.number, []).append(old)
+        for link in to_open:
             if self._open(link, now):
                 self._log.write("notice", "link-open", {"link": link.name})
             elif self.problem:
                 self._log.write("error", "link-fault", {"link": link.name, "cause": self._faults[link.number]})
-        self._look_anew()
+        self._rebuild_indexes()
 
     def settle(self, now: int) -> None:
         """Finish a settings change: close the previous adapters, and open the links that were waiting for that."""
-        former, self._former = self._former, {}
+        former, self._previous = self._previous, {}
         for links in former.values():
             for link in links:
                 self._unwatch(link)
-        for link in self._present.values():
+        for link in self._current.values():
             link.settle()
         for number in list(self._reopen_at):
-            self._open(self._present[number], now)
-        self._look_anew()
+            self._open(self._current[number], now)
+        self._rebuild_indexes()
 
 
 def make_links(agreed: Agreed, node: int) -> tuple[Link, ...]:
@@ -161,21 +161,21 @@ def make_links(agreed: Agreed, node: int) -> tuple[Link, ...]:
     """
     own_name = agreed.name_of(node)
     assert own_name is not None, "checked by the engine"
-    made: list[Link] = []
+    adapters: list[Link] = []
     for link in agreed.links:
         if isinstance(link, settings.SerialLink):
             if own_name in link.devices:
-                made.append(_serial_link(agreed, link, own_name))
+                adapters.append(_serial_link(agreed, link, own_name))
             continue
-        addresses = {each.id: link.addresses[each.name] for each in agreed.nodes}
+        addresses = {member.id: link.addresses[member.name] for member in agreed.nodes}
         if isinstance(link, settings.UdpLink):
-            made.append(UdpLink(link.name, link.number, link.port, node, addresses))
+            adapters.append(UdpLink(link.name, link.number, link.port, node, addresses))
             continue
         from .adapters.shared import SharedLink
 
         target, ttl = (link.group, link.ttl) if isinstance(link, settings.MulticastLink) else (link.broadcast, 1)
-        made.append(SharedLink(link.name, link.number, link.port, node, addresses, link.kind, target, ttl))
-    return tuple(made)
+        adapters.append(SharedLink(link.name, link.number, link.port, node, addresses, link.kind, target, ttl))
+    return tuple(adapters)
 
 
 def _serial_link(agreed: Agreed, link: settings.SerialLink, own_name: str) -> Link:

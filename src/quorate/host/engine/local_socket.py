@@ -44,17 +44,17 @@ from quorate.model.ids import MILLISECOND, SECOND, NodeId
 
 CONNECTIONS_MAX = ENGINE.limits[CONNECTIONS].others  # root has twice as many of its own
 # excess connections that get an explanation; further ones are closed at once, which bounds their number
-_TOLD_MAX = 16
+_EXCESS_CONNECTIONS_MAX = 16
 PROGRAM_PENDING_MAX = 4 * 1024 * 1024
 _MANAGER_PENDING_MAX = 48 * 1024 * 1024
 _MANAGER_FRAME_MAX = group.MESSAGE_BYTES_MAX + 4096
 _PROGRAM_FRAME_MAX = applications.MESSAGE_BYTES_MAX + 4096
 _STAMP_CHECK_NS = 500 * MILLISECOND
-_LAST_WORDS_NS = 5 * SECOND
+_FINAL_MESSAGE_NS = 5 * SECOND
 
 _FirstValue = group.EngineRequest | applications.GroupRequest | engine_control.ControlRequest
 _Request = TypeVar("_Request")
-_first: msgspec.msgpack.Decoder[_FirstValue] = msgspec.msgpack.Decoder(_FirstValue)
+_first_decoder: msgspec.msgpack.Decoder[_FirstValue] = msgspec.msgpack.Decoder(_FirstValue)
 
 
 class EngineSide(Protocol):
@@ -95,7 +95,7 @@ class _Connection(msgspec.Struct):
         return Role.ROOT if self.is_trusted else Role.RESTRICTED
 
 
-def _authorized(connection: _Connection, request: _Request) -> _Request:
+def _authorize(connection: _Connection, request: _Request) -> _Request:
     """Return the request if the authorization table allows it. Raises ValueError."""
     if not ENGINE.allows(connection.role, request):
         raise ValueError(f"{type(request).__name__} is not allowed")
@@ -134,7 +134,7 @@ class LocalSocket:
         self._connections: dict[int, _Connection] = {}  # by descriptor
         self._programs: dict[int, _Connection] = {}  # by number
         self._manager: _Connection | None = None
-        self._written: dict[int, _Connection] = {}  # connections with queued output
+        self._unflushed: dict[int, _Connection] = {}  # connections with queued output
         self._deadlines = Deadlines()  # by descriptor
         self._last_number = 0
         self._stalled = False
@@ -145,16 +145,16 @@ class LocalSocket:
 
     def follow(self, names: Mapping[NodeId, str]) -> None:
         """Use these node names from now on."""
-        self._layer.follow(names)
+        self._layer.update_names(names)
 
     @property
     def has_manager(self) -> bool:
         return self._manager is not None
 
-    def slept(self, now: int) -> None:
+    def on_pause(self, now: int) -> None:
         """Record that this process was stalled, so that the manager is not blamed for the silence until now."""
         self._awake_since = now
-        self._deadlines.slept(now)
+        self._deadlines.on_pause(now)
 
     def serves(self, descriptor: int) -> bool:
         return descriptor in self._connections or descriptor == self._listener.fileno()
@@ -169,38 +169,38 @@ class LocalSocket:
         if connection.part == "closing":
             # discard any input, because unread data would reset
             if frames.read_available(connection.socket) == b"":
-                self._cut(connection)  # the connection before the client has read the final message
+                self._drop(connection)  # the connection before the client has read the final message
         elif not connection.held:
-            self._hear(connection, now)
+            self._receive(connection, now)
         # a paused connection is not read, so its hang-up would be reported again and again
         elif _is_hung_up(descriptor):
-            self._gone(connection, "its connection ended", now)
+            self._on_disconnect(connection, "its connection ended", now)
 
     def close(self) -> None:
         for connection in list(self._connections.values()):
             if connection.part == "program":
-                self._end(connection, "the engine of this node has stopped", clock.now())
+                self._close_with_cause(connection, "the engine of this node has stopped", clock.now())
         self.settle(clock.now())
         for connection in self._connections.values():
             frames.read_available(connection.socket)  # unread data would reset the connection
         for connection in list(self._connections.values()):
-            self._cut(connection)
+            self._drop(connection)
         self._listener.close()
 
-    def tell(self, event: group.EngineEvent, now: int) -> None:
+    def dispatch(self, event: group.EngineEvent, now: int) -> None:
         """Pass an engine event to the clients that it concerns."""
         if type(event) is group.Delivered and not event.payload.startswith(applications.ENVELOPE):
-            self._tell_manager(event, now)  # fast path for most of the traffic
+            self._queue_for_manager(event, now)  # fast path for most of the traffic
             return
-        self._carry_out(self._layer.handle(interface.FromEngine(event), now), now)
+        self._perform(self._layer.handle(interface.FromEngine(event), now), now)
 
-    def tell_manager(self, event: group.EngineEvent, now: int) -> None:
+    def send_to_manager(self, event: group.EngineEvent, now: int) -> None:
         """Send the manager an event that does not concern programs."""
-        self._tell_manager(event, now)
+        self._queue_for_manager(event, now)
 
     def settle(self, now: int) -> None:
         """Write the queued output, as far as the clients accept it."""
-        for connection in list(self._written.values()):
+        for connection in list(self._unflushed.values()):
             self._flush(connection, now)
 
     def check(self, now: int) -> None:
@@ -212,45 +212,47 @@ class LocalSocket:
         self.check_at = now + _STAMP_CHECK_NS
         for connection in list(self._connections.values()):
             if connection.part == "closing" and now >= connection.ends_at:
-                self._cut(connection)
+                self._drop(connection)
         for descriptor in self._deadlines.late(now):
             if descriptor in self._connections:  # otherwise it was closed together with another one
-                self._broken(self._connections[descriptor], "what it has begun to send did not come to its end", now)
+                self._on_protocol_error(
+                    self._connections[descriptor], "what it has begun to send did not come to its end", now
+                )
         if self._manager is None:
             return
-        read = self._stamp.read()
-        since = max(read[1] if read else 0, self._awake_since)
+        liveness = self._stamp.read()
+        since = max(liveness[1] if liveness else 0, self._awake_since)
         stalled = now - since > self._stall_ns
         if stalled and not self._stalled:
-            self._manager_is_gone(f"no sign of life for {(now - since) // MILLISECOND} ms", now)
+            self._on_manager_gone(f"no sign of life for {(now - since) // MILLISECOND} ms", now)
         elif self._stalled and not stalled:
             self._engine.manager_back()
         self._stalled = stalled
 
     def _accept(self, now: int) -> None:
         try:
-            made, _ = self._listener.accept()
+            client_socket, _ = self._listener.accept()
         except OSError:
             return
-        made.setblocking(False)
-        _, user, primary = credentials.peer_of(made)
+        client_socket.setblocking(False)
+        _, user, primary = credentials.peer_of(client_socket)
         trusted = user in (0, os.geteuid())
         role = (
             Role.ROOT
             if trusted
             else Role.RESTRICTED
-            if credentials.is_in_group(made, primary, self._group)
+            if credentials.is_in_group(client_socket, primary, self._group)
             else Role.OTHER
         )
         if not ENGINE.admits(role):
             self._log.write("warning", "client-refused", {"uid": str(user), "group": credentials.GROUP})
-            made.close()
+            client_socket.close()
             return
         self._last_number += 1
         connection = _Connection(
             self._last_number,
-            made,
-            made.fileno(),
+            client_socket,
+            client_socket.fileno(),
             trusted,
             user,
             frames.FrameReader(_MANAGER_FRAME_MAX if trusted else _PROGRAM_FRAME_MAX),
@@ -259,38 +261,42 @@ class LocalSocket:
         self._connections[connection.descriptor] = connection
         self._poll.register(connection.descriptor, select.EPOLLIN)
         self._deadlines.heard(connection.descriptor, connection.reader, now)
-        alike = sum(1 for each in self._connections.values() if each.is_trusted == trusted)
-        if alike > (2 * CONNECTIONS_MAX if trusted else CONNECTIONS_MAX + _TOLD_MAX):
-            self._cut(connection)
-        elif alike > CONNECTIONS_MAX and not trusted:
+        same_trust_count = sum(1 for other in self._connections.values() if other.is_trusted == trusted)
+        if same_trust_count > (2 * CONNECTIONS_MAX if trusted else CONNECTIONS_MAX + _EXCESS_CONNECTIONS_MAX):
+            self._drop(connection)
+        elif same_trust_count > CONNECTIONS_MAX and not trusted:
             self._make_room(connection, now)
 
     def _make_room(self, connection: _Connection, now: int) -> None:
         """Make room for a program's connection. If no other user has more connections, the new one is closed."""
-        programs = [each for each in self._connections.values() if not each.is_trusted and each.part != "closing"]
+        programs = [other for other in self._connections.values() if not other.is_trusted and other.part != "closing"]
         if len(programs) > CONNECTIONS_MAX:
-            most = user_with_most(programs, connection, lambda _: 1)
-            gone = connection if most == connection.uid else next(each for each in programs if each.uid == most)
-            self._end(gone, f"{CONNECTIONS_MAX} programs are connected to this engine; try again later", now)
+            top_uid = user_with_most(programs, connection, lambda _: 1)
+            victim = (
+                connection if top_uid == connection.uid else next(other for other in programs if other.uid == top_uid)
+            )
+            self._close_with_cause(
+                victim, f"{CONNECTIONS_MAX} programs are connected to this engine; try again later", now
+            )
 
-    def _hear(self, connection: _Connection, now: int) -> None:
+    def _receive(self, connection: _Connection, now: int) -> None:
         """Read and handle what a client has sent, at most one buffer per loop iteration."""
         data = frames.read_available(connection.socket)
         if data is None:
             return
         if not data:
-            self._gone(connection, "its connection ended", now)
+            self._on_disconnect(connection, "its connection ended", now)
             return
         try:
-            for one in connection.reader.feed(data):
-                self._take(connection, one, now)
+            for frame in connection.reader.feed(data):
+                self._on_frame(connection, frame, now)
             if connection.part != "manager" and connection.reader.held > _PROGRAM_FRAME_MAX:
                 raise ValueError(f"more than {_PROGRAM_FRAME_MAX} bytes")
         except (frames.FrameTooLong, ValueError) as error:  # decoding errors are ValueErrors
-            self._broken(connection, f"it sent what is no request: {error}", now)
-        self._time(connection, now)
+            self._on_protocol_error(connection, f"it sent what is no request: {error}", now)
+        self._update_deadline(connection, now)
 
-    def _time(self, connection: _Connection, now: int) -> None:
+    def _update_deadline(self, connection: _Connection, now: int) -> None:
         """Update the connection's read deadline.
 
         The manager has none, because its liveness timestamp is checked instead. A paused connection has none, because
@@ -301,31 +307,31 @@ class LocalSocket:
         else:
             self._deadlines.gone(connection.descriptor)
 
-    def _take(self, connection: _Connection, one: bytes, now: int) -> None:
+    def _on_frame(self, connection: _Connection, frame: bytes, now: int) -> None:
         if connection.part == "new":
-            self._begin(connection, decoded(_first, one), now)
+            self._on_first_message(connection, decoded(_first_decoder, frame), now)
         elif connection.part == "manager":
-            self._from_manager(_authorized(connection, group.decode_request(one)), now)
+            self._from_manager(_authorize(connection, group.decode_request(frame)), now)
         elif connection.part == "program":
-            self._from_program(connection, _authorized(connection, applications.decode_request(one)), now)
+            self._from_program(connection, _authorize(connection, applications.decode_request(frame)), now)
         elif connection.part == "operator":
-            self._answer(connection, _authorized(connection, engine_control.decode_request(one)), now)
+            self._answer(connection, _authorize(connection, engine_control.decode_request(frame)), now)
 
-    def _begin(self, connection: _Connection, value: _FirstValue, now: int) -> None:
+    def _on_first_message(self, connection: _Connection, value: _FirstValue, now: int) -> None:
         if isinstance(value, applications.GroupJoin | applications.GroupSend):
-            _authorized(connection, value)
+            _authorize(connection, value)
             connection.part = "program"
             self._programs[connection.number] = connection
             self._from_program(connection, value, now)
         elif not ENGINE.allows(connection.role, value):
             self._log.write("warning", "client-refused", {"uid": str(connection.uid), "group": "root"})
-            self._cut(connection)
+            self._drop(connection)
         elif isinstance(value, engine_control.KeysAsked | engine_control.KeysReload):
             connection.part = "operator"
             self._answer(connection, value, now)
         else:
             if self._manager is not None:
-                self._gone(self._manager, "a newer manager has connected", now)
+                self._on_disconnect(self._manager, "a newer manager has connected", now)
             connection.part = "manager"
             self._manager = connection
             self._stalled = False
@@ -334,56 +340,56 @@ class LocalSocket:
             self._log.write("info", "manager-joined", {})
             self._from_manager(value, now)
 
-    def _broken(self, connection: _Connection, cause: str, now: int) -> None:
+    def _on_protocol_error(self, connection: _Connection, cause: str, now: int) -> None:
         if connection.part == "program":
-            self._end(connection, f"this engine ended the connection: {cause}", now)
+            self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
         elif connection.part == "new":
             self._log.write("notice", "program-ended", {"uid": str(connection.uid), "cause": cause})
-            self._end(connection, f"this engine ended the connection: {cause}", now)
+            self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
         else:
-            self._gone(connection, cause, now)
+            self._on_disconnect(connection, cause, now)
 
-    def _gone(self, connection: _Connection, cause: str, now: int) -> None:
+    def _on_disconnect(self, connection: _Connection, cause: str, now: int) -> None:
         """Drop a connection that can no longer be read or written."""
         part = connection.part
-        self._cut(connection)
+        self._drop(connection)
         if part == "manager":
             self._manager = None
-            self._manager_is_gone(cause, now)
+            self._on_manager_gone(cause, now)
         elif part == "program":
-            self._carry_out(self._layer.handle(interface.ClientGone(connection.number), now), now)
+            self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
 
-    def _cut(self, connection: _Connection) -> None:
+    def _drop(self, connection: _Connection) -> None:
         if self._connections.pop(connection.descriptor, None) is None:
             return
         self._deadlines.gone(connection.descriptor)
         self._programs.pop(connection.number, None)
-        self._written.pop(connection.descriptor, None)
+        self._unflushed.pop(connection.descriptor, None)
         self._poll.unregister(connection.descriptor)
         connection.socket.close()
         connection.part = "closed"
 
     def _watch(self, connection: _Connection) -> None:
-        wanted = 0 if connection.held else select.EPOLLIN
+        event_mask = 0 if connection.held else select.EPOLLIN
         if connection.writer.pending:
-            wanted |= select.EPOLLOUT
-        if wanted != connection.watched:
-            connection.watched = wanted
-            self._poll.modify(connection.descriptor, wanted)
+            event_mask |= select.EPOLLOUT
+        if event_mask != connection.watched:
+            connection.watched = event_mask
+            self._poll.modify(connection.descriptor, event_mask)
 
     def _put(self, connection: _Connection, data: bytes) -> None:
         """Queue a frame for a connection. Raises FrameTooLong."""
         connection.writer.put(data)
-        self._written[connection.descriptor] = connection
+        self._unflushed[connection.descriptor] = connection
 
     def _flush(self, connection: _Connection, now: int) -> None:
         try:
             done = connection.writer.flush(connection.descriptor)
         except OSError as error:
-            self._gone(connection, f"its connection broke: {error.strerror}", now)
+            self._on_disconnect(connection, f"its connection broke: {error.strerror}", now)
             return
         if done:
-            self._written.pop(connection.descriptor, None)
+            self._unflushed.pop(connection.descriptor, None)
             if connection.part == "closing":
                 connection.socket.shutdown(socket.SHUT_WR)
         self._watch(connection)
@@ -396,71 +402,71 @@ class LocalSocket:
         ):
             self._engine.manager_asks(request)  # fast path for most of the traffic
             return
-        self._carry_out(self._layer.handle(interface.ManagerRequest(request), now), now)
+        self._perform(self._layer.handle(interface.ManagerRequest(request), now), now)
 
-    def _tell_manager(self, event: group.EngineEvent, now: int) -> None:
+    def _queue_for_manager(self, event: group.EngineEvent, now: int) -> None:
         manager = self._manager
         if manager is None:
             return
         try:
             self._put(manager, group.encode(event))
         except frames.FrameTooLong as error:
-            self._gone(manager, f"it does not read: {error}", now)
+            self._on_disconnect(manager, f"it does not read: {error}", now)
 
-    def _manager_is_gone(self, cause: str, now: int) -> None:
+    def _on_manager_gone(self, cause: str, now: int) -> None:
         self._engine.manager_gone(cause)
-        told = f"the manager of this node is gone ({cause})"
-        self._carry_out(self._layer.handle(interface.ManagerGone(told), now), now)
+        message = f"the manager of this node is gone ({cause})"
+        self._perform(self._layer.handle(interface.ManagerGone(message), now), now)
 
     def _from_program(self, connection: _Connection, request: applications.GroupRequest, now: int) -> None:
-        asked = interface.ClientAsked(connection.number, connection.member, request)
-        self._carry_out(self._layer.handle(asked, now), now)
+        event = interface.ClientAsked(connection.number, connection.member, request)
+        self._perform(self._layer.handle(event, now), now)
 
-    def _tell_program(self, connection: _Connection, event: applications.GroupEvent, now: int) -> None:
+    def _queue_for_program(self, connection: _Connection, event: applications.GroupEvent, now: int) -> None:
         data = applications.encode(event)
         if connection.writer.pending + len(data) > PROGRAM_PENDING_MAX:
             cause = (
                 f"it reads too slowly: {connection.writer.pending} bytes wait for it, and {PROGRAM_PENDING_MAX} are "
                 "allowed; receive without pause, or send less"
             )
-            self._carry_out(self._layer.handle(interface.ClientGone(connection.number), now), now)
-            self._end(connection, f"this engine ended the connection: {cause}", now)
+            self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
+            self._close_with_cause(connection, f"this engine ended the connection: {cause}", now)
             return
         self._put(connection, data)
 
-    def _end(self, connection: _Connection, cause: str, now: int) -> None:
+    def _close_with_cause(self, connection: _Connection, cause: str, now: int) -> None:
         """Begin to close a connection: queue a final message with the cause behind its pending output."""
         if connection.part in ("closing", "closed"):
             return
         was_program = connection.part == "program"
         connection.part = "closing"
         self._deadlines.gone(connection.descriptor)
-        connection.ends_at = now + _LAST_WORDS_NS
+        connection.ends_at = now + _FINAL_MESSAGE_NS
         connection.held = False
         self._programs.pop(connection.number, None)
         if was_program:
             self._log.write("notice", "program-ended", {"uid": str(connection.uid), "cause": cause})
-            self._carry_out(self._layer.handle(interface.ClientGone(connection.number), now), now)
+            self._perform(self._layer.handle(interface.ClientGone(connection.number), now), now)
         self._put(connection, applications.encode(applications.GroupEnded(cause=cause)))
 
-    def _carry_out(self, wanted: list[interface.Effect], now: int) -> None:
-        for effect in wanted:
+    def _perform(self, effects: list[interface.Effect], now: int) -> None:
+        for effect in effects:
             match effect:
                 case interface.ToManager(event=event):
-                    self._tell_manager(event, now)
+                    self._queue_for_manager(event, now)
                 case interface.ToEngine(request=request):
                     self._engine.manager_asks(request)
-                case interface.ToClient(client=number, event=told):
+                case interface.ToClient(client=number, event=client_event):
                     if number in self._programs:
-                        self._tell_program(self._programs[number], told, now)
+                        self._queue_for_program(self._programs[number], client_event, now)
                 case interface.EndClient(client=number, cause=cause):
                     if number in self._programs:
-                        self._end(self._programs[number], cause, now)
+                        self._close_with_cause(self._programs[number], cause, now)
                 case interface.HoldClient(client=number, held=held):
                     if number in self._programs:
                         self._programs[number].held = held
                         self._watch(self._programs[number])
-                        self._time(self._programs[number], now)
+                        self._update_deadline(self._programs[number], now)
 
     def _answer(self, connection: _Connection, request: engine_control.ControlRequest, now: int) -> None:
         self._put(connection, engine_control.encode(self._engine.control(request)))

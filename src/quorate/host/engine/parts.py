@@ -27,24 +27,25 @@ _RUN_BYTES = 2
 _HEAD = struct.Struct(f">cBB{_NAME_BYTES}s")
 # enough for the largest packet in the smallest parts; releases that do not measure the MTU accept 16
 _PARTS_MAX = 40
-UNDER_WAY_MAX = 64  # incomplete packets per sender; more than in a burst, because datagrams may be reordered
+INCOMPLETE_MAX = 64  # incomplete packets per sender; more than in a burst, because datagrams may be reordered
 BYTES_MAX = 4 * 1024 * 1024  # across all senders
 LIFE_NS = 2 * SECOND
 
 
-def cut(packet: bytes, room: int) -> list[bytes]:
+def cut(packet: bytes, datagram_bytes: int) -> list[bytes]:
     """Split a packet into parts of at most `datagram_bytes` each. A packet that fits is returned whole."""
-    if len(packet) <= room:
+    if len(packet) <= datagram_bytes:
         return [packet]
     name = packet[wire.HEADER_BYTES - _NAME_BYTES : wire.HEADER_BYTES]
-    share = room - _HEAD.size
-    count = -(-len(packet) // share)
+    payload_bytes = datagram_bytes - _HEAD.size
+    count = -(-len(packet) // payload_bytes)
     return [
-        _HEAD.pack(MAGIC, place, count, name) + packet[place * share : (place + 1) * share] for place in range(count)
+        _HEAD.pack(MAGIC, index, count, name) + packet[index * payload_bytes : (index + 1) * payload_bytes]
+        for index in range(count)
     ]
 
 
-def is_of(incarnation: int, run: int) -> bool:
+def matches_incarnation(incarnation: int, run: int) -> bool:
     """Return whether `run`, the first bytes of a part's name, matches the last bytes of the incarnation."""
     return incarnation & (1 << 8 * _RUN_BYTES) - 1 == run
 
@@ -71,10 +72,10 @@ class Assembler:
 
     def __init__(self) -> None:
         self._senders: dict[Hashable, dict[bytes, _Packet]] = {}  # each sender's packets by name, oldest first
-        self._look_at = 0
+        self._expire_at = 0
         self.held = 0  # bytes
 
-    def take(self, sender: Hashable, part: bytes, now: int, may_come: Callable[[int, int], bool]) -> bytes | None:
+    def take(self, sender: Hashable, part: bytes, now: int, is_expected: Callable[[int, int], bool]) -> bytes | None:
         """Add a part. Return the whole packet if this was the last missing part, and None otherwise.
 
         For the first part of each packet, `is_expected` is called with the last bytes of the sender's incarnation and
@@ -82,44 +83,44 @@ class Assembler:
         """
         if len(part) <= _HEAD.size:
             return None
-        _, place, count, name = _HEAD.unpack_from(part)
-        under_way = self._senders.get(sender, _NOTHING)
-        found = under_way.get(name)
-        if found is None:
+        _, index, count, name = _HEAD.unpack_from(part)
+        incomplete = self._senders.get(sender, _NOTHING)
+        packet = incomplete.get(name)
+        if packet is None:
             run, sequence = int.from_bytes(name[:_RUN_BYTES], "big"), int.from_bytes(name[_RUN_BYTES:], "big")
-            if not 0 < count <= _PARTS_MAX or not may_come(run, sequence):
+            if not 0 < count <= _PARTS_MAX or not is_expected(run, sequence):
                 return None
-            if len(under_way) >= UNDER_WAY_MAX:
-                self._drop(sender, next(iter(under_way)))
-            found = self._senders.setdefault(sender, {})[name] = _Packet(count, now)
+            if len(incomplete) >= INCOMPLETE_MAX:
+                self._drop(sender, next(iter(incomplete)))
+            packet = self._senders.setdefault(sender, {})[name] = _Packet(count, now)
         if (
-            count != found.count or place >= count or place in found.shares
+            count != packet.count or index >= count or index in packet.shares
         ):  # the first copy of a part wins, so it cannot be replaced by a forgery
             return None
-        found.shares[place] = part[_HEAD.size :]
-        found.size += len(part)
+        packet.shares[index] = part[_HEAD.size :]
+        packet.size += len(part)
         self.held += len(part)
-        if len(found.shares) == count:
+        if len(packet.shares) == count:
             self._drop(sender, name)
-            return b"".join(found.shares[each] for each in range(count))
+            return b"".join(packet.shares[position] for position in range(count))
         while self.held > BYTES_MAX:
-            most = max(self._senders, key=self._size)
-            self._drop(most, next(iter(self._senders[most])))
+            largest_sender = max(self._senders, key=self._size)
+            self._drop(largest_sender, next(iter(self._senders[largest_sender])))
         return None
 
-    def forget(self, now: int) -> None:
+    def expire(self, now: int) -> None:
         """Drop packets that have been incomplete for too long, because one of their parts was lost."""
-        if now < self._look_at:
+        if now < self._expire_at:
             return
-        self._look_at = now + LIFE_NS // 2
-        for sender, under_way in list(self._senders.items()):
-            for name in [name for name, each in under_way.items() if now - each.began_at > LIFE_NS]:
+        self._expire_at = now + LIFE_NS // 2
+        for sender, incomplete in list(self._senders.items()):
+            for name in [name for name, packet in incomplete.items() if now - packet.began_at > LIFE_NS]:
                 self._drop(sender, name)
-            if not under_way:
+            if not incomplete:
                 del self._senders[sender]
 
     def _size(self, sender: Hashable) -> int:
-        return sum(each.size for each in self._senders[sender].values())
+        return sum(packet.size for packet in self._senders[sender].values())
 
     def _drop(self, sender: Hashable, name: bytes) -> None:
         self.held -= self._senders[sender].pop(name).size

@@ -20,7 +20,7 @@ from quorate.model import settings
 EXIT_CONFIGURATION = 78
 
 
-class Turning(Protocol):
+class EngineLoop(Protocol):
     """An engine whose `turn` runs one iteration of its main loop."""
 
     def watch_signals(self, wakeups: socket.socket) -> None:
@@ -29,17 +29,17 @@ class Turning(Protocol):
     def turn(self) -> None: ...
 
 
-def cannot_start(error: Exception, log: Log, chosen: settings.Settings) -> int:
+def cannot_start(error: Exception, log: Log, local_settings: settings.Settings) -> int:
     """Log and record a startup error, and return the exit code."""
     log.write("critical", "cannot-start", {"error": str(error)})
-    last_exit.record(places.places(chosen).run, str(error))
-    if chosen.log_file:  # the user who started the process checks the terminal first
+    last_exit.record(places.places(local_settings).run, str(error))
+    if local_settings.log_file:  # the user who started the process checks the terminal first
         print(error, file=sys.stderr)
     return EXIT_CONFIGURATION
 
 
 def turn_until_stopped(
-    process: Turning,
+    process: EngineLoop,
     log: Log,
     begin: Callable[[], None] | None = None,
     hang_up: Callable[[], None] | None = None,
@@ -61,8 +61,8 @@ def turn_until_stopped(
         end.setblocking(False)
     signal.set_wakeup_fd(waker.fileno(), warn_on_full_buffer=False)
     process.watch_signals(wakeups)
-    for refused in realtime.become_realtime(rehearse=rehearse):
-        log.write("warning", "realtime-refused", {"what": refused})
+    for refusal in realtime.become_realtime(rehearse=rehearse):
+        log.write("warning", "realtime-refused", {"what": refusal})
     if begin is not None:
         begin()
     while not stops:
@@ -75,18 +75,18 @@ def turn_until_stopped(
     return stops[0]
 
 
-def main(run: Callable[[settings.Settings, bool], int], tolerant: str, arguments: list[str] | None) -> int:
+def main(run: Callable[[settings.Settings, bool], int], tolerant_help: str, arguments: list[str] | None) -> int:
     """Parse an engine's command line and call `run`. `tolerant_help` is the help text of `--tolerant` for this engine."""
     parser = argparse.ArgumentParser(prog="quorate-engine", description="The group layer's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")
-    parser.add_argument("--tolerant", action="store_true", help=tolerant)
+    parser.add_argument("--tolerant", action="store_true", help=tolerant_help)
     parser.add_argument(WAIT, action="store_true", help="be ready, and open nothing before SIGUSR1")
-    chosen = parser.parse_args(arguments)
-    if chosen.wait:
+    options = parser.parse_args(arguments)
+    if options.wait:
         wait_for_go()
     try:
-        loaded = node_settings(places.config_path(chosen.config))
+        local_settings = node_settings(places.config_path(options.config))
     except (places.PlaceError, settings.SettingsError) as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION
-    return run(loaded, chosen.tolerant)
+    return run(local_settings, options.tolerant)

@@ -32,7 +32,7 @@ from quorate.model.engine import control as engine_control
 from quorate.model.files import authkey
 from quorate.model.ids import SECOND
 
-TELL_NS = 60 * SECOND  # minimum time between log messages about a rotation that is waiting
+REMINDER_NS = 60 * SECOND  # minimum time between log messages about a rotation that is waiting
 
 
 class SeenEpochs(msgspec.Struct):
@@ -60,10 +60,10 @@ class Rotation:
     def __init__(self, peers: Mapping[int, str], epochs: tuple[int, ...]) -> None:
         self._names = dict(peers)
         self.seen = {peer: SeenEpochs() for peer in peers}
-        self._file = epochs
+        self._file_epochs = epochs
         self.accepts = epochs
         self.sends = epochs[-1]
-        self._told_at = 0
+        self._logged_at = 0
 
     def follow(self, peers: Mapping[int, str]) -> None:
         """Replace the set of peers."""
@@ -75,7 +75,7 @@ class Rotation:
         return self.accepts[0]
 
     @property
-    def is_under_way(self) -> bool:
+    def is_in_progress(self) -> bool:
         return len(self.accepts) > 1
 
     @property
@@ -87,7 +87,7 @@ class Rotation:
         seen = self.seen[peer]
         return seen.incarnation == incarnation and seen.sends != 0 and authkey.is_newer(seen.sends, epoch)
 
-    def heard(self, peer: int, incarnation: int, epoch: int, is_probe: bool) -> None:
+    def on_packet(self, peer: int, incarnation: int, epoch: int, is_probe: bool) -> None:
         """Record an authentic, fresh packet from a peer.
 
         `is_probe` is true for a Challenge or its answer, which may use a newer epoch than the peer's ordinary packets.
@@ -104,26 +104,28 @@ class Rotation:
         """Advance the rotation, and return the messages to log. This is called once a second while a rotation is in
         progress.
         """
-        told: list[RotationNote] = []
-        waited = self._without(self.newest, self._names)
-        if self.wants_probe and (not waited or any(self.seen[peer].sends == self.newest for peer in up)):
+        notes: list[RotationNote] = []
+        lacking = self._peers_lacking(self.newest, self._names)
+        if self.wants_probe and (not lacking or any(self.seen[peer].sends == self.newest for peer in up)):
             self.sends = self.newest
-            told.append(RotationNote(code="key-sends", fields={"epoch": str(self.sends)}))
-        for epoch in [epoch for epoch in self.accepts if epoch not in self._file]:
+            notes.append(RotationNote(code="key-sends", fields={"epoch": str(self.sends)}))
+        for epoch in [epoch for epoch in self.accepts if epoch not in self._file_epochs]:
             users = [name for peer, name in self._names.items() if peer in up and self.seen[peer].sends == epoch]
             if not users:
                 self.accepts = tuple(other for other in self.accepts if other != epoch)
-                told.append(RotationNote(code="key-dropped", fields={"epoch": str(epoch)}))
-            elif self._may_tell(now):
-                told.append(RotationNote(code="key-old", fields={"epoch": str(epoch), "nodes": " ".join(users)}))
-        if self.wants_probe and self._may_tell(now):
-            told.append(RotationNote(code="key-waiting", fields={"epoch": str(self.newest), "nodes": " ".join(waited)}))
-        if told:
-            self._told_at = now
-        return told
+                notes.append(RotationNote(code="key-dropped", fields={"epoch": str(epoch)}))
+            elif self._is_reminder_due(now):
+                notes.append(RotationNote(code="key-old", fields={"epoch": str(epoch), "nodes": " ".join(users)}))
+        if self.wants_probe and self._is_reminder_due(now):
+            notes.append(
+                RotationNote(code="key-waiting", fields={"epoch": str(self.newest), "nodes": " ".join(lacking)})
+            )
+        if notes:
+            self._logged_at = now
+        return notes
 
-    def _may_tell(self, now: int) -> bool:
-        return now - self._told_at >= TELL_NS
+    def _is_reminder_due(self, now: int) -> bool:
+        return now - self._logged_at >= REMINDER_NS
 
     def behind(self, up: Collection[int]) -> tuple[int, ...]:
         """Return the peers that are not known to use the newest key.
@@ -131,16 +133,16 @@ class Rotation:
         Until this node sends with that key, these are all peers not known to hold it. Afterwards they are the live
         peers that send with another key.
         """
-        if not self.is_under_way:
+        if not self.is_in_progress:
             return ()
         if self.wants_probe:
-            names = set(self._without(self.newest, self._names))
+            names = set(self._peers_lacking(self.newest, self._names))
             return tuple(peer for peer in sorted(self._names) if self._names[peer] in names)
         return tuple(
             peer for peer in sorted(self._names) if peer in up and self.seen[peer].sends not in (0, self.newest)
         )
 
-    def _without(self, epoch: int, peers: Collection[int]) -> list[str]:
+    def _peers_lacking(self, epoch: int, peers: Collection[int]) -> list[str]:
         """Return the names of the peers that are not known to hold this epoch or a newer one."""
         return [
             self._names[peer]
@@ -157,31 +159,31 @@ class Rotation:
         """
         if not set(epochs) & set(self.accepts):
             if not up:  # no peer is in contact, so none can be lost
-                self.begin_anew(epochs)
+                self.reset(epochs)
                 return ""
             return (
-                f"it has no key in common with those in use (epoch {_listed(self.accepts)}): make the next key with "
+                f"it has no key in common with those in use (epoch {_format_epochs(self.accepts)}): make the next key with "
                 "`quorate keygen --rotate` from the present file"
             )
         if self.sends not in epochs and authkey.is_newer(self.sends, epochs[0]):
             return f"it lacks epoch {self.sends}, with which this node sends already: copy the newer file here"
         if self.sends not in epochs:
-            without = self._without(epochs[-1], up)
-            if without:
+            lacking = self._peers_lacking(epochs[-1], up)
+            if lacking:
                 return (
-                    f"it ends the change to epoch {epochs[-1]}, and {' '.join(without)} has not got that key yet: put the "
+                    f"it ends the change to epoch {epochs[-1]}, and {' '.join(lacking)} has not got that key yet: put the "
                     "file with both keys there, `quorate key reload` there, then again here"
                 )
             self.sends = epochs[-1]
         kept = tuple(epoch for epoch in self.accepts if epoch not in epochs)
-        self._file = epochs
+        self._file_epochs = epochs
         self.accepts = epochs + kept
-        self._told_at = now
+        self._logged_at = now
         return ""
 
-    def begin_anew(self, epochs: tuple[int, ...]) -> None:
+    def reset(self, epochs: tuple[int, ...]) -> None:
         """Start over with only these keys, as after a restart."""
-        self._file = self.accepts = epochs
+        self._file_epochs = self.accepts = epochs
         self.sends = epochs[-1]
 
     def status(self, up: Collection[int], problem: str = "") -> engine_control.KeyStatus:
@@ -195,9 +197,9 @@ class Rotation:
                 for peer, name in sorted(self._names.items())
             ),
             problem=problem,
-            leaving=tuple(epoch for epoch in self.accepts if epoch not in self._file),
+            leaving=tuple(epoch for epoch in self.accepts if epoch not in self._file_epochs),
         )
 
 
-def _listed(epochs: tuple[int, ...]) -> str:
+def _format_epochs(epochs: tuple[int, ...]) -> str:
     return " and ".join(str(epoch) for epoch in epochs)

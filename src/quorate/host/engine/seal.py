@@ -28,7 +28,7 @@ from quorate.model.files import authkey
 from quorate.model.files.authkey import AuthKey
 from quorate.model.ids import SECOND
 
-_STRANGERS_MAX = 64
+_UNVERIFIED_MAX = 64
 _DERIVED_PER_SECOND = 200
 _LABEL = b"quorate packet key 1\0"
 
@@ -55,15 +55,15 @@ class Seal:
         self._node = node
         self._incarnation = incarnation
         self._secrets = {key.epoch: key.secret for key in ordered}
-        self._own: dict[int, AESGCM] = {}
+        self._send_ciphers: dict[int, AESGCM] = {}
         self._epoch = ordered[0].epoch
         self._sequences: dict[int, int] = {}
         self._admitted: dict[_CipherKey, AESGCM] = {}
-        self._runs: dict[int, int] = {}  # the admitted incarnation of each peer
+        self._incarnations: dict[int, int] = {}  # the admitted incarnation of each peer
         # ciphers of incarnations that are not admitted yet, least recently used first
-        self._strangers: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
+        self._unverified: OrderedDict[_CipherKey, AESGCM] = OrderedDict()
         self._second = -1
-        self._derived = 0
+        self._derived_count = 0
 
     @property
     def secrets(self) -> dict[int, bytes]:
@@ -79,11 +79,11 @@ class Seal:
         """Accept only these epochs from now on. Their secrets come from `keys` or are already known."""
         known = self._secrets | {key.epoch: key.secret for key in keys}
         self._secrets = {epoch: known[epoch] for epoch in epochs}
-        self._own = {epoch: cipher for epoch, cipher in self._own.items() if epoch in self._secrets}
+        self._send_ciphers = {epoch: cipher for epoch, cipher in self._send_ciphers.items() if epoch in self._secrets}
         for old in [key for key in self._admitted if key[2] not in self._secrets]:
             del self._admitted[old]
-        for old in [key for key in self._strangers if key[2] not in self._secrets]:
-            del self._strangers[old]
+        for old in [key for key in self._unverified if key[2] not in self._secrets]:
+            del self._unverified[old]
 
     def seal(self, link: int, body: bytes, version: int = wire.VERSION_OLDEST, epoch: int = 0) -> bytes:
         """Encrypt `body` and return the datagram for one link. The same bytes may be sent to several peers.
@@ -91,9 +91,9 @@ class Seal:
         `version` is the wire version in which the body is encoded. `epoch` 0 selects the epoch set by `send_with`.
         """
         epoch = epoch or self._epoch
-        cipher = self._own.get(epoch)
+        cipher = self._send_ciphers.get(epoch)
         if cipher is None:
-            cipher = self._own[epoch] = self._derive(self._node, self._incarnation, epoch)
+            cipher = self._send_ciphers[epoch] = self._derive(self._node, self._incarnation, epoch)
         sequence = self._sequences.get(link, 0) + 1
         self._sequences[link] = sequence
         header = wire.Header(
@@ -111,17 +111,17 @@ class Seal:
         """Authenticate and decrypt a datagram, and return its body. Raises SealBroken."""
         key = (header.source, header.incarnation, header.key_epoch)
         cipher = self._admitted.get(key)
-        known = cipher is not None
+        is_admitted = cipher is not None
         if cipher is None:
-            cipher = self._stranger(key, now)
+            cipher = self._unverified_cipher(key, now)
         try:
             body = cipher.decrypt(
                 _nonce(header.link, header.sequence), datagram[wire.HEADER_BYTES :], datagram[: wire.HEADER_BYTES]
             )
         except InvalidTag:
-            raise SealBroken("garbage" if known else "wrong-key") from None
-        if not known and self._runs.get(header.source) == header.incarnation:
-            self._admitted[key] = self._strangers.pop(key)  # an admitted incarnation with a different epoch
+            raise SealBroken("garbage" if is_admitted else "wrong-key") from None
+        if not is_admitted and self._incarnations.get(header.source) == header.incarnation:
+            self._admitted[key] = self._unverified.pop(key)  # an admitted incarnation with a different epoch
         return body
 
     def admit(self, header: wire.Header) -> None:
@@ -131,28 +131,28 @@ class Seal:
         key = (header.source, header.incarnation, header.key_epoch)
         for old in [old for old in self._admitted if old[0] == key[0] and old[1] != key[1]]:
             del self._admitted[old]
-        self._runs[header.source] = header.incarnation
-        cipher = self._strangers.pop(key, None)
+        self._incarnations[header.source] = header.incarnation
+        cipher = self._unverified.pop(key, None)
         if cipher is not None:
             self._admitted[key] = cipher
 
-    def _stranger(self, key: _CipherKey, now: int) -> AESGCM:
+    def _unverified_cipher(self, key: _CipherKey, now: int) -> AESGCM:
         """Return the cipher for a key that is not admitted yet. Derive it if necessary and the rate limit allows."""
-        cipher = self._strangers.get(key)
+        cipher = self._unverified.get(key)
         if cipher is not None:
-            self._strangers.move_to_end(key)
+            self._unverified.move_to_end(key)
             return cipher
         if key[2] not in self._secrets:
             raise SealBroken("key-epoch")
         second = now // SECOND
         if second != self._second:
-            self._second, self._derived = second, 0
-        self._derived += 1
-        if self._derived > _DERIVED_PER_SECOND:
+            self._second, self._derived_count = second, 0
+        self._derived_count += 1
+        if self._derived_count > _DERIVED_PER_SECOND:
             raise SealBroken("")
-        cipher = self._strangers[key] = self._derive(*key)
-        if len(self._strangers) > _STRANGERS_MAX:
-            self._strangers.popitem(last=False)
+        cipher = self._unverified[key] = self._derive(*key)
+        if len(self._unverified) > _UNVERIFIED_MAX:
+            self._unverified.popitem(last=False)
         return cipher
 
     def _derive(self, source: int, incarnation: int, epoch: int) -> AESGCM:

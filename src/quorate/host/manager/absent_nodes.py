@@ -15,23 +15,23 @@ from ipaddress import ip_address
 
 from quorate.core import events
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs import ATTRIBUTE, Sign, kind_of, written
+from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs, kind_of
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo, only_icmp6
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import NetworkLink, SerialLink, Settings
 
-from .own_attributes import OwnWord
+from .own_attributes import OwnAttribute
 
-LOOK_SECONDS = 1.0
+ECHO_TIMEOUT_SECONDS = 1.0
 PAUSE_SECONDS = 1.5
 REFUSED_NS = 3 * SECOND  # how long a refusal counts as a sign; a kernel may send only one such error per second
 STEADY_NS = SECOND  # wait this long after a membership change, when messages may still be lost
-AGAIN_NS = 20 * SECOND
+REPUBLISH_NS = 20 * SECOND
 # how long a received packet counts as a sign; the engine reports them every ten seconds
 PACKETS_NS = 12 * SECOND
-_OF_THE_NETWORK = (  # diagnoses that are not a sign of life from a peer
+_NETWORK_CODES = (  # diagnoses that are not a sign of life from a peer
     "send-error",
     "not-open",
     "one-way",
@@ -44,19 +44,19 @@ _OF_THE_NETWORK = (  # diagnoses that are not a sign of life from a peer
     "duplicate-id",
 )
 
-Ask = Callable[[Collection[str]], Awaitable[set[str]]]
+Ping = Callable[[Collection[str]], Awaitable[set[str]]]
 
 
-async def answering(addresses: Collection[str]) -> set[str]:
+async def ping_addresses(addresses: Collection[str]) -> set[str]:
     """Ping the addresses, and return those that reply."""
     try:
-        seen = await echo.ask(list(addresses), LOOK_SECONDS)
+        results = await echo.ask(list(addresses), ECHO_TIMEOUT_SECONDS)
     except ProbeError:
         return set()
-    return {address for address, one in seen.items() if one.answered_us is not None}
+    return {address for address, result in results.items() if result.answered_us is not None}
 
 
-class LifeLook:
+class AbsentNodeWatch:
     """Checks whether the machines of absent nodes still respond on the network.
 
     It runs in the manager's event loop. `on_event` must be called with the engine's events.
@@ -66,27 +66,27 @@ class LifeLook:
         self,
         settings: Settings,
         post: Callable[[events.Event], None],
-        ask: Ask = answering,
+        ping: Ping = ping_addresses,
         now: Callable[[], int] = clock.now,
     ) -> None:
         self._settings = settings
         self._links: dict[str, NetworkLink] = {
             link.name: link for link in settings.links if not isinstance(link, SerialLink)
         }
-        self._word = OwnWord(ATTRIBUTE, post, private=True)
-        self._ask = ask
+        self._attribute = OwnAttribute(ATTRIBUTE, post, private=True)
+        self._ping = ping
         self._now = now
         self._members: tuple[int, ...] | None = None  # None before the first membership view
-        self._changed_at = self._said_at = 0
+        self._changed_at = self._published_at = 0
         self._up: set[tuple[str, str]] = set()  # (node, link) pairs that the engine reports as up
-        self._told: dict[tuple[str, str], tuple[int, Sign]] = {}  # (expiry time, sign), by node and kind
+        self._reported_signs: dict[tuple[str, str], tuple[int, Sign]] = {}  # (expiry time, sign), by node and kind
         self._task: asyncio.Task[None] | None = None
 
-    def begin(self, former: LifeLook | None = None) -> None:
+    def begin(self, previous: AbsentNodeWatch | None = None) -> None:
         """Start watching. `previous` is the instance for the previous settings, whose state is taken over."""
-        if former is not None:
-            self._members, self._up, self._word = former._members, former._up, former._word
-            self._word.forget()
+        if previous is not None:
+            self._members, self._up, self._attribute = previous._members, previous._up, previous._attribute
+            self._attribute.forget()
         self._task = asyncio.get_running_loop().create_task(self._watch())
 
     async def close(self) -> None:
@@ -98,15 +98,15 @@ class LifeLook:
         match event:
             case group.ViewChanged():
                 self._members, self._changed_at = event.view.members, self._now()
-                self._word.forget()
+                self._attribute.forget()
             case group.EngineGone():
                 self._up.clear()
             case group.LinkChanged() if (name := self._settings.name_of(event.peer)) is not None:
                 (self._up.add if event.up else self._up.discard)((name, event.link))
-            case group.Diagnosis() if event.code not in _OF_THE_NETWORK:
-                self._diagnosed(event)
+            case group.Diagnosis() if event.code not in _NETWORK_CODES:
+                self._on_diagnosis(event)
 
-    def _diagnosed(self, event: group.Diagnosis) -> None:
+    def _on_diagnosis(self, event: group.Diagnosis) -> None:
         link = self._links.get(event.link or "")
         name = None if event.peer is None else self._settings.name_of(event.peer)
         source = event.fields.get("source", "")
@@ -115,40 +115,48 @@ class LifeLook:
         if name is None or name == self._settings.node or event.link is None:
             return
         address = source or (link.addresses[name] if link is not None else event.link)
-        kind, lasts = ("refuses", REFUSED_NS) if event.code == REFUSED else (kind_of(event.code), PACKETS_NS)
-        self._told[name, kind] = self._now() + lasts, Sign(kind=kind, node=name, link=event.link, address=address)
+        kind, lifetime_ns = ("refuses", REFUSED_NS) if event.code == REFUSED else (kind_of(event.code), PACKETS_NS)
+        self._reported_signs[name, kind] = (
+            self._now() + lifetime_ns,
+            Sign(kind=kind, node=name, link=event.link, address=address),
+        )
 
     async def _watch(self) -> None:
         while True:
-            await self.look()
+            await self.probe()
             await asyncio.sleep(PAUSE_SECONDS)
 
-    async def look(self) -> None:
+    async def probe(self) -> None:
         """Collect the signs of life of all absent nodes, and publish them."""
         members = self._members
         if members is None or self._now() < self._changed_at + STEADY_NS:
             return
-        away = [node.name for node in self._settings.nodes if node.id not in members]
-        signs = list(await self._seen(away)) if away else []
+        absent = [node.name for node in self._settings.nodes if node.id not in members]
+        signs = list(await self._collect_signs(absent)) if absent else []
         if members != self._members:
             return
-        if signs and self._now() >= self._said_at + AGAIN_NS:
-            self._said_at = self._now()
-            self._word.forget()
-        self._word.say(written(signs))
+        if signs and self._now() >= self._published_at + REPUBLISH_NS:
+            self._published_at = self._now()
+            self._attribute.forget()
+        self._attribute.publish(encode_signs(signs))
 
-    async def _seen(self, away: Collection[str]) -> Iterator[Sign]:
-        places = {link.addresses[name]: (name, link.name) for link in self._links.values() for name in away}
-        answers = await self._ask(places) if places else set()
+    async def _collect_signs(self, absent: Collection[str]) -> Iterator[Sign]:
+        targets = {link.addresses[name]: (name, link.name) for link in self._links.values() for name in absent}
+        responders = await self._ping(targets) if targets else set()
         now = self._now()
-        found = [Sign(kind="answers", node=places[each][0], link=places[each][1], address=each) for each in answers]
-        found += [Sign(kind="heard", node=name, link=link) for name, link in self._up if name in away]
-        found += [sign for until, sign in self._told.values() if sign.node in away and now < until]
+        signs = [
+            Sign(kind="answers", node=targets[responder][0], link=targets[responder][1], address=responder)
+            for responder in responders
+        ]
+        signs += [Sign(kind="heard", node=name, link=link) for name, link in self._up if name in absent]
+        signs += [sign for until, sign in self._reported_signs.values() if sign.node in absent and now < until]
         own: set[str] = set()  # this machine's own addresses say nothing about another node
-        for address in {each.address for each in found if each.address and each.link in self._links}:
+        for address in {
+            candidate.address for candidate in signs if candidate.address and candidate.link in self._links
+        }:
             if await asyncio.to_thread(echo.is_own, address):
                 own.add(address)
-        return iter([each for each in found if each.address not in own])
+        return iter([candidate for candidate in signs if candidate.address not in own])
 
 
 # Detecting that a peer's kernel refuses heartbeats, which means that its machine is alive but runs no engine. A kernel
@@ -168,7 +176,7 @@ _UDP = 17
 _PACKETS_PER_TURN = 64
 _PACKET_MAX = 2048
 
-Place = tuple[str, str, int]  # local address, peer's address, port
+Flow = tuple[str, str, int]  # local address, peer's address, port
 
 
 class Refusals:
@@ -182,56 +190,56 @@ class Refusals:
     ) -> None:
         self._post = post
         self._now = now
-        self._told: dict[int, int] = {}
+        self._reported_at: dict[int, int] = {}
         self._sockets: list[socket.socket] = []
-        self._places: dict[Place, tuple[int, str]] = {}
+        self._peers_by_flow: dict[Flow, tuple[int, str]] = {}
         for link in settings.links:
             if isinstance(link, SerialLink):
                 continue
-            own = _plain(link.addresses[settings.node])
+            own = _normalize(link.addresses[settings.node])
             for node in settings.nodes:
                 if node.name != settings.node:
-                    self._places[own, _plain(link.addresses[node.name]), link.port] = (node.id, link.name)
+                    self._peers_by_flow[own, _normalize(link.addresses[node.name]), link.port] = (node.id, link.name)
 
     def begin(self) -> str:
         """Open the raw sockets. Return why that failed, or "" on success."""
-        for version in sorted({ip_address(own).version for own, _, _ in self._places}):
+        for version in sorted({ip_address(own).version for own, _, _ in self._peers_by_flow}):
             try:
-                made = _open(version)
+                sock = _open(version)
             except OSError as error:
                 return str(error.strerror)
-            self._sockets.append(made)
-            asyncio.get_running_loop().add_reader(made.fileno(), self._readable, made, version)
+            self._sockets.append(sock)
+            asyncio.get_running_loop().add_reader(sock.fileno(), self._on_readable, sock, version)
         return ""
 
     def close(self) -> None:
-        for made in self._sockets:
-            asyncio.get_running_loop().remove_reader(made.fileno())
-            made.close()
+        for sock in self._sockets:
+            asyncio.get_running_loop().remove_reader(sock.fileno())
+            sock.close()
         self._sockets.clear()
 
-    def _readable(self, made: socket.socket, version: int) -> None:
+    def _on_readable(self, sock: socket.socket, version: int) -> None:
         for _ in range(_PACKETS_PER_TURN):
             try:
-                data, sender = made.recvfrom(_PACKET_MAX)
+                data, sender = sock.recvfrom(_PACKET_MAX)
             except OSError:
                 return  # no more packets
-            place = refused(data) if version == 4 else refused6(data)
-            if place is not None and place[1] == _plain(str(sender[0])):
-                self._hear(place)
+            flow = parse_refusal(data) if version == 4 else parse_refusal6(data)
+            if flow is not None and flow[1] == _normalize(str(sender[0])):
+                self._on_refusal(flow)
 
-    def _hear(self, place: Place) -> None:
-        found = self._places.get(place)
-        if found is None:
+    def _on_refusal(self, flow: Flow) -> None:
+        entry = self._peers_by_flow.get(flow)
+        if entry is None:
             return
-        peer, link = found
+        peer, link = entry
         now = self._now()
-        if now - self._told.get(peer, -GAP_NS) >= GAP_NS:
-            self._told[peer] = now
+        if now - self._reported_at.get(peer, -GAP_NS) >= GAP_NS:
+            self._reported_at[peer] = now
             self._post(group.Diagnosis(code=REFUSED, peer=NodeId(peer), link=link, fields={}))
 
 
-def refused(packet: bytes) -> Place | None:
+def parse_refusal(packet: bytes) -> Flow | None:
     """Parse an IPv4 packet with an ICMP port-unreachable error. Return the refused packet's source, destination and
     port, or None.
     """
@@ -247,7 +255,7 @@ def refused(packet: bytes) -> Place | None:
     return socket.inet_ntoa(quoted[12:16]), socket.inet_ntoa(quoted[16:20]), struct.unpack("!H", udp[2:4])[0]
 
 
-def refused6(packet: bytes) -> Place | None:
+def parse_refusal6(packet: bytes) -> Flow | None:
     """Parse an ICMPv6 message as `parse_refusal` does. The message arrives without its IP header."""
     if len(packet) < 8 + 40 + 4 or packet[0] != _UNREACHABLE6 or packet[1] != _PORT6:
         return None
@@ -258,7 +266,7 @@ def refused6(packet: bytes) -> Place | None:
     return own, peer, struct.unpack("!H", quoted[42:44])[0]
 
 
-def _plain(address: str) -> str:
+def _normalize(address: str) -> str:
     return str(ip_address(address.partition("%")[0]))
 
 
@@ -266,9 +274,9 @@ def _open(version: int) -> socket.socket:
     family, protocol = (
         (socket.AF_INET, socket.IPPROTO_ICMP) if version == 4 else (socket.AF_INET6, socket.IPPROTO_ICMPV6)
     )
-    made = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
+    sock = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
     if version == 4:
-        made.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF & ~(1 << _UNREACHABLE)))
+        sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", 0xFFFFFFFF & ~(1 << _UNREACHABLE)))
     else:
-        made.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(_UNREACHABLE6))
-    return made
+        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(_UNREACHABLE6))
+    return sock

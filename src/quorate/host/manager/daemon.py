@@ -7,7 +7,7 @@ heartbeats in the engine process.
 
 The loop updates a liveness timestamp (`stamp`) in shared memory every 250 ms. If it stalls for too long, the engine
 reports the manager as absent and the supervisor kills it. No iteration of the loop takes longer than 250 ms unless a
-single event does, and `AtWork` updates the timestamp during such an event.
+single event does, and `BusyHeartbeat` updates the timestamp during such an event.
 
 Events are queued and handled one at a time. The effects of an event are executed in order, before the next event.
 
@@ -39,10 +39,10 @@ from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
 from quorate.host.ending import at_once, end_node
 from quorate.host.ipc import IpcServer
-from quorate.host.kept_settings import PASSED, is_written, kept, kept_engines, node_settings
+from quorate.host.kept_settings import SUPERSEDED, load_agreed, load_engine_switch, matches_agreed, node_settings
 from quorate.host.log import Log
 from quorate.host.optional_parts import Guards
-from quorate.host.stamp import STAMP_EVERY_NS, AtWork, StampWriter
+from quorate.host.stamp import STAMP_EVERY_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import STOPS, StopSignals
 from quorate.host.timers import Timers
 from quorate.model import settings
@@ -56,16 +56,16 @@ from quorate.model.state.history import FORKS
 from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
-from .absent_nodes import LifeLook, Refusals
+from .absent_nodes import AbsentNodeWatch, Refusals
 from .disabled_parts import DisabledPartsReport
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
 from .experience import AgentTimes, FencingRecord
 from .feeder_client import FeederClient
-from .following import Following
-from .inbox import Inbox, of_remote
-from .link_watch import LinkFaultsReport, LinkWatch, Troubles
-from .own_attributes import DiskGuardLook, LeftRunningReport, LocalCheck, LossLook, UsageLook, WatchdogLook
+from .following import SettingsFollower
+from .inbox import Inbox, remote_requester
+from .link_watch import LinkFaultsReport, LinkWatch, NetworkProblems
+from .own_attributes import DiskGuardCheck, LeftRunningReport, LocalCheck, LostChangesCheck, UsageLook, WatchdogCheck
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
@@ -84,7 +84,7 @@ EXIT_CONFIGURATION = 78
 _EVENTS_PER_TURN = 200
 _TURN_NS = STAMP_EVERY_NS
 _LAST_WRITES_SECONDS = 10.0
-_NODE_ENDS = ("reboot", "off")
+_SELF_FENCE_ACTIONS = ("reboot", "off")
 
 
 class StateMachine(Protocol):
@@ -109,12 +109,12 @@ class Daemon:
     def __init__(
         self,
         machine: StateMachine,
-        chosen: settings.Settings,
-        where: places.Places,
+        local_settings: settings.Settings,
+        paths: places.Places,
         log: Log,
         make_agents: Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents],
         disk: StateStore,
-        looks: Iterable[LocalCheck] = (),
+        checks: Iterable[LocalCheck] = (),
         guards: Guards | None = None,
     ) -> None:
         """Set up the daemon. `checks` are the local checks that belong to the agent runner; `make_agents` may still add
@@ -122,8 +122,8 @@ class Daemon:
         """
         self._machine = machine
         self._recorder: Recorder | None = None
-        self._settings = chosen
-        self._places = where
+        self._settings = local_settings
+        self._paths = paths
         self._log = log
         self._loop = asyncio.get_running_loop()
         self.finished: asyncio.Future[int] = self._loop.create_future()
@@ -138,38 +138,38 @@ class Daemon:
         self._alarm: asyncio.TimerHandle | None = None
         self._alarm_at = 0
         self._view = 0  # bitmap of the current members, one bit per node in the order of the settings
-        self._facts_file = where.run / "manager.facts"
+        self._facts_file = paths.run / "manager.facts"
         self._unsaved_facts: bytes | None = None
-        self._troubles = Troubles()
-        self._link_faults = LinkFaultsReport(self._troubles, self.post, clock.now())
-        self._tried = FencingRecord(where.state)
-        self._stamp = StampWriter(where.stamp, clock.now())
-        history = History(where.state / HISTORY)
-        self._writer = Writer(disk, self._post_from_thread, self._tell_from_thread, history)
-        self._losses = LossLook(where.state / "cib" / FORKS, self.post)
+        self._problems = NetworkProblems()
+        self._link_faults = LinkFaultsReport(self._problems, self.post, clock.now())
+        self._fencing_record = FencingRecord(paths.state)
+        self._stamp = StampWriter(paths.stamp, clock.now())
+        history = History(paths.state / HISTORY)
+        self._writer = Writer(disk, self._post_from_thread, self._report_from_thread, history)
+        self._losses = LostChangesCheck(paths.state / "cib" / FORKS, self.post)
         self._agents = make_agents(self._loop, self.post)
-        self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, where), self.post)
-        killed = KilledInputs(where.state / "pengine", self._tell_from_thread)
-        self._scheduler = SchedulerClient(where.worker_socket, self.post, self._tell, keep=killed.keep)
+        self._arbiters = ArbiterClient(local_settings.arbiters, lambda: surroundings(local_settings, paths), self.post)
+        killed = KilledInputs(paths.state / "pengine", self._report_from_thread)
+        self._scheduler = SchedulerClient(paths.worker_socket, self.post, self._report, keep=killed.keep)
         self._alerts = AlertService(
-            chosen, where, self._loop, self.post, self._tell_from_thread, self._guards["alerts"]
+            local_settings, paths, self._loop, self.post, self._report_from_thread, self._guards["alerts"]
         )
         self._remotes: Calls | None = None  # created when the first remote node is used
-        self._ipc = IpcServer(where.manager_socket, self._asked, log)
+        self._ipc = IpcServer(paths.manager_socket, self._on_request, log)
         self._meeting = Meeting()
-        self._engine = EngineClient(where.engine_socket, self._from_engine)
-        self._following = Following(chosen.source, where, self._work_by, self.post, self._tell)
+        self._engine = EngineClient(paths.engine_socket, self._from_engine)
+        self._following = SettingsFollower(local_settings.source, paths, self._apply_settings, self.post, self._report)
         # tasks that close the components of the previous settings
-        self._leaving: set[asyncio.Task[None]] = set()
-        self._links = LinkWatch(chosen, self._tell)
-        self._life = LifeLook(chosen, self.post)
-        self._refusals = Refusals(chosen, self._from_engine)
-        self._disk_guard = DiskGuardLook(self.post)
-        self._feeder = FeederClient(where, self.post)
-        self._watchdog = WatchdogLook(where.run, self.post) if chosen.watchdog.device else None
-        self._run_directory = RunDirectoryCheck(where.run, self.post, log.write)
-        self._looks: tuple[LocalCheck, ...] = (
-            *looks,
+        self._closing_tasks: set[asyncio.Task[None]] = set()
+        self._links = LinkWatch(local_settings, self._report)
+        self._absent_nodes = AbsentNodeWatch(local_settings, self.post)
+        self._refusals = Refusals(local_settings, self._from_engine)
+        self._disk_guard = DiskGuardCheck(self.post)
+        self._feeder = FeederClient(paths, self.post)
+        self._watchdog = WatchdogCheck(paths.run, self.post) if local_settings.watchdog.device else None
+        self._run_directory = RunDirectoryCheck(paths.run, self.post, log.write)
+        self._checks: tuple[LocalCheck, ...] = (
+            *checks,
             self._run_directory,
             self._disabled_parts,
             self._losses,
@@ -177,20 +177,20 @@ class Daemon:
             self._disk_guard,
             *((self._watchdog,) if self._watchdog is not None else ()),
         )
-        self._at_work = AtWork(self._sign, chosen.manager_stall_ms * MILLISECOND)
-        self._next_beat = self._loop.call_soon(self._beat)
+        self._at_work = BusyHeartbeat(self._update_liveness, local_settings.manager_stall_ms * MILLISECOND)
+        self._next_tick = self._loop.call_soon(self._tick)
 
     def record(self, manager: Manager) -> None:
         """Record all of the manager's events, starting with the first."""
         guard = self._guards["recording"]
         self._recorder = guard.call(
-            None, Recorder, manager, self._places.state / RECORDING, self._tell_from_thread, guard
+            None, Recorder, manager, self._paths.state / RECORDING, self._report_from_thread, guard
         )
 
     def start(self, stored: events.StoredState) -> None:
-        self._loop.set_exception_handler(self._failed)
+        self._loop.set_exception_handler(self._on_loop_exception)
         for number in STOPS:  # for a manager that was not started by a supervisor with these signals blocked
-            self._loop.add_signal_handler(number, self._asked_to_stop, StopSignal(name=number.name))
+            self._loop.add_signal_handler(number, self._on_stop_signal, StopSignal(name=number.name))
         # signals that arrived since the fork are delivered now
         self._loop.add_reader(self._stop_signals, self._read_stop_signals)
         self._loop.add_signal_handler(signal.SIGHUP, self._log.reopen)
@@ -198,9 +198,9 @@ class Daemon:
         self._at_work.begin()
         self._arbiters.begin()
         self._links.begin()
-        self._life.begin()
-        if unheard := self._refusals.begin():
-            self._log.write("info", "refusals-unheard", {"cause": unheard})
+        self._absent_nodes.begin()
+        if problem := self._refusals.begin():
+            self._log.write("info", "refusals-unheard", {"cause": problem})
         self.post(
             events.Started(
                 boot_id=clock.boot_id(),
@@ -220,10 +220,10 @@ class Daemon:
             self._pumping = True
             self._loop.call_soon(self._pump)
 
-    async def heard(self, remote: str) -> None:
+    async def wait_until_handled(self, remote: str) -> None:
         """Wait until all queued messages of a remote node are handled, so that it may send more."""
         await asyncio.sleep(0)
-        while not self._inbox.is_heard(of_remote(remote)) and not self.finished.done():
+        while not self._inbox.is_drained(remote_requester(remote)) and not self.finished.done():
             await asyncio.sleep(0)  # `_pump` runs in the meantime
 
     async def close(self) -> None:
@@ -234,7 +234,7 @@ class Daemon:
         await self._following.close()
         await self._arbiters.close()
         await self._links.close()
-        await self._life.close()
+        await self._absent_nodes.close()
         self._refusals.close()
         if self._remotes is not None:
             await self._remotes.close()
@@ -244,21 +244,21 @@ class Daemon:
         self._scheduler.close()
         if self._alarm is not None:
             self._alarm.cancel()
-        self._next_beat.cancel()
+        self._next_tick.cancel()
         await asyncio.wait_for(asyncio.to_thread(self._writer.close), _LAST_WRITES_SECONDS)
         await asyncio.wait_for(asyncio.to_thread(self._alerts.close), _LAST_WRITES_SECONDS)
         if self._recorder is not None:
             await asyncio.to_thread(self._recorder.close)
 
-    def _asked(self, event: events.Event) -> None:
+    def _on_request(self, event: events.Event) -> None:
         """Handle a request from the manager's socket. Answer tokens of alerts are verified here, because this layer may
         read the key.
         """
-        checked = self._alerts.checked(event)
-        if isinstance(checked, effects.Answer):
-            self._ipc.answer(checked.client, checked.answer)
+        result = self._alerts.screen_event(event)
+        if isinstance(result, effects.Answer):
+            self._ipc.answer(result.client, result.answer)
         else:
-            self.post(checked)
+            self.post(result)
 
     def _pump(self) -> None:
         """Handle queued events. After a few hundred events or a time limit, yield so that the loop can poll its sockets
@@ -268,10 +268,10 @@ class Daemon:
         for _ in range(_EVENTS_PER_TURN):
             if not self._inbox or self.finished.done():
                 break
-            began = clock.now()
-            self._handle(event := self._inbox.take(began))
+            started_at = clock.now()
+            self._handle(event := self._inbox.take(started_at))
             now = clock.now()
-            self._inbox.handled(event, began, now)
+            self._inbox.record_handling(event, started_at, now)
             if now >= until:
                 break
         if self._inbox and not self.finished.done():
@@ -289,86 +289,91 @@ class Daemon:
                 self._decide(events.WallClock(wall=wall, zone=clock.zone()), now)
             self._decide(event, now)
         except Exception as error:
-            self._end_on(error, f"handling {type(event).__name__}")
+            self._exit_on_error(error, f"handling {type(event).__name__}")
 
     def _decide(self, event: events.Outer, now: int) -> None:
         """Pass an event to the core and execute its effects. Every event for the core passes here, and is recorded even
         if it crashes the core.
         """
         try:
-            wanted = self._machine.handle(event, now)
+            effect_list = self._machine.handle(event, now)
         except Exception:
             if self._recorder is not None:
-                self._recorder.failed(now, event)
+                self._recorder.record_failure(now, event)
             raise
         if self._recorder is not None:
-            self._recorder.heard(now, event, wanted)
-        self._carry_out(wanted)
+            self._recorder.record_event(now, event, effect_list)
+        self._perform_all(effect_list)
 
-    def _failed(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    def _on_loop_exception(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """Handle an exception that reached the event loop."""
         error = context.get("exception")
         if isinstance(error, Exception):
-            self._end_on(error, str(context.get("message", "")))
+            self._exit_on_error(error, str(context.get("message", "")))
         else:
             self._log.write("error", "internal-error", {"at": str(context.get("message", ""))})
 
-    def _end_on(self, error: Exception, where: str) -> None:
+    def _exit_on_error(self, error: Exception, context: str) -> None:
         """Log an internal error and exit. A new manager starts from the stored state, and other components decide what
         happens to the node.
         """
-        self._log.write("critical", "internal-error", {"at": where})
+        self._log.write("critical", "internal-error", {"at": context})
         for text in traceback.format_exception(error):
             for line in text.splitlines():
                 self._log.write("critical", "internal-error", {"at": line})
         self._finish(EXIT_INTERNAL)
 
     def _from_engine(self, event: group.EngineEvent) -> None:
-        for each in self._meeting.hear(event, clock.now()):
-            self._hear(each)
+        for released in self._meeting.on_event(event, clock.now()):
+            self._on_engine_event(released)
 
-    def _hear(self, event: group.EngineEvent) -> None:
+    def _on_engine_event(self, event: group.EngineEvent) -> None:
         if isinstance(event, group.EngineGone):
             self._log.write("error", "engine-gone", {"cause": event.cause})
-            self._see(())
+            self._publish_view(())
         elif isinstance(event, group.ViewChanged):
-            self._see(event.view.members)
-            for look in self._looks:
-                look.forget()
+            self._publish_view(event.view.members)
+            for check in self._checks:
+                check.forget()
         self._links.on_event(event)
-        self._life.on_event(event)
+        self._absent_nodes.on_event(event)
         self.post(events.FromEngine(event=event))
 
-    def _see(self, members: tuple[int, ...]) -> None:
+    def _publish_view(self, members: tuple[int, ...]) -> None:
         """Publish this node's membership view at once to the readers of the liveness timestamp."""
-        self._view = sum(1 << place for place, node in enumerate(self._settings.nodes) if node.id in members)
-        self._sign()
+        self._view = sum(1 << index for index, node in enumerate(self._settings.nodes) if node.id in members)
+        self._update_liveness()
 
-    def _work_by(self, chosen: settings.Settings) -> None:
+    def _apply_settings(self, local_settings: settings.Settings) -> None:
         """Switch to the new settings on which the cluster has agreed."""
-        former, self._settings = self._settings, chosen
-        if (chosen.arbiters, chosen.nodes) != (former.arbiters, former.nodes):
-            self._let_go(self._arbiters.close())
-            self._arbiters = ArbiterClient(chosen.arbiters, lambda: surroundings(chosen, self._places), self.post)
+        previous, self._settings = self._settings, local_settings
+        if (local_settings.arbiters, local_settings.nodes) != (previous.arbiters, previous.nodes):
+            self._close_in_background(self._arbiters.close())
+            self._arbiters = ArbiterClient(
+                local_settings.arbiters, lambda: surroundings(local_settings, self._paths), self.post
+            )
             self._arbiters.begin()
-        if (chosen.links, chosen.nodes) != (former.links, former.nodes):
-            self._let_go(self._links.close())
-            self._let_go(self._life.close())
+        if (local_settings.links, local_settings.nodes) != (previous.links, previous.nodes):
+            self._close_in_background(self._links.close())
+            self._close_in_background(self._absent_nodes.close())
             self._refusals.close()
-            self._links, self._refusals = LinkWatch(chosen, self._tell), Refusals(chosen, self._from_engine)
-            former_life, self._life = self._life, LifeLook(chosen, self.post)
+            self._links, self._refusals = (
+                LinkWatch(local_settings, self._report),
+                Refusals(local_settings, self._from_engine),
+            )
+            previous_watch, self._absent_nodes = self._absent_nodes, AbsentNodeWatch(local_settings, self.post)
             self._links.begin()
-            self._life.begin(former_life)
+            self._absent_nodes.begin(previous_watch)
             self._refusals.begin()
 
     def _switch_engine(self, effect: effects.SwitchEngine) -> None:
         self._meeting.begin([node.id for node in self._settings.nodes], effect.meet_by)
         self._following.switch_engine(effect)
 
-    def _let_go(self, closing: Coroutine[Any, Any, None]) -> None:
+    def _close_in_background(self, closing: Coroutine[Any, Any, None]) -> None:
         task = self._loop.create_task(closing)
-        self._leaving.add(task)
-        task.add_done_callback(self._leaving.discard)
+        self._closing_tasks.add(task)
+        task.add_done_callback(self._closing_tasks.discard)
 
     def _post_from_thread(self, event: events.Event) -> None:
         try:
@@ -376,17 +381,17 @@ class Daemon:
         except RuntimeError:
             return  # the loop is closed, and nothing waits for the event any more
 
-    def _tell_from_thread(self, severity: str, code: str, fields: dict[str, str]) -> None:
+    def _report_from_thread(self, severity: str, code: str, fields: dict[str, str]) -> None:
         try:
-            self._loop.call_soon_threadsafe(self._tell, severity, code, fields)
+            self._loop.call_soon_threadsafe(self._report, severity, code, fields)
         except RuntimeError:
             return
 
     def _read_stop_signals(self) -> None:
         for received in self._stop_signals.read():
-            self._asked_to_stop(received)
+            self._on_stop_signal(received)
 
-    def _asked_to_stop(self, received: StopSignal) -> None:
+    def _on_stop_signal(self, received: StopSignal) -> None:
         self._stops += 1
         self._log.write(
             "notice",
@@ -395,18 +400,20 @@ class Daemon:
         )
         self.post(events.StopAsked(at_once=self._stops > 1, signal=received))
 
-    def _carry_out(self, wanted: list[effects.Effect]) -> None:
+    def _perform_all(self, effect_list: list[effects.Effect]) -> None:
         """Execute effects in order. If they self-fence the node, wait only briefly for log messages, which may hang on
         a disk.
         """
-        ends_node = any(isinstance(effect, effects.StopNode) and effect.how in _NODE_ENDS for effect in wanted)
-        for effect in wanted:
-            if ends_node and isinstance(effect, effects.Report):
-                at_once(functools.partial(self._do, effect))
+        self_fences = any(
+            isinstance(effect, effects.StopNode) and effect.how in _SELF_FENCE_ACTIONS for effect in effect_list
+        )
+        for effect in effect_list:
+            if self_fences and isinstance(effect, effects.Report):
+                at_once(functools.partial(self._perform, effect))
             else:
-                self._do(effect)
+                self._perform(effect)
 
-    def _do(self, effect: effects.Effect) -> None:
+    def _perform(self, effect: effects.Effect) -> None:
         match effect:
             case effects.ToEngine():
                 self._engine.send(effect.request)
@@ -415,8 +422,8 @@ class Daemon:
             case effects.CancelTimer():
                 self._timers.cancel(effect.name)
             case effects.Answer(answer=protocol.TroublesReply() as empty):
-                told = self._troubles.present(clock.now())
-                self._ipc.answer(effect.client, msgspec.structs.replace(empty, troubles=told))
+                problems = self._problems.current(clock.now())
+                self._ipc.answer(effect.client, msgspec.structs.replace(empty, troubles=problems))
             case effects.Answer() if effect.client >= remote.FIRST_CLIENT:
                 self._calls().answer(effect.client, effect.answer)
             case effects.Answer():
@@ -429,18 +436,18 @@ class Daemon:
             case effects.SavePromiseTable():
                 self._writer.put(effect)
             case effects.TellFeeder():
-                self._feeder.tell(effect.terms)
+                self._feeder.set_terms(effect.terms)
             case effects.RunAgent() if self._feeder.refuses(effect):
                 pass
             case effects.SaveSettings():
-                self._following.take(effect.agreed, effect.passed)
+                self._following.store(effect.agreed, effect.passed)
             case effects.SwitchEngine():
                 self._switch_engine(effect)
             case effects.SaveFacts():
                 self._save_facts(effect.data)
             case effects.RunAgent() | effects.RunFenceAgent() | effects.KillAgent() | effects.LoadMetadata():
                 if isinstance(effect, effects.LoadMetadata):
-                    self._disk_guard.used(effect.agent)
+                    self._disk_guard.add_agent(effect.agent)
                 self._agents.perform(effect)
             case effects.CallRemote() | effects.ToRemote() | effects.HangUp():
                 self._calls().perform(effect)
@@ -449,7 +456,7 @@ class Daemon:
             case effects.RunScheduler():
                 self._scheduler.run(effect)
             case effects.Report():
-                self._tell(effect.severity, effect.code, effect.fields)
+                self._report(effect.severity, effect.code, effect.fields)
             case effects.AskArbiter():
                 self._arbiters.ask(effect.question)
             case effects.StopNode():
@@ -465,12 +472,12 @@ class Daemon:
         if self._remotes is None:
             from quorate.host.remote.calls import Calls
 
-            self._remotes = Calls(self._settings, self._places.secrets, self.post, self.heard)
+            self._remotes = Calls(self._settings, self._paths.secrets, self.post, self.wait_until_handled)
         return self._remotes
 
     def _stop_node(self, effect: effects.StopNode) -> None:
         severity = "notice" if effect.how == "left" else "critical"
-        if effect.how in _NODE_ENDS:
+        if effect.how in _SELF_FENCE_ACTIONS:
             at_once(lambda: self._log.write(severity, "self-fencing", {"how": effect.how, "cause": effect.cause}))
             end_node(effect.how, self._settings.self_fence_command, self._log)
             self._finish(EXIT_NODE)
@@ -485,16 +492,16 @@ class Daemon:
         if not self.finished.done():
             self.finished.set_result(code)
 
-    def _tell(self, severity: str, code: str, fields: dict[str, str]) -> None:
+    def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
         """Log a report, and pass it to the components that track reports."""
         self._log.write(severity, code, fields)
         self._disabled_parts.on_report(code, fields)
-        self._troubles.heard(code, fields, clock.now(), clock.wall())
+        self._problems.on_report(code, fields, clock.now(), clock.wall())
         try:
-            self._tried.heard(code, fields, clock.wall())
+            self._fencing_record.on_report(code, fields, clock.wall())
         except OSError as error:
-            text = {"what": "When a node was last fenced", "error": str(error.strerror)}
-            self._log.write("warning", "storage-failed", text)
+            error_fields = {"what": "When a node was last fenced", "error": str(error.strerror)}
+            self._log.write("warning", "storage-failed", error_fields)
 
     def _save_facts(self, data: bytes) -> None:
         """Write the facts that a restarted manager needs. If that fails, every tick retries, because the core sends
@@ -504,7 +511,7 @@ class Daemon:
             places.save_facts(self._facts_file, data)
         except OSError as error:
             if self._unsaved_facts is None:
-                self._tell(
+                self._report(
                     "error", "storage-failed", {"what": "What a restart must know", "error": str(error.strerror)}
                 )
             self._unsaved_facts = data
@@ -532,35 +539,35 @@ class Daemon:
             self.post(events.TimerFired(name=name))
         self._arm()
 
-    def _sign(self) -> None:
+    def _update_liveness(self) -> None:
         self._stamp.stamp(clock.now(), self._view)
 
-    def _beat(self) -> None:
+    def _tick(self) -> None:
         """Update the liveness timestamp and run the periodic checks.
 
         Also fire timers that became due while the machine was suspended, which asyncio's clock does not notice.
         """
         now = clock.now()
-        self._sign()
-        self._at_work.turned()
-        self._next_beat = self._loop.call_later(STAMP_EVERY_NS / SECOND, self._beat)
+        self._update_liveness()
+        self._at_work.on_loop_iteration()
+        self._next_tick = self._loop.call_later(STAMP_EVERY_NS / SECOND, self._tick)
         if self._watchdog is not None:
-            self._watchdog.look(now)
+            self._watchdog.check(now)
         self._feeder.poll()
-        self._disk_guard.look(now)
-        self._losses.look(now)
+        self._disk_guard.check(now)
+        self._losses.check(now)
         self._run_directory.check(now)
         self._disabled_parts.check()
         if self._unsaved_facts is not None:
             self._save_facts(self._unsaved_facts)
         self._link_faults.check(now)
         if self._meeting.until and now >= self._meeting.until:
-            for event in self._meeting.over():
-                self._hear(event)
+            for event in self._meeting.finish():
+                self._on_engine_event(event)
         at = self._timers.next_at()
         if at is not None and at < now:
             self._fire()
-        self._ipc.cut_stuck(now)
+        self._ipc.drop_stuck_clients(now)
 
 
 def _brings_remotes(effect: effects.Effect) -> bool:
@@ -572,12 +579,12 @@ def _brings_remotes(effect: effects.Effect) -> bool:
     )
 
 
-def manager_configuration(chosen: settings.Settings) -> ManagerConfiguration:
-    return ManagerConfiguration.of(chosen, __version__)
+def manager_configuration(local_settings: settings.Settings) -> ManagerConfiguration:
+    return ManagerConfiguration.from_settings(local_settings, __version__)
 
 
 def _make_agents(
-    chosen: settings.Settings, where: places.Places, log: Log, looks: list[LocalCheck], guards: Guards
+    local_settings: settings.Settings, paths: places.Places, log: Log, checks: list[LocalCheck], guards: Guards
 ) -> Callable[[asyncio.AbstractEventLoop, Callable[[events.Event], None]], RunsAgents]:
     """Return a factory for the agent runner.
 
@@ -588,47 +595,54 @@ def _make_agents(
     from quorate.host.keys import remote_key_of
     from quorate.model.files import remote_key
 
-    variables = {"QUORATE_CONFIG": chosen.source, "QUORATE_RUN": str(where.run)}
-    for_agents = AgentSettings(
-        run_directory=where.run,
+    variables = {"QUORATE_CONFIG": local_settings.source, "QUORATE_RUN": str(paths.run)}
+    agent_settings = AgentSettings(
+        run_directory=paths.run,
         variables=variables,
-        secrets=where.secrets,
-        bundle_key=lambda container, node: remote_key.render(remote_key_of(chosen, node)),
+        secrets=paths.secrets,
+        bundle_key=lambda container, node: remote_key.render(remote_key_of(local_settings, node)),
     )
 
     def make(loop: asyncio.AbstractEventLoop, post: Callable[[events.Event], None]) -> RunsAgents:
-        times = AgentTimes(loop, where.state, post)
-        runner = AgentRunner(loop, times.heard, for_agents, guards["events"])
+        times = AgentTimes(loop, paths.state, post)
+        runner = AgentRunner(loop, times.on_event, agent_settings, guards["events"])
         for orphan in runner.prepare():
             severity = "error" if orphan.outcome == "survives" else "notice"
             log.write(severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome})
-        if why := runner.services.groups.why_not:
-            log.write("notice", "no-service-groups", {"why": why})
-        usage = UsageLook(loop, runner.services.places, post, guard=guards["usage"])
-        disks = DiskHealth(loop, Disks((str(where.state),)), lambda: runner.services.mounts, post, log.write)
+        if reason := runner.services.groups.why_not:
+            log.write("notice", "no-service-groups", {"why": reason})
+        usage = UsageLook(loop, runner.services.locations, post, guard=guards["usage"])
+        disks = DiskHealth(loop, Disks((str(paths.state),)), lambda: runner.services.mounts, post, log.write)
         usage.begin()
         disks.begin()
-        looks.append(usage)
-        looks.append(disks)
-        looks.append(LeftRunningReport(loop, runner.services.left, post))
-        return times.runs(runner)
+        checks.append(usage)
+        checks.append(disks)
+        checks.append(LeftRunningReport(loop, runner.services.left, post))
+        return times.wrap(runner)
 
     return make
 
 
-async def serve(machine: StateMachine, chosen: settings.Settings, where: places.Places, log: Log) -> int:
+async def serve(machine: StateMachine, local_settings: settings.Settings, paths: places.Places, log: Log) -> int:
     """Run the manager until the node has left or the manager cannot continue. Return the exit code."""
-    storage = Storage(where.state / "cib", reserve.SIZE)
+    storage = Storage(paths.state / "cib", reserve.SIZE)
     try:
         stored = storage.load()
     except StorageError as error:
         log.write("critical", "cannot-start", {"error": str(error)})
-        last_exit.record(where.run, str(error))
+        last_exit.record(paths.run, str(error))
         return EXIT_CONFIGURATION
-    looks: list[LocalCheck] = []
+    checks: list[LocalCheck] = []
     guards = Guards(asyncio.get_running_loop())
     daemon = Daemon(
-        machine, chosen, where, log, _make_agents(chosen, where, log, looks, guards), storage, looks, guards
+        machine,
+        local_settings,
+        paths,
+        log,
+        _make_agents(local_settings, paths, log, checks, guards),
+        storage,
+        checks,
+        guards,
     )
     if isinstance(machine, Manager):
         daemon.record(machine)
@@ -646,36 +660,36 @@ async def serve(machine: StateMachine, chosen: settings.Settings, where: places.
     return code
 
 
-def run(chosen: settings.Settings) -> int:
+def run(local_settings: settings.Settings) -> int:
     """Run the manager process, and return its exit code."""
-    where = places.places(chosen)
-    log = Log(chosen.node, "manager", chosen.log_file)
+    paths = places.places(local_settings)
+    log = Log(local_settings.node, "manager", local_settings.log_file)
     try:
-        places.make_places(where)
+        places.make_places(paths)
     except places.PlaceError as error:
         log.write("critical", "cannot-start", {"error": str(error)})
         return EXIT_CONFIGURATION
-    file = _file_of(chosen, log)
+    file = _load_file_settings(local_settings, log)
     configuration = msgspec.structs.replace(
         manager_configuration(file),
-        is_file_written=is_written(file),
-        passed=kept(where.state, PASSED),
-        between=kept_engines(where.state),
+        is_file_written=matches_agreed(file),
+        passed=load_agreed(paths.state, SUPERSEDED),
+        between=load_engine_switch(paths.state),
     )
-    for refused in realtime.go_first():
-        log.write("info", "realtime-refused", {"what": refused})
-    return asyncio.run(serve(Manager(configuration), chosen, where, log))
+    for refusal in realtime.go_first():
+        log.write("info", "realtime-refused", {"what": refusal})
+    return asyncio.run(serve(Manager(configuration), local_settings, paths, log))
 
 
-def _file_of(chosen: settings.Settings, log: Log) -> settings.Settings:
+def _load_file_settings(local_settings: settings.Settings, log: Log) -> settings.Settings:
     """Return the settings as written in quorate.toml, which the core compares with the agreed ones. Fall back to
     `local_settings` on error.
     """
     try:
-        return places.load_settings(Path(chosen.source))
+        return places.load_settings(Path(local_settings.source))
     except (places.PlaceError, settings.SettingsError) as error:
         log.write("warning", "settings", {"advice": str(error)})
-        return chosen
+        return local_settings
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -683,9 +697,9 @@ def main(arguments: list[str] | None = None) -> int:
 
     parser = argparse.ArgumentParser(prog="quorated", description="The manager's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")
-    chosen = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     try:
-        return run(node_settings(places.config_path(chosen.config)))
+        return run(node_settings(places.config_path(options.config)))
     except (places.PlaceError, settings.SettingsError) as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION

@@ -10,11 +10,11 @@ from quorate.core import events
 from quorate.host.optional_parts import Guards
 from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 
-from .own_attributes import OwnWord
+from .own_attributes import OwnAttribute
 
-_NOBODY = -1  # no client waits for the reply
+_NO_CLIENT = -1  # no client waits for the reply
 
 
 class DisabledPartsReport:
@@ -26,7 +26,7 @@ class DisabledPartsReport:
         self, guards: Guards, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
     ) -> None:
         self._guards, self._post, self._log = guards, post, log
-        self._attribute = OwnWord(optional_parts.ATTRIBUTE, post, private=True)
+        self._attribute = OwnAttribute(optional_parts.ATTRIBUTE, post, private=True)
         self._has_view = False
         guards.on_fault = self._on_fault
 
@@ -37,7 +37,7 @@ class DisabledPartsReport:
 
     def check(self) -> None:
         if self._has_view:
-            self._attribute.say(optional_parts.encode(self._guards.list_disabled()))
+            self._attribute.publish(optional_parts.encode(self._guards.list_disabled()))
 
     def on_report(self, code: str, fields: Mapping[str, str]) -> None:
         """Disable this process's share of a part that the core has disabled."""
@@ -49,6 +49,6 @@ class DisabledPartsReport:
         self._log("error", optional_parts.REPORT, fields)
         for frame in frames:
             self._log("error", "internal-error", {"at": frame})
-        text = sentence(optional_parts.REPORT, fields, whole=False)
+        text = format_report(optional_parts.REPORT, fields, whole=False)
         alert = protocol.AlertRaised(serial=0, kind="configuration", task=optional_parts.REPORT, text=text)
-        self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=alert))
+        self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=alert))

@@ -25,9 +25,9 @@ from quorate.core import events
 from quorate.host import clock
 from quorate.host.timers import Loop
 from quorate.model.ids import SECOND
-from quorate.model.mounts import Mount, holding, on_disks
+from quorate.model.mounts import Mount, mount_of, on_disks
 
-from .own_attributes import OwnWord
+from .own_attributes import OwnAttribute
 
 ATTRIBUTE = "#health-disk"
 EVERY_S = 10.0
@@ -37,10 +37,10 @@ FROZEN_NS = (
 SYSTEM = ("/", "/usr", "/var", "/tmp")
 _READS, _WRITES, _IN_FLIGHT, _DISCARDS, _FLUSHES = 0, 4, 8, 11, 15  # fields of a device's `stat`
 
-Tell = Callable[[str, str, dict[str, str]], None]
+Report = Callable[[str, str, dict[str, str]], None]
 
 
-class DiskTrouble(msgspec.Struct, frozen=True, kw_only=True):
+class DiskProblem(msgspec.Struct, frozen=True, kw_only=True):
     """A problem with one disk."""
 
     place: str  # the mount point
@@ -60,9 +60,9 @@ class Disks:
         self._root = root
         self._mounts: list[Mount] = []  # as of the last check
         # device -> (completed requests, time since which there was no progress)
-        self._waits: dict[str, tuple[int, int]] = {}
+        self._progress: dict[str, tuple[int, int]] = {}
 
-    def look(self, served: Iterable[str], now: int) -> list[DiskTrouble]:
+    def check(self, service_paths: Iterable[str], now: int) -> list[DiskProblem]:
         """Return the problems of this machine's disks. `service_paths` are the paths at which this node's services keep
         their data.
         """
@@ -71,39 +71,43 @@ class Disks:
         except OSError:
             return []
         self._mounts = mounts = list(on_disks(text, self._mounts))
-        needed = {found.source for path in (*self._needed, *served) if (found := holding(mounts, path)) is not None}
+        needed = {
+            holder.source for path in (*self._needed, *service_paths) if (holder := mount_of(mounts, path)) is not None
+        }
         by_disk = {mount.source: mount for mount in reversed(mounts)}  # each disk once, with its first mount
-        frozen = {source: what for source, mount in by_disk.items() if (what := self._frozen(mount, now))}
-        for device in self._waits.keys() - {self._device(mount) for mount in by_disk.values()}:
-            del self._waits[device]
+        frozen = {
+            source: condition for source, mount in by_disk.items() if (condition := self._stall_state(mount, now))
+        }
+        for device in self._progress.keys() - {self._device(mount) for mount in by_disk.values()}:
+            del self._progress[device]
         return [
-            DiskTrouble(place=mount.place, what=what, is_needed=source in needed)
+            DiskProblem(place=mount.place, what=condition, is_needed=source in needed)
             for source, mount in sorted(by_disk.items())
-            if (what := frozen.get(source) or ("read-only" if self._has_failed(source, mounts) else ""))
+            if (condition := frozen.get(source) or ("read-only" if self._has_failed(source, mounts) else ""))
         ]
 
     def _has_failed(self, source: str, mounts: list[Mount]) -> bool:
         return any(
-            each.has_failed or (each.kind == "xfs" and _is_shut_down(each.place))
-            for each in mounts
-            if each.source == source
+            mount.has_failed or (mount.kind == "xfs" and _is_shut_down(mount.place))
+            for mount in mounts
+            if mount.source == source
         )
 
-    def _frozen(self, mount: Mount, now: int) -> str:
+    def _stall_state(self, mount: Mount, now: int) -> str:
         """Return "frozen" or "suspended" for a disk that has stopped responding, and "" otherwise."""
         device = self._device(mount)
-        place = self._root / "sys/dev/block" / device
+        directory = self._root / "sys/dev/block" / device
         try:
-            fields = [int(text) for text in kernel.read_text(place / "stat").split()]
+            fields = [int(text) for text in kernel.read_text(directory / "stat").split()]
         except (OSError, ValueError):
             return ""
-        is_suspended = _read(place / "dm/suspended") == "1"
-        answered = sum(fields[each] for each in (_READS, _WRITES, _DISCARDS, _FLUSHES) if each < len(fields))
-        before = self._waits.get(device)
-        if not (is_suspended or fields[_IN_FLIGHT]) or before is None or before[0] != answered:
-            self._waits[device] = answered, now
+        is_suspended = _read(directory / "dm/suspended") == "1"
+        completed = sum(fields[index] for index in (_READS, _WRITES, _DISCARDS, _FLUSHES) if index < len(fields))
+        previous = self._progress.get(device)
+        if not (is_suspended or fields[_IN_FLIGHT]) or previous is None or previous[0] != completed:
+            self._progress[device] = completed, now
             return ""
-        return "" if now - before[1] < FROZEN_NS else "suspended" if is_suspended else "frozen"
+        return "" if now - previous[1] < FROZEN_NS else "suspended" if is_suspended else "frozen"
 
     def _device(self, mount: Mount) -> str:
         """Return the device number of a mount. If the file system has only an anonymous device, return that of the
@@ -119,13 +123,13 @@ class Disks:
         return f"{os.major(number)}:{os.minor(number)}"
 
 
-def _is_shut_down(place: str) -> bool:
+def _is_shut_down(mount_point: str) -> bool:
     """Return whether a file system has shut itself down. XFS does not show this state, and fails every call instead.
 
     The root of a mount is always in memory, so this does not wait for a disk.
     """
     try:
-        os.stat(place)
+        os.stat(mount_point)
     except OSError as error:
         return error.errno == errno.EIO
     return False
@@ -149,46 +153,48 @@ class DiskHealth:
         self,
         loop: Loop,
         disks: Disks,
-        places: Callable[[], Mapping[str, tuple[str, ...]]],
+        service_mounts: Callable[[], Mapping[str, tuple[str, ...]]],
         post: Callable[[events.Event], None],
-        tell: Tell,
+        report: Report,
     ) -> None:
-        self._loop, self._disks, self._places, self._tell = loop, disks, places, tell
-        self._word = OwnWord(ATTRIBUTE, post)
+        self._loop, self._disks, self._service_mounts, self._report = loop, disks, service_mounts, report
+        self._attribute = OwnAttribute(ATTRIBUTE, post)
         self._known: dict[str, str] = {}  # mount point -> its problem
 
     def begin(self) -> None:
-        self._loop.call_later(EVERY_S, self._turn)
+        self._loop.call_later(EVERY_S, self._start_check)
 
     def forget(self) -> None:
         """Publish the attribute again with the next result. This is called after each membership change."""
-        self._word.forget()
+        self._attribute.forget()
 
-    def _turn(self) -> None:
-        served = tuple(place for places in self._places().values() for place in places)
-        threading.Thread(target=self._look, args=(served,), name="disks", daemon=True).start()
+    def _start_check(self) -> None:
+        service_paths = tuple(
+            mount_point for mount_points in self._service_mounts().values() for mount_point in mount_points
+        )
+        threading.Thread(target=self._check_in_thread, args=(service_paths,), name="disks", daemon=True).start()
 
-    def _look(self, served: tuple[str, ...]) -> None:
-        found = self._disks.look(served, clock.now())
+    def _check_in_thread(self, service_paths: tuple[str, ...]) -> None:
+        problems = self._disks.check(service_paths, clock.now())
         try:
-            self._loop.call_soon_threadsafe(self.seen, found)
+            self._loop.call_soon_threadsafe(self.on_result, problems)
         except RuntimeError:
             return  # the event loop is closed
 
-    def seen(self, found: list[DiskTrouble]) -> None:
+    def on_result(self, problems: list[DiskProblem]) -> None:
         """Report the problems that a check has found, and schedule the next check. This runs in the event loop."""
-        now = {each.place: each.what for each in found}
-        for place, what in now.items():
-            if self._known.get(place) != what:
-                self._tell("error", f"disk-{what}", {"place": place})
-        for place in self._known.keys() - now.keys():
-            self._tell("notice", "disk-well", {"place": place})
-        self._known = now
-        self._word.say(colour(found))
-        self._loop.call_later(EVERY_S, self._turn)
+        current = {problem.place: problem.what for problem in problems}
+        for mount_point, condition in current.items():
+            if self._known.get(mount_point) != condition:
+                self._report("error", f"disk-{condition}", {"place": mount_point})
+        for mount_point in self._known.keys() - current.keys():
+            self._report("notice", "disk-well", {"place": mount_point})
+        self._known = current
+        self._attribute.publish(colour(problems))
+        self._loop.call_later(EVERY_S, self._start_check)
 
 
-def colour(found: Iterable[DiskTrouble]) -> str | None:
+def colour(problems: Iterable[DiskProblem]) -> str | None:
     """Return the node's health colour for these problems. None means green, for which no attribute is set."""
-    needed = [each.is_needed for each in found]
+    needed = [problem.is_needed for problem in problems]
     return None if not needed else "red" if any(needed) else "yellow"

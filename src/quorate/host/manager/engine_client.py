@@ -44,7 +44,7 @@ class EngineClient:
         self._connect()
 
     @property
-    def connected(self) -> bool:
+    def is_connected(self) -> bool:
         return self._connection is not None
 
     def send(self, request: group.EngineRequest) -> None:
@@ -61,7 +61,7 @@ class EngineClient:
             if isinstance(request, group.Join):  # the engine reports no link changes before a Join
                 self._writer.put(group.encode(group.StatusAsked()))
         except frames.FrameTooLong as error:
-            self._lose(f"it does not read: {error}")
+            self._on_connection_lost(f"it does not read: {error}")
             return
         if not self._flushing:
             self._flushing = True
@@ -84,37 +84,37 @@ class EngineClient:
             return
         self._reader = frames.FrameReader(_FRAME_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
-        self._loop.add_reader(self._connection.fileno(), self._readable)
+        self._loop.add_reader(self._connection.fileno(), self._on_readable)
         self._links = {}
         self.send(group.StatusAsked())
         if self._join is not None:
             self.send(self._join)
 
-    def _readable(self) -> None:
+    def _on_readable(self) -> None:
         if self._connection is None:
             return
         data = frames.read_available(self._connection)
         if data is None:
             return
         if not data:
-            self._lose("its connection ended")
+            self._on_connection_lost("its connection ended")
             return
         try:
-            for one in self._reader.feed(data):
-                self._hear(group.decode_event(one))
+            for frame in self._reader.feed(data):
+                self._on_event(group.decode_event(frame))
         except (frames.FrameTooLong, msgspec.DecodeError) as error:
-            self._lose(f"it sent what no engine sends: {error}")
+            self._on_connection_lost(f"it sent what no engine sends: {error}")
 
-    def _hear(self, event: group.EngineEvent) -> None:
+    def _on_event(self, event: group.EngineEvent) -> None:
         self._post(event)
         if isinstance(event, group.LinkChanged):
             self._links[event.peer, event.link] = event.up
         if isinstance(event, group.EngineStatus):
-            self._tell_links(event)
+            self._report_link_states(event)
         if isinstance(event, group.EngineGone) and self._join is not None:
             self.send(self._join)
 
-    def _tell_links(self, status: group.EngineStatus) -> None:
+    def _report_link_states(self, status: group.EngineStatus) -> None:
         """Report the link changes that happened before this manager was connected."""
         for link in status.links:
             known = self._links.get((link.peer, link.link))
@@ -133,7 +133,7 @@ class EngineClient:
         try:
             done = self._writer.flush(self._connection.fileno())
         except OSError as error:
-            self._lose(f"its connection broke: {error.strerror}")
+            self._on_connection_lost(f"its connection broke: {error.strerror}")
             return
         if done and self._writing:
             self._writing = False
@@ -142,7 +142,7 @@ class EngineClient:
             self._writing = True
             self._loop.add_writer(self._connection.fileno(), self._flush)
 
-    def _lose(self, cause: str) -> None:
+    def _on_connection_lost(self, cause: str) -> None:
         self._drop()
         if not self._closed:
             self._retry = self._loop.call_later(_RETRY_SECONDS, self._connect)

@@ -22,11 +22,11 @@ from quorate.core.replication.refuted import RAN_ON
 from quorate.host import clock
 from quorate.host.timers import Loop
 from quorate.model.state import durations
-from quorate.model.state.fencings import MANUAL, NAME, Tried, parse, render, with_outcome
+from quorate.model.state.fencings import MANUAL, NAME, FencingAttempts, parse, render, with_outcome
 
 # time until the first write, between writes, and allowed for the write on exit
 FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
-GOOD = (0, 8)  # agent exit codes that mean success; 8 is a monitor's "running promoted"
+SUCCESS_CODES = (0, 8)  # agent exit codes that mean success; 8 is a monitor's "running promoted"
 
 
 class Runner(Protocol):
@@ -46,36 +46,36 @@ class AgentTimes:
         self._file = state / durations.NAME
         self._loop, self._post = loop, post
         self._runner: Runner | None = None
-        self._begun: dict[str, fx.RunAgent] = {}
-        self._found: dict[str, durations.Took] = {}
+        self._in_flight: dict[str, fx.RunAgent] = {}
+        self._durations: dict[str, durations.ActionStats] = {}
         self._is_changed = False
         with contextlib.suppress(OSError):
-            self._found = durations.parse(self._file.read_bytes())
+            self._durations = durations.parse(self._file.read_bytes())
 
-    def runs(self, runner: Runner) -> AgentTimes:
+    def wrap(self, runner: Runner) -> AgentTimes:
         """Forward effects to `runner` from now on, start the periodic writes, and return this object."""
         self._runner = runner
-        self._loop.call_later(FIRST_S, self._turn)
+        self._loop.call_later(FIRST_S, self._write_periodically)
         return self
 
     def perform(self, effect: fx.RunAgent | fx.RunFenceAgent | fx.KillAgent | fx.LoadMetadata) -> None:
         if isinstance(effect, fx.RunAgent):
-            self._begun[effect.key] = effect
+            self._in_flight[effect.key] = effect
         assert self._runner is not None
         self._runner.perform(effect)
 
-    def heard(self, event: ev.Event) -> None:
-        if isinstance(event, ev.AgentExited) and (effect := self._begun.pop(event.key, None)) is not None:
-            self._note(effect, event)
+    def on_event(self, event: ev.Event) -> None:
+        if isinstance(event, ev.AgentExited) and (effect := self._in_flight.pop(event.key, None)) is not None:
+            self._record(effect, event)
         self._post(event)
 
-    def _note(self, effect: fx.RunAgent, event: ev.AgentExited) -> None:
+    def _record(self, effect: fx.RunAgent, event: ev.AgentExited) -> None:
         name = durations.key(effect.resource, effect.operation, effect.interval_ms)
-        before = self._found.get(name, durations.Took())
+        previous = self._durations.get(name, durations.ActionStats())
         if event.timed_out:
-            self._found[name] = durations.with_cut_off(before, effect.timeout_ms)
-        elif event.rc in GOOD and not event.killed:
-            self._found[name] = durations.with_run(before, event.execution_ms, clock.wall())
+            self._durations[name] = durations.with_timeout(previous, effect.timeout_ms)
+        elif event.rc in SUCCESS_CODES and not event.killed:
+            self._durations[name] = durations.with_run(previous, event.execution_ms, clock.wall())
         else:
             return
         self._is_changed = True
@@ -83,20 +83,20 @@ class AgentTimes:
     def close(self) -> None:
         if self._runner is not None:
             self._runner.close()
-        writer = threading.Thread(target=self._write, args=(dict(self._found),), name="agent-times", daemon=True)
+        writer = threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True)
         writer.start()
         writer.join(LAST_S)  # a hanging disk must not delay the exit
 
-    def _turn(self) -> None:
+    def _write_periodically(self) -> None:
         if self._is_changed:
             self._is_changed = False
-            threading.Thread(target=self._write, args=(dict(self._found),), name="agent-times", daemon=True).start()
-        self._loop.call_later(EVERY_S, self._turn)
+            threading.Thread(target=self._write, args=(dict(self._durations),), name="agent-times", daemon=True).start()
+        self._loop.call_later(EVERY_S, self._write_periodically)
 
-    def _write(self, found: durations.Durations) -> None:
+    def _write(self, snapshot: durations.Durations) -> None:
         # no decision depends on this file, and other code reports a full disk
         with contextlib.suppress(OSError):
-            atomic_file.write(self._file, durations.render(found), 0o644, durable=False)
+            atomic_file.write(self._file, durations.render(snapshot), 0o644, durable=False)
 
 
 # The record on this node's disk of when each node was last fenced, and whether that worked (`model/state/fencings`).
@@ -112,14 +112,16 @@ class FencingRecord:
     def __init__(self, state: Path) -> None:
         self._file = state / NAME
 
-    def heard(self, code: str, fields: Mapping[str, str], wall: int) -> None:
+    def on_report(self, code: str, fields: Mapping[str, str], wall: int) -> None:
         """Record the outcome of a fencing. This is called with every log report. Raises OSError if the file cannot be
         written.
         """
         if code == "fencing-refuted":
             reason = f"{fields.get('device', '')}: {RAN_ON}"
             self._write(
-                render(with_outcome(self._read(), fields.get("target", ""), Tried(failed_at=wall, reason=reason)))
+                render(
+                    with_outcome(self._read(), fields.get("target", ""), FencingAttempts(failed_at=wall, reason=reason))
+                )
             )
             return
         if code not in ("fenced", "fencing-failed") or fields.get("action") not in ("off", "reboot"):
@@ -128,12 +130,14 @@ class FencingRecord:
             return
         took = fields.get("took_s", "")
         if code == "fenced":
-            later = Tried(worked_at=wall, device=fields.get("device", ""), took_s=int(took) if took.isdecimal() else 0)
+            outcome = FencingAttempts(
+                worked_at=wall, device=fields.get("device", ""), took_s=int(took) if took.isdecimal() else 0
+            )
         else:
-            later = Tried(failed_at=wall, reason=fields.get("reason", ""))
-        self._write(render(with_outcome(self._read(), fields.get("target", ""), later)))
+            outcome = FencingAttempts(failed_at=wall, reason=fields.get("reason", ""))
+        self._write(render(with_outcome(self._read(), fields.get("target", ""), outcome)))
 
-    def _read(self) -> dict[str, Tried]:
+    def _read(self) -> dict[str, FencingAttempts]:
         try:
             return parse(self._file.read_bytes()) or {}
         except FileNotFoundError:

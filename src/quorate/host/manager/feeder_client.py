@@ -32,7 +32,7 @@ class FeederClient:
         self._terms: FeederTerms | None = None
         self._report: FeederReport | None = None
 
-    def tell(self, terms: FeederTerms) -> None:
+    def set_terms(self, terms: FeederTerms) -> None:
         self._terms = terms
         self._writer.write(msgspec.structs.replace(terms, manager_pid=os.getpid()))
 

@@ -20,11 +20,11 @@ from quorate.host.places import Places
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed
 
-LOOK_SECONDS = 5.0
-Tell = Callable[[str, str, dict[str, str]], None]
+POLL_SECONDS = 5.0
+Report = Callable[[str, str, dict[str, str]], None]
 
 
-class Following:
+class SettingsFollower:
     """Stores the agreed settings, so that the node's processes follow them.
 
     After each stored change, `on_change` is called in the event loop with the node's new settings. The calls keep the
@@ -34,75 +34,77 @@ class Following:
     def __init__(
         self,
         config: str,
-        where: Places,
-        work_by: Callable[[Settings], None],
+        paths: Places,
+        on_change: Callable[[Settings], None],
         post: Callable[[events.Outer], None],
-        tell: Tell,
+        report: Report,
     ) -> None:
         self._config = Path(config)
-        self._where = where
-        self._work_by = work_by
+        self._paths = paths
+        self._on_change = on_change
         self._post = post
-        self._tell = tell
-        self._seen = places.change_mark(self._config)
-        self._next_look = asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look)
-        found = self._read()
-        self._is_edited = found is None or found[1]
-        self._between: tuple[str, ...] | None = None  # the engines of a switch, as last stored; None if unknown
-        self._is_kept = True  # the latest agreed settings are on disk
-        self._turn = asyncio.Lock()
+        self._report = report
+        self._last_mark = places.change_mark(self._config)
+        self._next_poll = asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_file)
+        file_state = self._read()
+        self._is_edited = file_state is None or file_state[1]
+        self._stored_engines: tuple[str, ...] | None = None  # the engines of a switch, as last stored; None if unknown
+        self._is_stored = True  # the latest agreed settings are on disk
+        self._write_lock = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def take(self, agreed: Agreed, passed: Agreed | None = None) -> None:
+    def store(self, agreed: Agreed, superseded: Agreed | None = None) -> None:
         """Store newly agreed settings. Return at once; the files are written in a thread.
 
         `superseded` is a local edit of quorate.toml that the new settings have made obsolete.
         """
-        self._begin(self._take(agreed, passed))
+        self._start_task(self._store(agreed, superseded))
 
     def switch_engine(self, effect: effects.SwitchEngine) -> None:
         """Store a switch of the engine, and notify the supervisor once it is on disk. Return at once."""
-        self._begin(self._switch_engine(effect))
+        self._start_task(self._switch_engine(effect))
 
-    def _begin(self, work: Coroutine[None, None, None]) -> None:
+    def _start_task(self, work: Coroutine[None, None, None]) -> None:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     async def _switch_engine(self, effect: effects.SwitchEngine) -> None:
-        async with self._turn:
+        async with self._write_lock:
             try:
-                if effect.between != self._between and (effect.between or self._is_kept):
-                    await asyncio.to_thread(kept_settings.keep_engines, self._where.state, effect.between)
-                    self._between = effect.between
-                wanted_engine.want(self._where.run, wanted_engine.Wanted(effect.engine, effect.at))
+                if effect.between != self._stored_engines and (effect.between or self._is_stored):
+                    await asyncio.to_thread(kept_settings.store_engine_switch, self._paths.state, effect.between)
+                    self._stored_engines = effect.between
+                wanted_engine.request_engine(self._paths.run, wanted_engine.EngineRequest(effect.engine, effect.at))
             except OSError as error:
-                advice = f"{self._where.state} or {self._where.run} cannot be written, so the engine stays: {error}"
-                self._tell("error", "settings", {"advice": advice})
+                advice = f"{self._paths.state} or {self._paths.run} cannot be written, so the engine stays: {error}"
+                self._report("error", "settings", {"advice": advice})
 
-    async def _take(self, agreed: Agreed, passed: Agreed | None) -> None:
-        async with self._turn:
+    async def _store(self, agreed: Agreed, superseded: Agreed | None) -> None:
+        async with self._write_lock:
             try:
-                is_edited = await asyncio.to_thread(kept_settings.take, self._config, self._where.state, agreed)
-                await asyncio.to_thread(kept_settings.keep, self._where.state, passed, kept_settings.PASSED)
-                chosen = await asyncio.to_thread(kept_settings.node_settings, self._config)
-                self._is_kept = True
+                is_edited = await asyncio.to_thread(kept_settings.apply_agreed, self._config, self._paths.state, agreed)
+                await asyncio.to_thread(
+                    kept_settings.store_agreed, self._paths.state, superseded, kept_settings.SUPERSEDED
+                )
+                new_settings = await asyncio.to_thread(kept_settings.node_settings, self._config)
+                self._is_stored = True
             except (OSError, places.PlaceError, SettingsError) as error:
-                self._is_kept = False
-                self._tell("error", "settings-not-kept", {"file": str(self._config), "error": str(error)})
+                self._is_stored = False
+                self._report("error", "settings-not-kept", {"file": str(self._config), "error": str(error)})
                 return
         if is_edited:
-            self._tell("warning", "file-edited", {"file": str(self._config)})
-        self._work_by(chosen)
+            self._report("warning", "file-edited", {"file": str(self._config)})
+        self._on_change(new_settings)
 
-    def _look(self) -> None:
-        self._next_look = asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look)
-        if (mark := places.change_mark(self._config)) == self._seen or self._turn.locked():
+    def _poll_file(self) -> None:
+        self._next_poll = asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_file)
+        if (mark := places.change_mark(self._config)) == self._last_mark or self._write_lock.locked():
             return
-        self._seen = mark
-        if (found := self._read()) is None:
+        self._last_mark = mark
+        if (file_state := self._read()) is None:
             return
-        file, is_edited = found
+        file, is_edited = file_state
         if is_edited or self._is_edited:
             self._post(events.FileRead(file=file))
         self._is_edited = is_edited
@@ -110,13 +112,16 @@ class Following:
     def _read(self) -> tuple[Agreed, bool] | None:
         """Return the settings in quorate.toml and whether the file was edited, or None if it cannot be read."""
         try:
-            file, kept = Agreed.of(places.load_settings(self._config)), kept_settings.kept(self._where.state)
+            file, stored = (
+                Agreed.from_settings(places.load_settings(self._config)),
+                kept_settings.load_agreed(self._paths.state),
+            )
         except (places.PlaceError, SettingsError) as error:
-            self._tell("warning", "settings", {"advice": str(error)})
+            self._report("warning", "settings", {"advice": str(error)})
             return None
-        return file, kept is None or not file.says_the_same(kept)
+        return file, stored is None or not file.is_equivalent(stored)
 
     async def close(self) -> None:
-        self._next_look.cancel()
+        self._next_poll.cancel()
         if self._tasks:
             await asyncio.wait(set(self._tasks))

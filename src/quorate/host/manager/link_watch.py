@@ -27,9 +27,9 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import Trouble
 from quorate.model.settings import NetworkLink, SerialLink, Settings
 from quorate.model.state import link_faults
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 
-from .own_attributes import OwnWord
+from .own_attributes import OwnAttribute
 
 # The network problems that the manager has noticed recently, for `quorate doctor`: the newest for each kind, peer and
 # link. The engine repeats a diagnosis (`wire-...`) every ten seconds while its cause lasts, so an old one has ended.
@@ -42,15 +42,15 @@ KEPT_MAX = 64
 _Key = tuple[str, str, str]  # subject, peer, link
 
 
-class Troubles:
+class NetworkProblems:
     """The current network problems, collected from the manager's log reports."""
 
     def __init__(self) -> None:
-        self._kept: dict[_Key, tuple[int, Trouble]] = {}
+        self._problems: dict[_Key, tuple[int, Trouble]] = {}
         # the faults to publish to the other nodes
         self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}
 
-    def heard(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
+    def on_report(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
         """Record that a link problem has begun or ended. This is called with every report, and ignores the unrelated
         ones.
         """
@@ -58,25 +58,25 @@ class Troubles:
         if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.CODES:
             self._faults[code, peer, link] = (now, link_faults.fault_of(diagnosis, link, peer, fields))
         if code == "link-up":
-            self._kept.pop(("cause", peer, link), None)
+            self._problems.pop(("cause", peer, link), None)
             self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
         elif code == group.MTU_RESTORED:
             self._forget((f"wire-{fields['ended']}", peer, link))
         elif code == "address-single":
-            self._kept.pop(("own", "", link), None)
+            self._problems.pop(("own", "", link), None)
         elif code.startswith(("wire-", "cause-")):
-            about = "own" if code == "cause-own-address-twice" else "cause" if code.startswith("cause-") else code
-            key = (about, "" if about == "own" else peer, link)
-            self._kept.pop(key, None)
-            self._kept[key] = (
+            subject = "own" if code == "cause-own-address-twice" else "cause" if code.startswith("cause-") else code
+            key = (subject, "" if subject == "own" else peer, link)
+            self._problems.pop(key, None)
+            self._problems[key] = (
                 now,
-                Trouble(code=code, text=sentence(code, fields, whole=False), at=wall, peer=peer, link=link),
+                Trouble(code=code, text=format_report(code, fields, whole=False), at=wall, peer=peer, link=link),
             )
-            if len(self._kept) > KEPT_MAX:
-                del self._kept[next(iter(self._kept))]
+            if len(self._problems) > KEPT_MAX:
+                del self._problems[next(iter(self._problems))]
 
     def _forget(self, key: _Key) -> None:
-        self._kept.pop(key, None)
+        self._problems.pop(key, None)
         self._faults.pop(key, None)
 
     def faults_to_publish(self, now: int) -> list[link_faults.KnownLinkFault]:
@@ -84,12 +84,12 @@ class Troubles:
         self._faults = {key: (at, fault) for key, (at, fault) in self._faults.items() if now - at <= WIRE_NS}
         return [fault for _, fault in self._faults.values()]
 
-    def present(self, now: int) -> tuple[Trouble, ...]:
+    def current(self, now: int) -> tuple[Trouble, ...]:
         """Return the current problems, oldest first."""
         return tuple(
-            trouble
-            for (about, _, _), (at, trouble) in self._kept.items()
-            if about in ("own", "cause") or now - at <= WIRE_NS
+            problem
+            for (subject, _, _), (at, problem) in self._problems.items()
+            if subject in ("own", "cause") or now - at <= WIRE_NS
         )
 
 
@@ -98,27 +98,27 @@ class LinkFaultsReport:
     attribute.
     """
 
-    def __init__(self, troubles: Troubles, post: Callable[[events.Event], None], now: int) -> None:
-        self._troubles = troubles
-        self._attribute = OwnWord(link_faults.ATTRIBUTE, post, private=True)
+    def __init__(self, problems: NetworkProblems, post: Callable[[events.Event], None], now: int) -> None:
+        self._problems = problems
+        self._attribute = OwnAttribute(link_faults.ATTRIBUTE, post, private=True)
         self._silent_until = now + WIRE_NS  # A new manager knows no fault before the engine has repeated its diagnoses.
 
     def forget(self) -> None:
         self._attribute.forget()
 
     def check(self, now: int) -> None:
-        faults = self._troubles.faults_to_publish(now)
+        faults = self._problems.faults_to_publish(now)
         if faults or now >= self._silent_until:
             self._silent_until = 0
-            self._attribute.say(link_faults.encode(faults))
+            self._attribute.publish(link_faults.encode(faults))
 
 
-LOOK_SECONDS = 1.5
-AGAIN_SECONDS = 60.0
-OWN_SECONDS = 300.0
-AT_ONCE_MAX = 4
+PROBE_SECONDS = 1.5
+REPEAT_SECONDS = 60.0
+OWN_ADDRESS_CHECK_SECONDS = 300.0
+CONCURRENT_MAX = 4
 
-Tell = Callable[[str, str, dict[str, str]], None]
+Report = Callable[[str, str, dict[str, str]], None]
 Sleep = Callable[[float], Awaitable[None]]
 
 
@@ -127,7 +127,7 @@ class _Path(msgspec.Struct):
 
     is_up: bool = False
     one_way_at: int = 0  # when the engine last reported that the peer does not receive from this node
-    told: LinkCause | None = None
+    reported_cause: LinkCause | None = None
     task: asyncio.Task[None] | None = None
 
 
@@ -137,47 +137,47 @@ class LinkWatch:
     """
 
     def __init__(
-        self, settings: Settings, tell: Tell, sleep: Sleep = asyncio.sleep, now: Callable[[], int] = clock.now
+        self, settings: Settings, report: Report, sleep: Sleep = asyncio.sleep, now: Callable[[], int] = clock.now
     ) -> None:
         self._settings = settings
-        self._tell = tell
+        self._report = report
         self._sleep = sleep
         self._now = now
         self._links: Mapping[str, NetworkLink] = {
             link.name: link for link in settings.links if not isinstance(link, SerialLink)
         }
         self._paths: dict[tuple[str, str], _Path] = {}
-        self._turns = asyncio.Semaphore(AT_ONCE_MAX)
-        self._own: asyncio.Task[None] | None = None
-        self._twice: set[str] = set()
+        self._slots = asyncio.Semaphore(CONCURRENT_MAX)
+        self._own_address_task: asyncio.Task[None] | None = None
+        self._duplicates: set[str] = set()
 
     def begin(self) -> None:
-        self._own = asyncio.get_running_loop().create_task(self._watch_own())
+        self._own_address_task = asyncio.get_running_loop().create_task(self._watch_own_addresses())
 
     def on_event(self, event: group.EngineEvent) -> None:
         if isinstance(event, group.LinkChanged):
             path = self._path(event.peer, event.link)
             if path is not None:
                 path.is_up = event.up
-                self._end_look(path)
+                self._stop_probing(path)
                 if event.up:
-                    path.told = None
+                    path.reported_cause = None
                 else:
-                    self._begin_look(event.peer, event.link, path)
+                    self._start_probing(event.peer, event.link, path)
         elif isinstance(event, group.Diagnosis) and event.code == "one-way" and event.peer is not None and event.link:
             path = self._path(event.peer, event.link)
             if path is not None:
                 now = self._now()
                 if now - path.one_way_at > WIRE_NS:  # the previous fault has ended
-                    path.told = None
-                    self._end_look(path)
+                    path.reported_cause = None
+                    self._stop_probing(path)
                 path.one_way_at = now
                 if path.task is None:
-                    self._begin_look(event.peer, event.link, path)
+                    self._start_probing(event.peer, event.link, path)
 
     async def close(self) -> None:
         tasks = [path.task for path in self._paths.values() if path.task is not None]
-        tasks += [self._own] if self._own is not None else []
+        tasks += [self._own_address_task] if self._own_address_task is not None else []
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -188,35 +188,35 @@ class LinkWatch:
             return None
         return self._paths.setdefault((name, link), _Path())
 
-    def _end_look(self, path: _Path) -> None:
+    def _stop_probing(self, path: _Path) -> None:
         if path.task is not None:
             path.task.cancel()
             path.task = None
 
-    def _begin_look(self, peer: int, link: str, path: _Path) -> None:
+    def _start_probing(self, peer: int, link: str, path: _Path) -> None:
         name = self._settings.name_of(peer)
         assert name is not None
-        path.task = asyncio.get_running_loop().create_task(self._look(name, self._links[link], path))
+        path.task = asyncio.get_running_loop().create_task(self._diagnose(name, self._links[link], path))
 
-    async def _look(self, peer: str, link: NetworkLink, path: _Path) -> None:
+    async def _diagnose(self, peer: str, link: NetworkLink, path: _Path) -> None:
         await self._sleep(self._settings.token_ms / 1000)
         while True:
-            async with self._turns:
-                seen = await self._sight(peer, link, path)
-            cause = cause_of(seen)
-            if cause is not path.told and cause is not LinkCause.UNKNOWN:
-                path.told = cause
-                self._tell("warning", f"cause-{cause.value}", self._fields(peer, link, seen))
-            await self._sleep(AGAIN_SECONDS)
+            async with self._slots:
+                evidence = await self._collect_evidence(peer, link, path)
+            cause = cause_of(evidence)
+            if cause is not path.reported_cause and cause is not LinkCause.UNKNOWN:
+                path.reported_cause = cause
+                self._report("warning", f"cause-{cause.value}", self._fields(peer, link, evidence))
+            await self._sleep(REPEAT_SECONDS)
             if path.is_up:
                 path.task = None
                 return
 
-    def _fields(self, peer: str, link: NetworkLink, seen: LinkEvidence) -> dict[str, str]:
+    def _fields(self, peer: str, link: NetworkLink, evidence: LinkEvidence) -> dict[str, str]:
         elsewhere = sorted(
             name for (node, name), path in self._paths.items() if node == peer and path.is_up and name != link.name
         )
-        macs = sorted(seen.own_macs or seen.peer_macs or ())
+        macs = sorted(evidence.own_macs or evidence.peer_macs or ())
         return {
             "peer": peer,
             "link": link.name,
@@ -227,68 +227,68 @@ class LinkWatch:
             "elsewhere": " ".join(elsewhere),
         }
 
-    async def _sight(self, peer: str, link: NetworkLink, path: _Path) -> LinkEvidence:
+    async def _collect_evidence(self, peer: str, link: NetworkLink, path: _Path) -> LinkEvidence:
         own, address = link.addresses[self._settings.node], link.addresses[peer]
         try:
-            card = await asyncio.to_thread(interface.card_of, own)
-            if not card or interface.state_of(card).has_carrier is not True:
+            nic = await asyncio.to_thread(interface.card_of, own)
+            if not nic or interface.state_of(nic).has_carrier is not True:
                 return LinkEvidence(is_heard=path.is_up, carrier=False)
-            way = await asyncio.to_thread(interface.route_to, address)
+            route = await asyncio.to_thread(interface.route_to, address)
         except ProbeError:
             return LinkEvidence(is_heard=path.is_up, carrier=None)
-        is_near = way.interface == card and not way.gateway
+        is_on_link = route.interface == nic and not route.gateway
         others = [name for name in link.addresses if name not in (peer, self._settings.node)]
-        asked = [address, *(link.addresses[name] for name in others)]
+        targets = [address, *(link.addresses[name] for name in others)]
         echoes, claiming, peer_macs = await asyncio.gather(
-            _echoes(asked), _macs(own, card, with_own=True), _macs(address, card if is_near else "")
+            _echoes(targets), _macs(own, nic, with_own=True), _macs(address, nic if is_on_link else "")
         )
-        claiming, mine = claiming or frozenset(), interface.own_macs()
-        others_heard = any(self._paths[name, link.name].is_up for name in others if (name, link.name) in self._paths)
+        claiming, local_macs = claiming or frozenset(), interface.own_macs()
+        others_up = any(self._paths[name, link.name].is_up for name in others if (name, link.name) in self._paths)
         return LinkEvidence(
             is_heard=path.is_up,
             carrier=True,
-            own_macs=claiming - mine,
+            own_macs=claiming - local_macs,
             peer_macs=peer_macs,
-            cards=1 + len(claiming & mine),
+            cards=1 + len(claiming & local_macs),
             echo=None if echoes is None else address in echoes,
-            others_answer=(others_heard or bool(echoes and echoes & set(asked[1:]))) if others else None,
+            others_answer=(others_up or bool(echoes and echoes & set(targets[1:]))) if others else None,
         )
 
-    async def _watch_own(self) -> None:
+    async def _watch_own_addresses(self) -> None:
         """Check periodically whether another machine uses one of this node's addresses."""
         await self._sleep(self._settings.token_ms / 1000)
         while True:
             for link in self._links.values():
                 own = link.addresses[self._settings.node]
-                macs = await _macs(own, await asyncio.to_thread(_card_of, own))
-                if macs and own not in self._twice:
+                macs = await _macs(own, await asyncio.to_thread(_nic_of, own))
+                if macs and own not in self._duplicates:
                     fields = {"link": link.name, "own": own, "macs": " ".join(sorted(macs))}
-                    self._tell("warning", f"cause-{LinkCause.OWN_ADDRESS_TWICE.value}", fields)
-                elif own in self._twice and not macs:
-                    self._tell("notice", "address-single", {"link": link.name, "own": own})
-                (self._twice.add if macs else self._twice.discard)(own)
-            await self._sleep(OWN_SECONDS)
+                    self._report("warning", f"cause-{LinkCause.OWN_ADDRESS_TWICE.value}", fields)
+                elif own in self._duplicates and not macs:
+                    self._report("notice", "address-single", {"link": link.name, "own": own})
+                (self._duplicates.add if macs else self._duplicates.discard)(own)
+            await self._sleep(OWN_ADDRESS_CHECK_SECONDS)
 
 
 async def _echoes(addresses: list[str]) -> set[str] | None:
     """Return the addresses that reply to a ping, or None if no ping could be sent."""
     try:
-        seen = await echo.ask(addresses, LOOK_SECONDS)
+        results = await echo.ask(addresses, PROBE_SECONDS)
     except ProbeError:
         return None
-    return {address for address, one in seen.items() if one.answered_us is not None}
+    return {address for address, result in results.items() if result.answered_us is not None}
 
 
-async def _macs(address: str, card: str, *, with_own: bool = False) -> frozenset[str] | None:
-    if not card:
+async def _macs(address: str, nic: str, *, with_own: bool = False) -> frozenset[str] | None:
+    if not nic:
         return None
     try:
-        return await neighbour.holders(address, LOOK_SECONDS, interface_name=card, with_own=with_own)
+        return await neighbour.holders(address, PROBE_SECONDS, interface_name=nic, with_own=with_own)
     except ProbeError:
         return None
 
 
-def _card_of(own: str) -> str:
+def _nic_of(own: str) -> str:
     try:
         return interface.card_of(own)
     except ProbeError:

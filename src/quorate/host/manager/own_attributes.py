@@ -22,18 +22,18 @@ from quorate.core.fencing.watchdog_fencing import UNARMED
 from quorate.host import clock
 from quorate.host.optional_parts import Guard, GuardedLoop, guarded
 from quorate.host.services.left_running import LeftRunning
-from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
+from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, usage_of
 from quorate.host.stamp import ARMED, StampReader, watchdog_stamp_of
 from quorate.host.timers import Loop
 from quorate.model.fencing.agents import GUARDS, UNGUARDED, WATCHDOG_SCRIPTS
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state import left_running
-from quorate.model.state.history import LOST, LOST_TOLD_MAX, NOTE_SUFFIX, parse_note
-from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, written
+from quorate.model.state.history import LOST, LOST_REPORTED_MAX, NOTE_SUFFIX, parse_note
+from quorate.model.state.usage import ATTRIBUTE, NodeUsage, ServiceUsage, format_usage
 
-_NOBODY = -1  # no client waits for the reply
-_UNSAID = ""
+_NO_CLIENT = -1  # no client waits for the reply
+_UNPUBLISHED = ""
 
 
 class LocalCheck(Protocol):
@@ -43,7 +43,7 @@ class LocalCheck(Protocol):
         """Forget what was published, because the cluster may have lost it."""
 
 
-class OwnWord:
+class OwnAttribute:
     """A transient attribute that this node publishes about itself.
 
     `name` is the attribute's name. `post` receives the event that sets it. A `private` attribute is not in the CIB and
@@ -54,24 +54,24 @@ class OwnWord:
         self._name = name
         self._post = post
         self._private = private
-        self._said: str | None = _UNSAID
+        self._published: str | None = _UNPUBLISHED
 
     def forget(self) -> None:
         """Forget the published value, which the cluster may have lost. The next value is then published even if it is
         unchanged.
         """
-        self._said = _UNSAID
+        self._published = _UNPUBLISHED
 
-    def say(self, value: str | None) -> None:
+    def publish(self, value: str | None) -> None:
         """Set the attribute if the value has changed. None deletes it."""
-        if self._said == value:
+        if self._published == value:
             return
-        self._said = value
+        self._published = value
         request = f"{self._name.lstrip('#')}-{os.getpid()}-{os.urandom(6).hex()}"
-        said = protocol.AttributeSet(
+        update = protocol.AttributeSet(
             serial=0, request=request, name=self._name, value=value, private=self._private, wait=False
         )
-        self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=said))
+        self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=update))
 
 
 # The check of this node's watchdog. The other nodes rely on the watchdog, so they are notified if it could not be
@@ -81,28 +81,28 @@ class OwnWord:
 ARMING_NS = 10 * SECOND
 
 
-class WatchdogLook:
+class WatchdogCheck:
     """Publishes an attribute while this node's watchdog is not armed. Call `check` regularly. `post` receives the
     attribute updates.
     """
 
     def __init__(self, run: Path, post: Callable[[events.Event], None]) -> None:
         self._stamp = StampReader(watchdog_stamp_of(run))
-        self._word = OwnWord(UNARMED, post)
+        self._attribute = OwnAttribute(UNARMED, post)
         self._unarmed_since = 0
 
     def forget(self) -> None:
-        self._word.forget()
+        self._attribute.forget()
 
-    def look(self, now: int) -> None:
-        read = self._stamp.read_all()
-        if read is not None and read[2] == ARMED:
+    def check(self, now: int) -> None:
+        state = self._stamp.read_all()
+        if state is not None and state[2] == ARMED:
             self._unarmed_since = 0
-            self._word.say(None)
+            self._attribute.publish(None)
         elif not self._unarmed_since:
             self._unarmed_since = now
         elif now - self._unarmed_since >= ARMING_NS:
-            self._word.say("1")
+            self._attribute.publish("1")
 
 
 # The check that this node resets itself when a fence device revokes its disk access. The other nodes rely on that, so
@@ -115,43 +115,43 @@ GUARD_EVERY_NS = 10 * SECOND
 PID_FILE = "/run/watchdog.pid"  # of the watchdog daemon
 
 
-class DiskGuardLook:
+class DiskGuardCheck:
     """Checks whether this node reboots when a fence agent revokes its disk access.
 
     Call `add_agent` for each configured fence agent, and `check` regularly.
     """
 
     def __init__(self, post: Callable[[events.Event], None], root: Path = Path("/")) -> None:
-        self._word = OwnWord(UNGUARDED, post)
+        self._attribute = OwnAttribute(UNGUARDED, post)
         self._root = root
         self._agents: set[str] = set()
-        self._next = 0
+        self._next_at = 0
 
-    def used(self, agent: str) -> None:
+    def add_agent(self, agent: str) -> None:
         """Record that a fence agent is configured. `agent` has the core's form, such as stonith:fence_scsi."""
         name = agent.removeprefix("stonith:")
         if name in GUARDS:
             self._agents.add(name)
-            self._next = 0
+            self._next_at = 0
 
     def forget(self) -> None:
-        self._word.forget()
+        self._attribute.forget()
 
-    def look(self, now: int) -> None:
-        if not self._agents or now < self._next:
+    def check(self, now: int) -> None:
+        if not self._agents or now < self._next_at:
             return
-        self._next = now + GUARD_EVERY_NS
+        self._next_at = now + GUARD_EVERY_NS
         unguarded = [agent for agent in sorted(self._agents) if not self._is_guarded(GUARDS[agent])]
-        self._word.say(" ".join(unguarded) or None)
+        self._attribute.publish(" ".join(unguarded) or None)
 
     def _is_guarded(self, script: str) -> bool:
         try:
-            process = int((self._root / PID_FILE.lstrip("/")).read_text(errors="replace"))
-            there = list((self._root / WATCHDOG_SCRIPTS.lstrip("/")).iterdir())
+            pid = int((self._root / PID_FILE.lstrip("/")).read_text(errors="replace"))
+            scripts = list((self._root / WATCHDOG_SCRIPTS.lstrip("/")).iterdir())
         except (OSError, ValueError):
             return False
-        is_running = process > 0 and Path(f"/proc/{process}").exists()
-        return is_running and any(each.name.startswith(script) and os.access(each, os.X_OK) for each in there)
+        is_running = pid > 0 and Path(f"/proc/{pid}").exists()
+        return is_running and any(path.name.startswith(script) and os.access(path, os.X_OK) for path in scripts)
 
 
 # The check of this node's forks: saved copies of configuration changes that were lost here after a split. All nodes
@@ -163,31 +163,31 @@ class DiskGuardLook:
 LOSSES_EVERY_NS = 2 * SECOND
 
 
-class LossLook:
+class LostChangesCheck:
     """Publishes the changes that this node has lost in a split. Call `check` regularly. `post` receives the attribute
     updates.
     """
 
     def __init__(self, forks: Path, post: Callable[[events.Event], None]) -> None:
         self._forks = forks
-        self._word = OwnWord(LOST, post)
-        self._next = 0
+        self._attribute = OwnAttribute(LOST, post)
+        self._next_at = 0
         self._reader: threading.Thread | None = None
-        self._found: str | None = (
+        self._unreviewed: str | None = (
             None  # names of the unreviewed forks; None if nothing was ever lost or the notes are not read yet
         )
 
     def forget(self) -> None:
-        self._word.forget()
+        self._attribute.forget()
 
-    def look(self, now: int) -> None:
+    def check(self, now: int) -> None:
         """Publish the result of the last read, and start the next read when it is due."""
         if self._reader is not None and not self._reader.is_alive():
             self._reader = None
-            if self._found is not None:
-                self._word.say(self._found or None)
-        if self._reader is None and now >= self._next:
-            self._next = now + LOSSES_EVERY_NS
+            if self._unreviewed is not None:
+                self._attribute.publish(self._unreviewed or None)
+        if self._reader is None and now >= self._next_at:
+            self._next_at = now + LOSSES_EVERY_NS
             self._reader = threading.Thread(target=self._read, name="losses", daemon=True)
             self._reader.start()
 
@@ -198,7 +198,7 @@ class LossLook:
         except OSError:  # there are no forks, or one is just being deleted, which the next check will see
             return
         if notes:
-            self._found = " ".join(unseen[-LOST_TOLD_MAX:])
+            self._unreviewed = " ".join(unseen[-LOST_REPORTED_MAX:])
 
 
 class LeftRunningReport:
@@ -206,15 +206,15 @@ class LeftRunningReport:
 
     def __init__(self, loop: Loop, left: LeftRunning, post: Callable[[events.Event], None]) -> None:
         self._loop, self._left = loop, left
-        self._word = OwnWord(left_running.ATTRIBUTE, post, private=True)
+        self._attribute = OwnAttribute(left_running.ATTRIBUTE, post, private=True)
         left.on_change = self._report
 
     def forget(self) -> None:
-        self._word.forget()
+        self._attribute.forget()
         self._loop.call_soon(self._report)
 
     def _report(self) -> None:
-        self._word.say(self._left.attribute())
+        self._attribute.publish(self._left.attribute())
 
 
 # The measurement of the memory and CPU that this node's services use, published to all members (`model/state/usage`).
@@ -226,7 +226,7 @@ class LeftRunningReport:
 FIRST_S, EVERY_S = 10.0, 60.0
 HOUR_NS, HOURS = 3600 * SECOND, 24
 SMALL_MIB, SMALL_PERCENT = 64, 25  # smaller changes are not published
-_KEPT = 0.7  # weight of the previous CPU usage in the moving average; a single sample says little
+_SMOOTHING = 0.7  # weight of the previous CPU usage in the moving average; a single sample says little
 
 
 class Peak:
@@ -235,12 +235,12 @@ class Peak:
     def __init__(self) -> None:
         self._hours: deque[tuple[int, int]] = deque(maxlen=HOURS)
 
-    def seen(self, value: int, now: int) -> int:
+    def update(self, value: int, now: int) -> int:
         """Add a sample, and return the current peak."""
         hour = now // HOUR_NS
-        before = self._hours.pop()[1] if self._hours and self._hours[-1][0] == hour else 0
-        self._hours.append((hour, max(value, before)))
-        return max(most for at, most in self._hours if hour - at < HOURS)
+        hour_max = self._hours.pop()[1] if self._hours and self._hours[-1][0] == hour else 0
+        self._hours.append((hour, max(value, hour_max)))
+        return max(maximum for bucket, maximum in self._hours if hour - bucket < HOURS)
 
 
 class UsageLook:
@@ -252,90 +252,92 @@ class UsageLook:
     def __init__(
         self,
         loop: Loop,
-        places: Callable[[], Mapping[str, ServicePlace]],
+        locations: Callable[[], Mapping[str, ServiceLocation]],
         post: Callable[[events.Event], None],
-        look: Callable[[ServicePlace], Usage | None] = usage_of,
+        measure: Callable[[ServiceLocation], Usage | None] = usage_of,
         guard: Guard | None = None,
     ) -> None:
         self.guard = guard or Guard("usage")
-        self._loop, self._places, self._look = GuardedLoop(loop, self.guard), places, look
-        self._word = OwnWord(ATTRIBUTE, post, private=True)
-        self._told: NodeUsage | None = None
-        self._spent: dict[
+        self._loop, self._locations, self._read_usage = GuardedLoop(loop, self.guard), locations, measure
+        self._attribute = OwnAttribute(ATTRIBUTE, post, private=True)
+        self._published: NodeUsage | None = None
+        self._cpu_samples: dict[
             str, tuple[int, float, float | None]
         ] = {}  # by service: time of the last sample, CPU time then, and smoothed CPU usage
         self._peaks: dict[str, Peak] = {}
 
     def begin(self) -> None:
-        self._loop.call_later(FIRST_S, self._turn)
+        self._loop.call_later(FIRST_S, self._start_measurement)
 
     def forget(self) -> None:
-        self._told = None
-        self._word.forget()
+        self._published = None
+        self._attribute.forget()
 
-    def _turn(self) -> None:
-        threading.Thread(target=self._measure, args=(self._places(),), name="usage", daemon=True).start()
+    def _start_measurement(self) -> None:
+        threading.Thread(target=self._measure, args=(self._locations(),), name="usage", daemon=True).start()
 
     @guarded(None)
-    def _measure(self, places: Mapping[str, ServicePlace]) -> None:
+    def _measure(self, locations: Mapping[str, ServiceLocation]) -> None:
         """Measure the services, in a thread. The instances of a clone on this node count as one service."""
-        found: dict[str, Usage] = {}
-        for instance, place in places.items():
-            if (usage := self._look(place)) is not None:
+        usages: dict[str, Usage] = {}
+        for instance, location in locations.items():
+            if (usage := self._read_usage(location)) is not None:
                 name = instance.partition(":")[0]
-                before = found.get(name, Usage(memory_mib=0, cpu_s=0.0))
-                found[name] = Usage(memory_mib=before.memory_mib + usage.memory_mib, cpu_s=before.cpu_s + usage.cpu_s)
+                subtotal = usages.get(name, Usage(memory_mib=0, cpu_s=0.0))
+                usages[name] = Usage(
+                    memory_mib=subtotal.memory_mib + usage.memory_mib, cpu_s=subtotal.cpu_s + usage.cpu_s
+                )
         try:
-            self._loop.call_soon_threadsafe(self.measured, found, *room())
+            self._loop.call_soon_threadsafe(self.measured, usages, *machine_memory())
         except (RuntimeError, OSError):
             return  # the event loop is closed, or the machine's memory figures cannot be read
 
-    def measured(self, found: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
+    def measured(self, usages: Mapping[str, Usage], total_mib: int, used_mib: int) -> None:
         """Publish a measurement if it differs from the last published one. This runs in the event loop."""
         now = clock.now()
         services = tuple(
-            self._service(name, found.get(name), now) for name in sorted(found.keys() | self._peaks.keys())
+            self._service(name, usages.get(name), now) for name in sorted(usages.keys() | self._peaks.keys())
         )
-        services = tuple(each for each in services if each.name in found or each.peak_mib)
-        for name in self._peaks.keys() - {each.name for each in services}:
+        services = tuple(service for service in services if service.name in usages or service.peak_mib)
+        for name in self._peaks.keys() - {service.name for service in services}:
             del self._peaks[name]
-        others = max(0, used_mib - sum(each.memory_mib for each in services))
+        others = max(0, used_mib - sum(service.memory_mib for service in services))
         usage = NodeUsage(node="", total_mib=total_mib, others_mib=others, cpus=os.cpu_count() or 1, services=services)
-        if self._told is None or differs(self._told, usage):
-            self._told = usage
-            self._word.say(written(usage))
-        self._loop.call_later(EVERY_S, self._turn)
+        if self._published is None or differs(self._published, usage):
+            self._published = usage
+            self._attribute.publish(format_usage(usage))
+        self._loop.call_later(EVERY_S, self._start_measurement)
 
     def _service(self, name: str, usage: Usage | None, now: int) -> ServiceUsage:
         """Return a service's usage. A service that no longer runs here is reported for another day, to show what a node
         needs to run it.
         """
         memory = 0 if usage is None else usage.memory_mib
-        peak = self._peaks.setdefault(name, Peak()).seen(memory, now)
+        peak = self._peaks.setdefault(name, Peak()).update(memory, now)
         return ServiceUsage(
             name=name, memory_mib=memory, peak_mib=peak, cpu_percent=self._cpu_percent(name, usage, now)
         )
 
     def _cpu_percent(self, name: str, usage: Usage | None, now: int) -> int:
         if usage is None:
-            self._spent.pop(name, None)
+            self._cpu_samples.pop(name, None)
             return 0
-        at, before, busy = self._spent.get(name, (now, usage.cpu_s, None))
+        at, previous_cpu_s, busy = self._cpu_samples.get(name, (now, usage.cpu_s, None))
         if now > at:
-            latest = max(0.0, usage.cpu_s - before) * SECOND / (now - at)
-            busy = latest if busy is None else _KEPT * busy + (1 - _KEPT) * latest
-        self._spent[name] = now, usage.cpu_s, busy
+            latest = max(0.0, usage.cpu_s - previous_cpu_s) * SECOND / (now - at)
+            busy = latest if busy is None else _SMOOTHING * busy + (1 - _SMOOTHING) * latest
+        self._cpu_samples[name] = now, usage.cpu_s, busy
         return round(100 * (busy or 0.0))
 
 
-def differs(one: NodeUsage, other: NodeUsage) -> bool:
+def differs(old: NodeUsage, new: NodeUsage) -> bool:
     """Return whether two measurements differ enough to matter to an operator."""
-    if [each.name for each in one.services] != [
-        each.name for each in other.services
-    ] or one.total_mib != other.total_mib:
+    if [service.name for service in old.services] != [
+        service.name for service in new.services
+    ] or old.total_mib != new.total_mib:
         return True
-    pairs = [(one.others_mib, other.others_mib, SMALL_MIB)]
-    for before, after in zip(one.services, other.services, strict=True):
+    pairs = [(old.others_mib, new.others_mib, SMALL_MIB)]
+    for before, after in zip(old.services, new.services, strict=True):
         pairs += [(before.memory_mib, after.memory_mib, SMALL_MIB), (before.peak_mib, after.peak_mib, SMALL_MIB)]
         pairs.append((before.cpu_percent, after.cpu_percent, SMALL_PERCENT))
     return any(abs(was - now) > max(small, was // 10) for was, now, small in pairs)

@@ -34,11 +34,11 @@ from . import reserve
 BYTES_MAX = 64 * 1024 * 1024  # all files together
 FILE_BYTES = 4 * 1024 * 1024  # the events in one file
 FILE_NS = 3600 * SECOND
-ROOM = reserve.SIZE  # disk space that the recording always leaves free
+FREE_BYTES_MIN = reserve.SIZE  # disk space that the recording always leaves free
 WAITING_MAX = 50_000  # events that are not written yet
 _EVERY_S = 1.0
-_AGAIN_S = 600.0
-_END_S = 2.0
+_RETRY_S = 600.0
+_CLOSE_S = 2.0
 _QUIET = frozenset({"debug", "info"})
 
 
@@ -51,16 +51,16 @@ class Recorder:
         self,
         manager: Manager,
         directory: Path,
-        tell: Callable[[str, str, dict[str, str]], None],
+        report: Callable[[str, str, dict[str, str]], None],
         guard: Guard | None = None,
     ) -> None:
         self.guard = guard or Guard("recording")
         self._manager = manager
-        self._tell = tell
+        self._report = report
         self._ring = _Ring(directory)
-        self._waiting: deque[moments.Heard | Opening] = deque()
+        self._waiting: deque[moments.HandledEvent | Opening] = deque()
         self._is_full = False  # the current file is full, so a new one must begin
-        self._is_over = False
+        self._is_stopped = False
         self._lock = threading.Lock()
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._work, name="recorder", daemon=True)
@@ -68,36 +68,36 @@ class Recorder:
         self._thread.start()
 
     @guarded(None)
-    def heard(self, now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
+    def record_event(self, now: int, event: ev.Outer, effects: list[fx.Effect]) -> None:
         """Record an event and its effects. The manager must have just handled it, and no other event since."""
-        if self._is_over:
+        if self._is_stopped:
             return
         self._waiting.append((now, event, effects))
         if self._is_full:
             self._begin_file(now)
         if len(self._waiting) > WAITING_MAX:
-            self._end(f"the disk is too slow: {WAITING_MAX} events wait for it")
+            self._stop(f"the disk is too slow: {WAITING_MAX} events wait for it")
 
     @guarded(None)
-    def failed(self, now: int, event: ev.Outer) -> None:
+    def record_failure(self, now: int, event: ev.Outer) -> None:
         """Record an event during which the manager crashed."""
-        if not self._is_over:
+        if not self._is_stopped:
             self._waiting.append((now, event, []))
 
     def close(self) -> None:
         """Write the remaining events, unless the disk hangs."""
         self._closing.set()
-        self._thread.join(_END_S)
+        self._thread.join(_CLOSE_S)
 
     def _begin_file(self, now: int) -> None:
         self._is_full = False
         configuration = self._manager.configuration
         try:
-            taken = checkpoint.taken(self._manager)
+            snapshot = checkpoint.take_checkpoint(self._manager)
         # an internal error; pickling can fail in many ways, and the manager must continue
         except Exception as error:
             self.guard.disable(error)
-            self._end(f"the manager's state cannot be kept: {type(error).__name__}: {error}")
+            self._stop(f"the manager's state cannot be kept: {type(error).__name__}: {error}")
             return
         self._waiting.append(
             Opening(
@@ -107,46 +107,46 @@ class Recorder:
                 boot_id=clock.boot_id(),
                 at=now,
                 wall_ns=time.time_ns(),
-                checkpoint=taken,
+                checkpoint=snapshot,
             )
         )
 
-    def _end(self, why: str) -> None:
+    def _stop(self, reason: str) -> None:
         with self._lock:
-            if self._is_over:
+            if self._is_stopped:
                 return
-            self._is_over = True
+            self._is_stopped = True
         self._waiting.clear()
-        self._tell("warning", "recording-ended", {"error": why})
+        self._report("warning", "recording-ended", {"error": reason})
 
     def _work(self) -> None:
         while True:
             try:
-                while not self._is_over:
+                while not self._is_stopped:
                     is_last = self._closing.wait(_EVERY_S)
                     self._write()
                     if is_last:
                         break
             except OSError as error:
-                self._end(error.strerror or str(error))
+                self._stop(error.strerror or str(error))
             except Exception as error:  # an internal error, which must not affect the manager or its clients
                 self.guard.disable(error)
-                self._end(f"{type(error).__name__}: {error}")
+                self._stop(f"{type(error).__name__}: {error}")
             self._ring.close()
-            if not self._waits_for_room():
+            if not self._wait_for_space():
                 return
 
-    def _waits_for_room(self) -> bool:
+    def _wait_for_space(self) -> bool:
         """Wait until the disk has room again. Return True if recording can resume, with a new file."""
-        while not self.guard.is_disabled and not self._closing.wait(_AGAIN_S):
+        while not self.guard.is_disabled and not self._closing.wait(_RETRY_S):
             if self._ring.has_room():
-                self._is_full, self._is_over = True, False
-                self._tell("info", "recording-again", {})
+                self._is_full, self._is_stopped = True, False
+                self._report("info", "recording-again", {})
                 return True
         return False
 
     def _write(self) -> None:
-        batch: list[moments.Heard] = []
+        batch: list[moments.HandledEvent] = []
         for _ in range(len(self._waiting)):
             try:
                 item = self._waiting.popleft()
@@ -181,9 +181,9 @@ class _Ring:
     def begin(self, opening: Opening) -> None:
         self.close()
         directories.own(self._directory, 0o700)
-        found = sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
-        self._older = {path: path.stat().st_size for path in found}
-        number = int(found[-1].stem) + 1 if found else 1
+        files = sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
+        self._older = {path: path.stat().st_size for path in files}
+        number = int(files[-1].stem) + 1 if files else 1
         path = self._directory / f"{number:08}.rec"
         self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         self._frames = Frames()
@@ -191,7 +191,7 @@ class _Ring:
         self._put(self._frames.begin(opening))
         self._opening = self._written
 
-    def add(self, batch: list[moments.Heard]) -> bool:
+    def add(self, batch: list[moments.HandledEvent]) -> bool:
         """Append a batch of events, and return whether the file is now full. Events before the first file are
         discarded.
         """
@@ -207,9 +207,9 @@ class _Ring:
             oldest = next(iter(self._older))
             oldest.unlink(missing_ok=True)
             del self._older[oldest]
-        room = os.fstatvfs(self._file)
-        if room.f_bavail * room.f_frsize < ROOM + len(data):
-            raise OSError(0, f"the disk has less than {ROOM // 2**20} MiB left")
+        filesystem = os.fstatvfs(self._file)
+        if filesystem.f_bavail * filesystem.f_frsize < FREE_BYTES_MIN + len(data):
+            raise OSError(0, f"the disk has less than {FREE_BYTES_MIN // 2**20} MiB left")
         rest = memoryview(data)
         while rest:
             rest = rest[os.write(self._file, rest) :]
@@ -218,11 +218,11 @@ class _Ring:
     def has_room(self) -> bool:
         """Return whether the disk has room for a full ring of files."""
         try:
-            kept = sum(path.stat().st_size for path in self._directory.iterdir())
-            room = os.statvfs(self._directory)
+            used_bytes = sum(path.stat().st_size for path in self._directory.iterdir())
+            filesystem = os.statvfs(self._directory)
         except OSError:
             return False
-        return room.f_bavail * room.f_frsize >= ROOM + BYTES_MAX - kept
+        return filesystem.f_bavail * filesystem.f_frsize >= FREE_BYTES_MIN + BYTES_MAX - used_bytes
 
     def flush(self) -> None:
         if self._file >= 0:

@@ -33,13 +33,13 @@ class Reserve:
         self._has_all_inodes = False
 
     @property
-    def is_whole(self) -> bool:
+    def is_complete(self) -> bool:
         return self._held >= self._size
 
     def fill(self) -> None:
         """Grow the reserve to its full size, if the same amount would still be free afterwards."""
         self._fill_inodes()
-        if self.is_whole:
+        if self.is_complete:
             return
         try:
             descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -47,9 +47,9 @@ class Reserve:
             return
         try:
             self._held = min(self._size, os.fstat(descriptor).st_size)
-            room = os.fstatvfs(descriptor)
+            filesystem = os.fstatvfs(descriptor)
             missing = self._size - self._held
-            if missing and room.f_bavail * room.f_frsize >= missing + self._size:
+            if missing and filesystem.f_bavail * filesystem.f_frsize >= missing + self._size:
                 try:
                     os.posix_fallocate(descriptor, self._held, missing)
                     self._held = self._size
@@ -64,18 +64,18 @@ class Reserve:
         if self._has_all_inodes:
             return
         with contextlib.suppress(OSError):
-            room = os.statvfs(self._path.parent)
-            if not room.f_files or room.f_ffree >= 2 * _INODES:
+            filesystem = os.statvfs(self._path.parent)
+            if not filesystem.f_files or filesystem.f_ffree >= 2 * _INODES:
                 for path in self._inodes:
                     path.touch(0o600)
                 self._has_all_inodes = True
 
-    def _give_inode(self) -> bool:
+    def _release_inode(self) -> bool:
         """Free an inode if that is what the file system lacks. Return whether one was freed."""
         with contextlib.suppress(OSError):
-            room = os.statvfs(self._path.parent)
+            filesystem = os.statvfs(self._path.parent)
             if (
-                room.f_files and not room.f_ffree
+                filesystem.f_files and not filesystem.f_ffree
             ) or not self._held:  # an exhausted quota does not show in these figures
                 for path in filter(Path.exists, self._inodes):
                     path.unlink()
@@ -83,17 +83,17 @@ class Reserve:
                     return True
         return False
 
-    def give(self) -> bool:
+    def release(self) -> bool:
         """Release a part of the reserve. Return False if nothing is left."""
-        if self._give_inode():
+        if self._release_inode():
             return True
         if not self._held:
             return False
-        less = max(0, self._held - _STEP)
+        new_size = max(0, self._held - _STEP)
         try:
-            os.truncate(self._path, less)
+            os.truncate(self._path, new_size)
         except OSError:
-            less = 0
+            new_size = 0
             self._path.unlink(missing_ok=True)
-        self._held = less
+        self._held = new_size
         return True

@@ -16,16 +16,16 @@ from quorate.host import run_reserve
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.state.run_directory import RUN_DIRECTORY_FULL, is_nearly_full
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 
-from .own_attributes import OwnWord
+from .own_attributes import OwnAttribute
 
 EVERY_NS = 5 * SECOND
 RECOVERED_NS = (
     15 * SECOND
 )  # time without a problem before it counts as resolved; a rotating journal frees space only briefly
 _PROBE = "write-probe"
-_NOBODY = -1  # no client waits for the reply
+_NO_CLIENT = -1  # no client waits for the reply
 
 
 def find_problem(run: Path) -> str:
@@ -33,11 +33,16 @@ def find_problem(run: Path) -> str:
     try:
         atomic_file.write(run / _PROBE, b"\n", 0o600, durable=False)
         (run / _PROBE).unlink()
-        room = os.statvfs(run)
+        filesystem = os.statvfs(run)
     except OSError as error:
         return error.strerror or str(error)
-    if is_nearly_full(room.f_bavail * room.f_frsize, room.f_blocks * room.f_frsize, room.f_favail, room.f_files):
-        return f"{room.f_bavail * room.f_frsize // 1024} KiB and {room.f_favail} inodes are left"
+    if is_nearly_full(
+        filesystem.f_bavail * filesystem.f_frsize,
+        filesystem.f_blocks * filesystem.f_frsize,
+        filesystem.f_favail,
+        filesystem.f_files,
+    ):
+        return f"{filesystem.f_bavail * filesystem.f_frsize // 1024} KiB and {filesystem.f_favail} inodes are left"
     return ""
 
 
@@ -50,7 +55,7 @@ class RunDirectoryCheck:
         self, run: Path, post: Callable[[events.Event], None], log: Callable[[str, str, dict[str, str]], None]
     ) -> None:
         self._run, self._post, self._log = run, post, log
-        self._attribute = OwnWord(RUN_DIRECTORY_FULL, post)
+        self._attribute = OwnAttribute(RUN_DIRECTORY_FULL, post)
         self._next_at = 0
         # time of the last check that found a problem; None once it is resolved
         self._failed_at: int | None = None
@@ -75,9 +80,9 @@ class RunDirectoryCheck:
             if self._failed_at is not None and now - self._failed_at >= RECOVERED_NS:
                 self._failed_at = None
                 self._report("notice", "run-directory-room", {"directory": str(self._run)})
-        self._attribute.say(None if self._failed_at is None else str(self._run))
+        self._attribute.publish(None if self._failed_at is None else str(self._run))
 
     def _report(self, severity: str, code: str, fields: dict[str, str]) -> None:
         self._log(severity, code, fields)
-        alert = protocol.AlertRaised(serial=0, kind="storage", task=code, text=sentence(code, fields, whole=False))
-        self._post(events.Asked(client=_NOBODY, uid=0, user="root", request=alert))
+        alert = protocol.AlertRaised(serial=0, kind="storage", task=code, text=format_report(code, fields, whole=False))
+        self._post(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=alert))

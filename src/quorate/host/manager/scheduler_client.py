@@ -26,7 +26,7 @@ from quorate.host.scheduler.worker import SchedulerJob, SchedulerResult, WorkerH
 from quorate.host.sockets import connect
 from quorate.host.sockets.credentials import peer_of
 from quorate.model.cib import options_at
-from quorate.model.cib.private import private_aside
+from quorate.model.cib.private import without_private
 from quorate.model.messages import protocol
 from quorate.model.untrusted import decode_msgpack
 
@@ -34,7 +34,7 @@ LIMIT_SECONDS = 120.0
 _RETRY_SECONDS = 0.05
 _PENDING_MAX = 2 * protocol.FRAME_BYTES_MAX
 
-Tell = Callable[[str, str, dict[str, str]], None]
+Report = Callable[[str, str, dict[str, str]], None]
 
 
 class SchedulerClient:
@@ -48,20 +48,20 @@ class SchedulerClient:
         self,
         path: Path,
         post: Callable[[events.Event], None],
-        tell: Tell,
+        report: Report,
         limit_seconds: float = LIMIT_SECONDS,
         keep: Callable[[bytes], str] = lambda cib: "",
     ) -> None:
         self._path = path
         self._post = post
-        self._tell = tell
+        self._report = report
         self._limit = limit_seconds
         self._keep = keep
         self._loop = asyncio.get_running_loop()
         self._connection: socket.socket | None = None
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
-        self._process = 0
+        self._worker_pid = 0
         self._waiting: deque[SchedulerJob] = deque()
         self._running: SchedulerJob | None = None
         self._deadline: asyncio.TimerHandle | None = None
@@ -70,10 +70,10 @@ class SchedulerClient:
     def run(self, effect: effects.RunScheduler) -> None:
         """Queue a scheduler run. The CIB is serialized before this returns."""
         wall = clock.wall()
-        kept = options_at(effect.cib, wall).pe_input_series_max
-        with private_aside(effect.cib):
-            self._waiting.append(SchedulerJob(effect.key, wall, effect.cib.serialize(), kept))
-        self._next()
+        series_max = options_at(effect.cib, wall).pe_input_series_max
+        with without_private(effect.cib):
+            self._waiting.append(SchedulerJob(effect.key, wall, effect.cib.serialize(), series_max))
+        self._start_next()
 
     def close(self) -> None:
         for handle in (self._deadline, self._retry):
@@ -81,21 +81,21 @@ class SchedulerClient:
                 handle.cancel()
         self._drop()
 
-    def _next(self) -> None:
+    def _start_next(self) -> None:
         if self._running is not None or not self._waiting:
             return
         self._running = self._waiting.popleft()
-        self._deadline = self._loop.call_later(self._limit, self._too_long)
-        self._begin()
+        self._deadline = self._loop.call_later(self._limit, self._on_timeout)
+        self._submit()
 
-    def _begin(self) -> None:
+    def _submit(self) -> None:
         """Send the current job to the worker, once it is connected and has sent its PID."""
         self._retry = None
         if self._running is None:
             return
         if self._connection is None and not self._connect():
-            self._retry = self._loop.call_later(_RETRY_SECONDS, self._begin)
-        elif self._process:
+            self._retry = self._loop.call_later(_RETRY_SECONDS, self._submit)
+        elif self._worker_pid:
             self._writer.put(msgspec.msgpack.encode(self._running))
             self._flush()
 
@@ -109,29 +109,29 @@ class SchedulerClient:
             return False
         self._reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
         self._writer = frames.FrameWriter(_PENDING_MAX)
-        self._loop.add_reader(self._connection.fileno(), self._readable)
+        self._loop.add_reader(self._connection.fileno(), self._on_readable)
         return True
 
-    def _readable(self) -> None:
+    def _on_readable(self) -> None:
         while self._connection is not None:
             data = frames.read_available(self._connection)
             if data is None:
                 return
             if not data:
-                self._died("its connection ended")
+                self._on_worker_lost("its connection ended")
                 return
             try:
-                for one in self._reader.feed(data):
-                    self._hear(one)
+                for frame in self._reader.feed(data):
+                    self._on_frame(frame)
             except (frames.FrameTooLong, msgspec.DecodeError) as error:
-                self._died(f"it sent what no worker sends: {error}")
+                self._on_worker_lost(f"it sent what no worker sends: {error}")
 
-    def _hear(self, data: bytes) -> None:
-        if self._process:
-            self._done(decode_msgpack(data, SchedulerResult))
+    def _on_frame(self, data: bytes) -> None:
+        if self._worker_pid:
+            self._on_result(decode_msgpack(data, SchedulerResult))
         else:
-            self._process = decode_msgpack(data, WorkerHello).process
-            self._begin()
+            self._worker_pid = decode_msgpack(data, WorkerHello).process
+            self._submit()
 
     def _flush(self) -> None:
         if self._connection is None:
@@ -140,17 +140,17 @@ class SchedulerClient:
         try:
             done = self._writer.flush(descriptor)
         except OSError as error:
-            self._died(str(error.strerror))
+            self._on_worker_lost(str(error.strerror))
             return
         if done:
             self._loop.remove_writer(descriptor)
         else:
             self._loop.add_writer(descriptor, self._flush)
 
-    def _done(self, outcome: SchedulerResult) -> None:
+    def _on_result(self, outcome: SchedulerResult) -> None:
         if self._running is None or outcome.key != self._running.key:
             return
-        self._end(
+        self._finish(
             events.Scheduled(
                 key=outcome.key,
                 graph=outcome.graph,
@@ -160,55 +160,55 @@ class SchedulerClient:
             )
         )
 
-    def _died(self, cause: str) -> None:
+    def _on_worker_lost(self, cause: str) -> None:
         """Handle the loss of the scheduler process.
 
         If it already had the job, the input may be what killed it, so the run fails and is not retried here.
         """
-        given = bool(self._process)
+        was_submitted = bool(self._worker_pid)
         self._drop()
         if self._running is None:
             return
-        if not given:
-            self._retry = self._loop.call_later(_RETRY_SECONDS, self._begin)
+        if not was_submitted:
+            self._retry = self._loop.call_later(_RETRY_SECONDS, self._submit)
         else:
-            self._tell("error", "scheduler-died", {"cause": cause})
-            self._end_by(self._running, f"the scheduler's process ended: {cause}")
+            self._report("error", "scheduler-died", {"cause": cause})
+            self._fail_and_save_input(self._running, f"the scheduler's process ended: {cause}")
 
-    def _too_long(self) -> None:
+    def _on_timeout(self) -> None:
         assert self._running is not None
-        if not self._process:
+        if not self._worker_pid:
             if self._retry is not None:
                 self._retry.cancel()
                 self._retry = None
             self._drop()
             error = f"there has been no scheduler process for {self._limit:g} s"
-            self._tell("error", "scheduler-died", {"cause": error})
-            self._end(events.Scheduled(key=self._running.key, graph=None, error=error))
+            self._report("error", "scheduler-died", {"cause": error})
+            self._finish(events.Scheduled(key=self._running.key, graph=None, error=error))
         else:
             error = f"the run took more than {self._limit:g} s and was ended"
-            process = self._process
+            pid = self._worker_pid
             self._drop()
             try:
-                os.kill(process, signal.SIGKILL)
+                os.kill(pid, signal.SIGKILL)
             except ProcessLookupError:
                 pass  # it has just exited by itself
-            self._tell("error", "scheduler-died", {"cause": error})
-            self._end_by(self._running, error)
+            self._report("error", "scheduler-died", {"cause": error})
+            self._fail_and_save_input(self._running, error)
 
-    def _end_by(self, work: SchedulerJob, error: str) -> None:
+    def _fail_and_save_input(self, job: SchedulerJob, error: str) -> None:
         """Fail the run and save its input, which may be the cause."""
-        self._end(events.Scheduled(key=work.key, graph=None, error=error, input_name=self._keep(work.cib)))
+        self._finish(events.Scheduled(key=job.key, graph=None, error=error, input_name=self._keep(job.cib)))
 
-    def _end(self, answer: events.Scheduled) -> None:
+    def _finish(self, answer: events.Scheduled) -> None:
         self._running = None
         if self._deadline is not None:
             self._deadline.cancel()
         self._post(answer)
-        self._next()
+        self._start_next()
 
     def _drop(self) -> None:
-        self._process = 0
+        self._worker_pid = 0
         if self._connection is not None:
             self._loop.remove_reader(self._connection.fileno())
             self._loop.remove_writer(self._connection.fileno())
@@ -227,9 +227,9 @@ class KilledInputs:
     any thread.
     """
 
-    def __init__(self, directory: Path, tell: Callable[[str, str, dict[str, str]], None]) -> None:
+    def __init__(self, directory: Path, report: Callable[[str, str, dict[str, str]], None]) -> None:
         self._directory = directory
-        self._tell = tell
+        self._report = report
         self._lock = threading.Lock()
         self._waiting: dict[Path, bytes] = {}  # not written yet, newest last
         self._is_writing = False
@@ -252,10 +252,10 @@ class KilledInputs:
         return str(path)
 
     def _work(self) -> None:
-        while (following := self._following()) is not None:
-            self._write(*following)
+        while (item := self._pop_next()) is not None:
+            self._write(*item)
 
-    def _following(self) -> tuple[Path, bytes] | None:
+    def _pop_next(self) -> tuple[Path, bytes] | None:
         with self._lock:
             path = next(iter(self._waiting), None)
             self._is_writing = path is not None
@@ -266,12 +266,12 @@ class KilledInputs:
             directories.own(self._directory, 0o750)
             # it contains passwords
             atomic_file.write(path, bz2.compress(cib, 6), 0o640, durable=False, is_masked=True)
-            kept = sorted(
-                self._directory.glob("pe-error-*.bz2"), key=lambda each: (each == path, each.stat().st_mtime_ns)
+            files = sorted(
+                self._directory.glob("pe-error-*.bz2"), key=lambda file: (file == path, file.stat().st_mtime_ns)
             )
-            for old in kept[:-KILLED_INPUTS_MAX]:
+            for old in files[:-KILLED_INPUTS_MAX]:
                 old.unlink()
         except OSError as error:
-            self._tell(
+            self._report(
                 "warning", "storage-failed", {"what": "The scheduler's last input", "error": str(error.strerror)}
             )

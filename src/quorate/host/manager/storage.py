@@ -37,13 +37,13 @@ from quorate.model.state.files import (
     NOWHERE,
     Generation,
     Promise,
-    framed,
+    decode_generation,
+    encode_generation,
+    encode_promise,
+    encode_record,
     journal_header,
     parse_journal,
     parse_promise,
-    promise_text,
-    sealed,
-    unsealed,
 )
 from quorate.model.state.history import FORKS, NOTE_SUFFIX
 
@@ -89,37 +89,37 @@ class Storage:
         self._reserve.fill()
         report: list[str] = []
         generations = self._numbers(GENERATION_NAME)
-        chosen = self._newest_valid(generations, report)
+        base = self._newest_valid(generations, report)
         promise, promise_lost = self._read_promise(report)
         newest = max([*generations, *self._numbers(JOURNAL_NAME), 0])
-        records, position, journal, whole = self._replay(chosen, newest, report)
-        promised = max(promise.promised, chosen.promised if chosen else 0, position.lineage)
-        present = promise.generation == (chosen.number if chosen else 0)
-        if present and whole and journal < promise.journal_bytes:
+        records, position, journal, is_intact = self._replay(base, newest, report)
+        promised = max(promise.promised, base.promised if base else 0, position.lineage)
+        promise_matches = promise.generation == (base.number if base else 0)
+        if promise_matches and is_intact and journal < promise.journal_bytes:
             lost = promise.journal_bytes - journal
             path = self.directory / f"journal-{newest}"
             report.append(f"{path} lacks {lost} bytes that were there once; check the disk")
-            whole = False
-        suspect = promise_lost or not whole
+            is_intact = False
+        suspect = promise_lost or not is_intact
         if suspect:
             promised += PROMISE_GAP
-        elif present and promise.lineage > position.lineage:
+        elif promise_matches and promise.lineage > position.lineage:
             position = Position(promise.lineage, 0)
         self._generation, self._position = newest, position
         self._promised = msgspec.structs.replace(
             promise, promised=promised, lineage=position.lineage, generation=newest, journal_bytes=0
         )
         if suspect:
-            self._rewrite(promised, chosen, records, position)
+            self._rewrite(promised, base, records, position)
         else:
             self._journal_bytes = journal
         return StoredState(
             promised=promised,
             position=position,
-            cib=chosen.xml if chosen else None,
+            cib=base.xml if base else None,
             journal=records,
             report="; ".join(report),
-            base=chosen.position if chosen else NOWHERE,
+            base=base.position if base else NOWHERE,
             dirty=promise.dirty,
             forked=promise.forked,
             promises=self._read_promise_table(),
@@ -129,7 +129,7 @@ class Storage:
         """Store a new generation, and start an empty journal."""
         number = self._generation + 1
         promised = max(promised, self._promised.promised)
-        self._write_whole(f"cib-{number}.xml", sealed(number, promised, position, xml))
+        self._write_atomically(f"cib-{number}.xml", encode_generation(number, promised, position, xml))
         self._close_journal()
         self._generation, self._position, self._broken = number, position, ""
         self._promised = msgspec.structs.replace(
@@ -154,18 +154,18 @@ class Storage:
 
     def _append(self, records: Sequence[tuple[Position, bytes]]) -> None:
         descriptor = self._open_journal()
-        data = b"".join(framed(self._generation, position, record) for position, record in records)
+        data = b"".join(encode_record(self._generation, position, record) for position, record in records)
         path = self.directory / f"journal-{self._generation}"
         try:
-            self._with_room(lambda: _write_all(descriptor, data, self._journal_bytes))
+            self._retry_with_reserve(lambda: _write_all(descriptor, data, self._journal_bytes))
         except OSError as error:
-            self._cut_back(descriptor)
-            raise _failed("write", path, error) from error
+            self._roll_back(descriptor)
+            raise _storage_error("write", path, error) from error
         try:
             os.fdatasync(descriptor)
         except OSError as error:  # the state on disk is now unknown
-            self._cut_back(descriptor)
-            raise _failed("flush", path, error) from error
+            self._roll_back(descriptor)
+            raise _storage_error("flush", path, error) from error
         self._journal_bytes += len(data)
         self._position = records[-1][0]
 
@@ -183,7 +183,7 @@ class Storage:
             dirty=dirty,
             forked=forked,
         )
-        self._write_whole("promise", promise_text(promise))
+        self._write_atomically("promise", encode_promise(promise))
         self._promised = promise
         if lineage > self._position.lineage:
             self._position = Position(lineage, 0)
@@ -194,12 +194,12 @@ class Storage:
         """
         try:
             if binds_release:
-                self._with_room(lambda: state_format.bind(self.directory.parent, is_bound=True))
-            self._write_whole(PROMISE_TABLE, data)
+                self._retry_with_reserve(lambda: state_format.bind(self.directory.parent, is_bound=True))
+            self._write_atomically(PROMISE_TABLE, data)
             if not binds_release:
-                self._with_room(lambda: state_format.bind(self.directory.parent, is_bound=False))
+                self._retry_with_reserve(lambda: state_format.bind(self.directory.parent, is_bound=False))
         except OSError as error:
-            raise _failed("write", self.directory.parent / state_format.NAME, error) from error
+            raise _storage_error("write", self.directory.parent / state_format.NAME, error) from error
 
     def _read_promise_table(self) -> bytes:
         """Return the stored table. If it is missing although this node has made a promise, return bytes that the core
@@ -217,15 +217,15 @@ class Storage:
         try:
             directories.own(forks, 0o700)
         except OSError as error:
-            raise _failed("create", forks, error) from error
-        plain = re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "fork"
+            raise _storage_error("create", forks, error) from error
+        safe_name = re.sub(r"[^A-Za-z0-9._-]", "_", name).lstrip(".") or "fork"
         number = 0
-        while (forks / _fork_name(plain, number)).exists():
+        while (forks / _fork_name(safe_name, number)).exists():
             number += 1
-        path = forks / _fork_name(plain, number)
-        self._write_whole(f"{FORKS}/{path.name}", xml)
+        path = forks / _fork_name(safe_name, number)
+        self._write_atomically(f"{FORKS}/{path.name}", xml)
         if note:
-            self._write_whole(f"{FORKS}/{path.stem}{NOTE_SUFFIX}", note)
+            self._write_atomically(f"{FORKS}/{path.stem}{NOTE_SUFFIX}", note)
         _keep_newest(forks, "*.xml", FORKS_MAX, path.name)
         _keep_newest(forks, f"*{NOTE_SUFFIX}", FORKS_MAX, f"{path.stem}{NOTE_SUFFIX}")
         return path
@@ -241,7 +241,7 @@ class Storage:
         refills the reserve.
         """
         self._reserve.fill()
-        if self._reserve.is_whole:
+        if self._reserve.is_complete:
             return ""
         return f"the file system of {self.directory} is full, or nearly so; free some space"
 
@@ -256,11 +256,11 @@ class Storage:
         try:
             directories.own(path, 0o700)
         except OSError as error:
-            raise _failed("create", path, error) from error
+            raise _storage_error("create", path, error) from error
         try:
             self._lock = os.open(path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
-            raise _failed("write to", path, error) from error
+            raise _storage_error("write to", path, error) from error
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError:
@@ -268,27 +268,27 @@ class Storage:
             self._lock = None
             message = f"{path} is in use by another manager; stop it first, or give this node its own directory"
             raise StorageError(message) from None
-        for left in path.iterdir():
-            if atomic_file.is_unfinished(left.name):
-                left.unlink(missing_ok=True)
+        for entry in path.iterdir():
+            if atomic_file.is_unfinished(entry.name):
+                entry.unlink(missing_ok=True)
 
     def _numbers(self, pattern: re.Pattern[str]) -> list[int]:
         try:
             names = os.listdir(self.directory)
         except OSError as error:
-            raise _failed("read", self.directory, error) from error
+            raise _storage_error("read", self.directory, error) from error
         return sorted((int(match[1]) for name in names if (match := pattern.fullmatch(name))), reverse=True)
 
     def _newest_valid(self, generations: list[int], report: list[str]) -> Generation | None:
         for number in generations:
             name = f"cib-{number}.xml"
-            found = unsealed(number, self._read(name) or b"")
-            if found is not None:
-                return found
-            kept = self._set_aside(name)
+            generation = decode_generation(number, self._read(name) or b"")
+            if generation is not None:
+                return generation
+            damaged_name = self._set_aside(name)
             report.append(
                 f"{self.directory / name} is damaged: it was passed over for the generation before it "
-                f"and kept as {kept}; check the disk"
+                f"and kept as {damaged_name}; check the disk"
             )
         return None
 
@@ -300,23 +300,23 @@ class Storage:
         promise = parse_promise(data)
         if promise is not None:
             return promise, False
-        kept = self._set_aside("promise")
+        damaged_name = self._set_aside("promise")
         path = self.directory / "promise"
-        report.append(f"{path} is damaged and kept as {kept}; epochs go on after a gap; check the disk")
+        report.append(f"{path} is damaged and kept as {damaged_name}; epochs go on after a gap; check the disk")
         return Promise(), True
 
     def _replay(
-        self, chosen: Generation | None, newest: int, report: list[str]
+        self, base: Generation | None, newest: int, report: list[str]
     ) -> tuple[tuple[tuple[Position, bytes], ...], Position, int, bool]:
         """Read the journals that follow from the generation `base`.
 
         Return the records, the position after them, the valid bytes of the newest journal, and whether nothing was
         lost.
         """
-        position = chosen.position if chosen else NOWHERE
-        first = chosen.number if chosen else 0
+        position = base.position if base else NOWHERE
+        first = base.number if base else 0
         records: list[tuple[Position, bytes]] = []
-        valid_bytes, whole = 0, first == newest
+        valid_bytes, is_intact = 0, first == newest
         for number in range(first, newest + 1):
             name = f"journal-{number}"
             data = self._read(name)
@@ -327,32 +327,32 @@ class Storage:
             journal = parse_journal(number, data)
             if number != first and journal.base != position:
                 report.append(f"{self.directory / name} does not follow from generation {first} and was not used")
-                whole = False
+                is_intact = False
                 break
             records.extend(journal.records)
             position = journal.records[-1][0] if journal.records else position
             valid_bytes = journal.valid_bytes
             if journal.damaged:
-                kept = self._set_aside(name)
+                damaged_name = self._set_aside(name)
                 lost = journal.file_bytes - journal.valid_bytes
                 report.append(
                     f"{self.directory / name} is damaged at byte {journal.valid_bytes}: the {len(journal.records)} "
-                    f"changes before it are used, {lost} bytes are not; kept as {kept}; check the disk"
+                    f"changes before it are used, {lost} bytes are not; kept as {damaged_name}; check the disk"
                 )
-                whole = False
+                is_intact = False
                 break
             if journal.file_bytes != journal.valid_bytes:
                 path = self.directory / name
                 report.append(f"{path} ended in the middle of a change that was never acknowledged; cut off")
                 self._truncate(name, journal.valid_bytes)
-        return tuple(records), position, valid_bytes, whole
+        return tuple(records), position, valid_bytes, is_intact
 
     def _rewrite(
-        self, promised: int, chosen: Generation | None, records: tuple[tuple[Position, bytes], ...], position: Position
+        self, promised: int, base: Generation | None, records: tuple[tuple[Position, bytes], ...], position: Position
     ) -> None:
         """After damage, store what could be read as a new generation, so that nothing depends on a damaged file."""
-        if chosen is not None:
-            self.save_state(promised, chosen.position, chosen.xml)
+        if base is not None:
+            self.save_state(promised, base.position, base.xml)
         else:
             self._generation += 1
             self._position = NOWHERE
@@ -365,18 +365,18 @@ class Storage:
         except FileNotFoundError:
             return None
         except OSError as error:
-            raise _failed("read", self.directory / name, error) from error
+            raise _storage_error("read", self.directory / name, error) from error
 
     def _set_aside(self, name: str) -> str:
         """Rename a damaged file, and return its new name."""
-        kept = f"damaged-{name}"
+        damaged_name = f"damaged-{name}"
         try:
-            os.replace(self.directory / name, self.directory / kept)
+            os.replace(self.directory / name, self.directory / damaged_name)
             atomic_file.sync_directory(self.directory)
         except OSError as error:
-            raise _failed("rename", self.directory / name, error) from error
-        _keep_newest(self.directory, "damaged-*", DAMAGED_MAX, kept)
-        return kept
+            raise _storage_error("rename", self.directory / name, error) from error
+        _keep_newest(self.directory, "damaged-*", DAMAGED_MAX, damaged_name)
+        return damaged_name
 
     def _truncate(self, name: str, size: int) -> None:
         path = self.directory / name
@@ -388,22 +388,22 @@ class Storage:
             finally:
                 os.close(descriptor)
         except OSError as error:
-            raise _failed("cut", path, error) from error
+            raise _storage_error("cut", path, error) from error
 
-    def _write_whole(self, name: str, data: bytes) -> None:
+    def _write_atomically(self, name: str, data: bytes) -> None:
         path = self.directory / name
         try:
-            self._with_room(lambda: atomic_file.write(path, data, 0o600))
+            self._retry_with_reserve(lambda: atomic_file.write(path, data, 0o600))
         except OSError as error:
-            raise _failed("write", path, error) from error
+            raise _storage_error("write", path, error) from error
 
-    def _with_room(self, write: Callable[[], None]) -> None:
+    def _retry_with_reserve(self, write: Callable[[], None]) -> None:
         """Call `write`. If the disk is full, release a part of the reserve and retry, until the reserve is used up."""
         while True:
             try:
                 return write()
             except OSError as error:
-                if error.errno not in _FULL or not self._reserve.give():
+                if error.errno not in _FULL or not self._reserve.release():
                     raise
 
     def _open_journal(self) -> int:
@@ -412,11 +412,11 @@ class Storage:
         path = self.directory / f"journal-{self._generation}"
         try:
             if self._journal_bytes < HEADER_BYTES:
-                self._write_whole(path.name, journal_header(self._generation, self._position))
+                self._write_atomically(path.name, journal_header(self._generation, self._position))
                 self._journal_bytes = HEADER_BYTES
             self._journal = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         except OSError as error:
-            raise _failed("open", path, error) from error
+            raise _storage_error("open", path, error) from error
         return self._journal
 
     def _close_journal(self) -> None:
@@ -425,7 +425,7 @@ class Storage:
             self._journal = None
         self._journal_bytes = 0
 
-    def _cut_back(self, descriptor: int) -> None:
+    def _roll_back(self, descriptor: int) -> None:
         """Remove whatever a failed append has written. If it stayed, `load` would cut it off, or find it complete but
         unacknowledged.
         """
@@ -436,14 +436,14 @@ class Storage:
 
     def _drop_old(self) -> None:
         oldest = self._generation - GENERATIONS_MAX
-        for pattern, form in ((GENERATION_NAME, "cib-{}.xml"), (JOURNAL_NAME, "journal-{}")):
+        for pattern, template in ((GENERATION_NAME, "cib-{}.xml"), (JOURNAL_NAME, "journal-{}")):
             for number in self._numbers(pattern):
                 if number <= oldest:
-                    (self.directory / form.format(number)).unlink(missing_ok=True)
+                    (self.directory / template.format(number)).unlink(missing_ok=True)
 
 
-def _fork_name(plain: str, number: int) -> str:
-    return f"{plain}.xml" if number == 0 else f"{plain}.{number}.xml"
+def _fork_name(safe_name: str, number: int) -> str:
+    return f"{safe_name}.xml" if number == 0 else f"{safe_name}.{number}.xml"
 
 
 def _write_all(descriptor: int, data: bytes, offset: int) -> None:
@@ -479,7 +479,7 @@ _REMEDIES = {
 }
 
 
-def _failed(what: str, path: Path, error: OSError) -> StorageError:
+def _storage_error(verb: str, path: Path, error: OSError) -> StorageError:
     code = errno.errorcode.get(error.errno or 0, "")
     remedy = _REMEDIES.get(code, "check the directory and its file system")
-    return StorageError(f"cannot {what} {path}: {error.strerror or error}; {remedy}")
+    return StorageError(f"cannot {verb} {path}: {error.strerror or error}; {remedy}")

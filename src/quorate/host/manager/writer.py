@@ -23,25 +23,25 @@ from quorate.base import directories
 from quorate.core import effects, events
 from quorate.host import clock, memory
 from quorate.model import entries
-from quorate.model.cib.private import private_aside
+from quorate.model.cib.private import without_private
 from quorate.model.entries import Position
 from quorate.model.state.history import (
     FILE_NAME,
+    HistorySnapshot,
     HistoryStep,
     LossNote,
     Reaches,
     Record,
     Unreadable,
-    Whole,
+    encode_note,
     frame,
-    in_comment,
-    note_text,
-    noted,
-    placed,
+    parse_reaches_comment,
+    records_with_offsets,
+    with_change,
 )
 
 Post = Callable[[events.Event], None]
-Tell = Callable[[str, str, dict[str, str]], None]
+Report = Callable[[str, str, dict[str, str]], None]
 
 
 class StateStore(Protocol):
@@ -93,14 +93,14 @@ class Writer:
     `post` and `report(severity, code, fields)` are called from that thread, so they must hand over to the event loop.
     """
 
-    def __init__(self, disk: StateStore, post: Post, tell: Tell, history: HistoryStore | None = None) -> None:
+    def __init__(self, disk: StateStore, post: Post, report: Report, history: HistoryStore | None = None) -> None:
         self._disk = disk
         self._history = history
         self._history_error = ""
         # name of the fork under which the last configuration was saved, until the next one is stored
         self._fork = ""
         self._post = post
-        self._tell = tell
+        self._report = report
         self._jobs: queue.SimpleQueue[_Job] = queue.SimpleQueue()
         self._thread = threading.Thread(target=self._work, name="storage", daemon=True)
         self._thread.start()
@@ -115,10 +115,10 @@ class Writer:
     ) -> None:
         """Queue a write. A configuration in the effect is serialized before this returns."""
         if isinstance(effect, effects.SaveState):
-            with private_aside(effect.cib):
+            with without_private(effect.cib):
                 self._jobs.put(_State(effect.key, effect.promised, effect.position, effect.document(), effect.change))
         elif isinstance(effect, effects.SaveFork):
-            with private_aside(effect.cib):
+            with without_private(effect.cib):
                 self._jobs.put(_Fork(effect.name, effect.cib.serialize(pretty=True), effect.lost, effect.base))
         else:
             self._jobs.put(effect)
@@ -130,10 +130,10 @@ class Writer:
 
     def _work(self) -> None:
         while True:
-            gathered = [self._jobs.get()]
+            jobs = [self._jobs.get()]
             while not self._jobs.empty():
-                gathered.append(self._jobs.get())
-            for group in _grouped(gathered):
+                jobs.append(self._jobs.get())
+            for group in _group_jobs(jobs):
                 if group[0] is None:
                     return
                 self._write(group)
@@ -147,41 +147,41 @@ class Writer:
             shortage = self._disk.shortage
         except Exception as failure:  # whatever the cause, the data is not durable, and the manager must know
             error = str(failure) or type(failure).__name__
-            self._tell("error", "storage-failed", {"what": _what(group[0]), "error": error})
+            self._report("error", "storage-failed", {"what": _describe_job(group[0]), "error": error})
         # oldest last: then all of them count together, and one acknowledgement covers them
         for job in reversed(group):
             if isinstance(job, (_State, effects.AppendJournal, effects.SavePromise, effects.SavePromiseTable)):
                 self._post(events.Saved(key=job.key, error=error, shortage=shortage))
         if not error and self._history is not None:
-            self._remember(group, self._history)
+            self._add_to_history(group, self._history)
 
-    def _remember(self, group: list[_Job], history: HistoryStore) -> None:
+    def _add_to_history(self, group: list[_Job], history: HistoryStore) -> None:
         """Add what was stored to the history.
 
         This runs after the `Saved` events, so nothing waits for the history, and a failure affects nothing else.
         """
         job = group[0]
-        told = ""
+        error = ""
         try:
             if isinstance(job, _State):
                 history.keep_state(job.position, job.xml, job.change, self._fork, clock.wall())
                 self._fork = ""
             elif isinstance(job, effects.AppendJournal):
-                appends = [one for one in group if isinstance(one, effects.AppendJournal)]
-                history.keep_changes([record for one in appends for record in one.records])
+                appends = [append_job for append_job in group if isinstance(append_job, effects.AppendJournal)]
+                history.keep_changes([record for append_job in appends for record in append_job.records])
             else:
                 return
         except Exception as failure:
-            told = str(failure) or type(failure).__name__
-        if told and told != self._history_error:
-            self._tell("warning", "history-failed", {"error": told})
-        self._history_error = told
+            error = str(failure) or type(failure).__name__
+        if error and error != self._history_error:
+            self._report("warning", "history-failed", {"error": error})
+        self._history_error = error
 
     def _save(self, group: list[_Job]) -> None:
         job = group[0]
         if isinstance(job, effects.AppendJournal):
-            appends = [one for one in group if isinstance(one, effects.AppendJournal)]
-            self._disk.append([record for one in appends for record in one.records])
+            appends = [append_job for append_job in group if isinstance(append_job, effects.AppendJournal)]
+            self._disk.append([record for append_job in appends for record in append_job.records])
         elif isinstance(job, _State):
             self._disk.save_state(job.promised, job.position, job.xml)
         elif isinstance(job, effects.SavePromise):
@@ -189,13 +189,13 @@ class Writer:
         elif isinstance(job, effects.SavePromiseTable):
             self._disk.save_promise_table(job.data, binds_release=job.binds_release)
         elif isinstance(job, _Fork):
-            note = note_text(LossNote(at=clock.wall(), base=job.base)) if job.lost else b""
+            note = encode_note(LossNote(at=clock.wall(), base=job.base)) if job.lost else b""
             path = self._disk.save_fork(job.name, job.xml, note)
             self._fork = path.stem if job.lost else ""
-            self._tell("warning", "fork-kept", {"file": str(path)})
+            self._report("warning", "fork-kept", {"file": str(path)})
 
 
-def _grouped(jobs: list[_Job]) -> list[list[_Job]]:
+def _group_jobs(jobs: list[_Job]) -> list[list[_Job]]:
     """Group consecutive journal appends. Every other job is a group of its own."""
     groups: list[list[_Job]] = []
     for job in jobs:
@@ -206,7 +206,7 @@ def _grouped(jobs: list[_Job]) -> list[list[_Job]]:
     return groups
 
 
-def _what(job: _Job) -> str:
+def _describe_job(job: _Job) -> str:
     if isinstance(job, _State):
         return "The configuration"
     if isinstance(job, _Fork):
@@ -227,7 +227,7 @@ def _what(job: _Job) -> str:
 HISTORY_FILE_BYTES = 1024 * 1024  # once a file has this size, the next whole configuration starts a new one
 HISTORY_BYTES_MAX = 64 * 1024 * 1024
 HISTORY_AGE_S_MAX = 400 * 86_400
-_OF_THE_MOMENT = ("have-quorum", "dc-uuid", "execution-date")
+_VOLATILE_ATTRIBUTES = ("have-quorum", "dc-uuid", "execution-date")
 
 
 class History:
@@ -239,9 +239,9 @@ class History:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._file: Path | None = None
-        self._behind: Reaches = ()  # the lineages that lead to the last record, and how far each reaches
+        self._lineages: Reaches = ()  # the lineages that lead to the last record, and how far each reaches
         self._document = b""  # the last record's document, if that record is a whole configuration
-        self._goes_on = False  # the next change follows directly from what is written
+        self._is_contiguous = False  # the next change follows directly from what is written
 
     def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
         """Add a whole configuration to the history, unless the history already ends with it.
@@ -250,22 +250,24 @@ class History:
         """
         if self._file is None:
             self._open()
-        behind, bare = in_comment(document), _without_status(document)
-        is_known = bare == self._document or (bool(behind) and behind[-1:] == self._behind[-1:])
-        if self._goes_on and is_known and not fork and not change:
+        lineages, bare = parse_reaches_comment(document), _without_status(document)
+        is_known = bare == self._document or (bool(lineages) and lineages[-1:] == self._lineages[-1:])
+        if self._is_contiguous and is_known and not fork and not change:
             return
-        self._goes_on = False
-        self._append(Whole(position=position, at=at, document=bare, lineages=behind, change=change, fork=fork))
-        self._behind, self._document, self._goes_on = behind, bare, True
+        self._is_contiguous = False
+        self._append(
+            HistorySnapshot(position=position, at=at, document=bare, lineages=lineages, change=change, fork=fork)
+        )
+        self._lineages, self._document, self._is_contiguous = lineages, bare, True
 
     def keep_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
         for position, change in changes:
-            if not self._goes_on:
+            if not self._is_contiguous:
                 return
-            self._goes_on = False
+            self._is_contiguous = False
             self._append(HistoryStep(position=position, change=change))
-            self._behind, self._document = _after(self._behind, position, change), b""
-            self._goes_on = True
+            self._lineages, self._document = _lineages_after(self._lineages, position, change), b""
+            self._is_contiguous = True
 
     def _open(self) -> None:
         """Continue in the newest file, if it can be read to its end."""
@@ -276,16 +278,16 @@ class History:
             return
         self._file = files[-1]
         data = self._file.read_bytes()
-        found = list(placed(data))
-        for record, _ in found:
-            if isinstance(record, Whole):
-                self._behind, self._document = record.lineages, record.document
+        records = list(records_with_offsets(data))
+        for record, _ in records:
+            if isinstance(record, HistorySnapshot):
+                self._lineages, self._document = record.lineages, record.document
             elif isinstance(record, HistoryStep):
-                self._behind, self._document = _after(self._behind, record.position, record.change), b""
-        if not found:
+                self._lineages, self._document = _lineages_after(self._lineages, record.position, record.change), b""
+        if not records:
             return
-        last, end = found[-1]
-        self._goes_on = not isinstance(last, Unreadable)
+        last, end = records[-1]
+        self._is_contiguous = not isinstance(last, Unreadable)
         if 0 < end < len(data):
             os.truncate(self._file, end)  # remove a record that a power failure left incomplete
 
@@ -298,32 +300,32 @@ class History:
             is_full = self._file.stat().st_size >= HISTORY_FILE_BYTES
         except FileNotFoundError:
             is_full = False
-        if is_full and isinstance(record, Whole):
+        if is_full and isinstance(record, HistorySnapshot):
             number = int(self._file.name.rpartition("-")[2]) + 1
             self._file = self._directory / f"changes-{number:08}"
             self._drop_old(record.at)
         descriptor = os.open(self._file, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         with open(descriptor, "wb", buffering=0) as file:
-            before, data = os.fstat(descriptor).st_size, memoryview(frame(record))
+            old_size, data = os.fstat(descriptor).st_size, memoryview(frame(record))
             try:
                 while data:
                     data = data[file.write(data) :]
             except OSError:
-                os.ftruncate(descriptor, before)
+                os.ftruncate(descriptor, old_size)
                 raise
 
     def _drop_old(self, now: int) -> None:
         *older, newest = self._files()
-        room = HISTORY_BYTES_MAX - newest.stat().st_size
+        remaining_bytes = HISTORY_BYTES_MAX - newest.stat().st_size
         for path in reversed(older):
-            facts = path.stat()
-            room -= facts.st_size
-            if room < 0 or facts.st_mtime < now - HISTORY_AGE_S_MAX:
+            status = path.stat()
+            remaining_bytes -= status.st_size
+            if remaining_bytes < 0 or status.st_mtime < now - HISTORY_AGE_S_MAX:
                 path.unlink()
 
 
-def _after(behind: Reaches, position: Position, change: bytes) -> Reaches:
-    return noted(behind, position, entries.decode_change(change).request)
+def _lineages_after(lineages: Reaches, position: Position, change: bytes) -> Reaches:
+    return with_change(lineages, position, entries.decode_change(change).request)
 
 
 def _without_status(document: bytes) -> bytes:
@@ -336,7 +338,7 @@ def _without_status(document: bytes) -> bytes:
     for status in root.findall("status"):
         root.remove(status)
     root.set("num_updates", "0")
-    for name in _OF_THE_MOMENT:
+    for name in _VOLATILE_ATTRIBUTES:
         root.attrib.pop(name, "")
     text: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
     return text

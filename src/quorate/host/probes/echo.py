@@ -56,49 +56,49 @@ async def ask(
 
     Return after `timeout_s`, or as soon as `enough` addresses (by default all) have replied. Raises ProbeError.
     """
-    wanted = list(dict.fromkeys(addresses))
-    looks = []
+    targets = list(dict.fromkeys(addresses))
+    pingers = []
     try:
         for version in (4, 6):
-            chosen = [address for address in wanted if ip_address(address).version == version]
-            if chosen:
-                looks.append(_Look(version, chosen, interface))
-        done = _Count(len(wanted) if enough is None else min(enough, len(wanted)))
-        for look in looks:
-            look.begin(done)
-        await _until(done, looks, timeout_s)
+            family_targets = [address for address in targets if ip_address(address).version == version]
+            if family_targets:
+                pingers.append(_Pinger(version, family_targets, interface))
+        countdown = _Countdown(len(targets) if enough is None else min(enough, len(targets)))
+        for pinger in pingers:
+            pinger.begin(countdown)
+        await _send_and_wait(countdown, pingers, timeout_s)
     finally:
-        for look in looks:
-            look.end()
-    return {address: look.outcomes[address] for look in looks for address in look.outcomes}
+        for pinger in pingers:
+            pinger.end()
+    return {address: pinger.outcomes[address] for pinger in pingers for address in pinger.outcomes}
 
 
-class _Count:
+class _Countdown:
     """Sets `reached` once the needed number of replies has arrived."""
 
     def __init__(self, needed: int) -> None:
         self.left = needed
         self.reached = asyncio.Event()
 
-    def one_more(self) -> None:
+    def count_reply(self) -> None:
         self.left -= 1
         if self.left <= 0:
             self.reached.set()
 
 
-async def _until(done: _Count, looks: Sequence[_Look], timeout_s: float) -> None:
+async def _send_and_wait(countdown: _Countdown, pingers: Sequence[_Pinger], timeout_s: float) -> None:
     for _ in range(TRIES):
-        for look in looks:
-            look.send()
+        for pinger in pingers:
+            pinger.send()
         try:
             async with asyncio.timeout(timeout_s / TRIES):
-                await done.reached.wait()
+                await countdown.reached.wait()
             return
         except TimeoutError:
             continue
 
 
-class _Look(msgspec.Struct):
+class _Pinger(msgspec.Struct):
     """The socket and state for one address family during a probe."""
 
     version: int
@@ -111,10 +111,10 @@ class _Look(msgspec.Struct):
     _sequence: int = 0
     _raw: bool = False
     _socket: socket.socket | None = None
-    _done: _Count | None = None
+    _done: _Countdown | None = None
 
-    def begin(self, done: _Count) -> None:
-        self._done = done
+    def begin(self, countdown: _Countdown) -> None:
+        self._done = countdown
         self._payload = os.urandom(network.PAYLOAD_BYTES)
         self._identifier = int.from_bytes(os.urandom(2), "big")
         self._sequence = int.from_bytes(os.urandom(2), "big")
@@ -123,7 +123,7 @@ class _Look(msgspec.Struct):
         if not self._raw:
             # the kernel uses the socket's port number as the identifier
             self._identifier = self._socket.getsockname()[1]
-        asyncio.get_running_loop().add_reader(self._socket.fileno(), self._readable)
+        asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
 
     def send(self) -> None:
         assert self._socket is not None
@@ -144,7 +144,7 @@ class _Look(msgspec.Struct):
             self._socket.close()
             self._socket = None
 
-    def _readable(self) -> None:
+    def _on_readable(self) -> None:
         for _ in range(_PACKETS_PER_TURN):
             if self._socket is None:
                 return
@@ -154,9 +154,9 @@ class _Look(msgspec.Struct):
                 return
             except OSError:
                 continue  # an ICMP error that the kernel reports, not a reply
-            self._take(packet, str(source[0]))
+            self._on_packet(packet, str(source[0]))
 
-    def _take(self, packet: bytes, source: str) -> None:
+    def _on_packet(self, packet: bytes, source: str) -> None:
         reply = network.parse_echo_reply(self.version, packet, has_ip_header=self._raw and self.version == 4)
         if reply is None or reply.identifier != self._identifier or reply.payload != self._payload:
             return
@@ -166,7 +166,7 @@ class _Look(msgspec.Struct):
         if self.outcomes[address].answered_us is None:
             self.outcomes[address] = Echo(address=address, answered_us=(clock.now() - sent_at) // 1000)
             assert self._done is not None
-            self._done.one_more()
+            self._done.count_reply()
 
 
 def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
@@ -175,30 +175,30 @@ def _open(version: int, interface: str) -> tuple[socket.socket, bool]:
     protocol = socket.IPPROTO_ICMP if version == 4 else socket.IPPROTO_ICMPV6
     for kind in (socket.SOCK_DGRAM, socket.SOCK_RAW):
         try:
-            opened = socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
+            sock = socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
         except OSError as error:
             cause = str(error.strerror)
             continue
         try:
             if kind == socket.SOCK_RAW:
-                _filter(opened, version)
+                _set_filter(sock, version)
             else:
-                opened.bind(("", 0) if version == 4 else ("::", 0))
+                sock.bind(("", 0) if version == 4 else ("::", 0))
             if interface:
-                opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         except OSError as error:
-            opened.close()
+            sock.close()
             if interface:
                 raise ProbeError(f"interface {interface}: {error.strerror}") from None
             cause = str(error.strerror)
             continue
-        return opened, kind == socket.SOCK_RAW
+        return sock, kind == socket.SOCK_RAW
     raise ProbeError(f"no socket for ICMP over IPv{version}: {cause}; run as root or open net.ipv4.ping_group_range")
 
 
-def _filter(opened: socket.socket, version: int) -> None:
+def _set_filter(sock: socket.socket, version: int) -> None:
     """Let only echo replies through."""
     if version == 4:
-        opened.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", ~1 & 0xFFFFFFFF))
+        sock.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("=I", ~1 & 0xFFFFFFFF))
     else:
-        opened.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(129))
+        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(129))

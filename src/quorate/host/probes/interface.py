@@ -49,43 +49,43 @@ def route_to(address: str) -> Route:
     """Return the route that the kernel would use for an address. Raises ProbeError if there is no route or the kernel
     reports an error.
     """
-    return _parse_route(_asked(address, 0), address)
+    return _parse_route(_query_route(address, 0), address)
 
 
-def card_of(own: str) -> str:
+def card_of(address: str) -> str:
     """Return the name of the interface (NIC) that has this address, or "" if none has. For IPv4 this works even while
     the interface is down.
 
     Raises ProbeError if the kernel cannot be queried.
     """
-    answer = _asked(own, _RTM_F_FIB_MATCH)
+    answer = _query_route(address, _RTM_F_FIB_MATCH)
     with suppress(ProbeError):
-        entry = _parse_route(answer, own)
+        entry = _parse_route(answer, address)
         return entry.interface if entry.is_local else ""
     return ""
 
 
 def own_macs() -> frozenset[str]:
     """Return the MAC addresses of all interfaces. This machine may answer through any of them for any of its addresses."""
-    found = set()
+    macs = set()
     for _, name in socket.if_nameindex():
         with suppress(ProbeError):
-            found.add(network.mac_text(state_of(name).mac))
-    return frozenset(found)
+            macs.add(network.mac_text(state_of(name).mac))
+    return frozenset(macs)
 
 
-def _asked(address: str, flags: int) -> bytes:
+def _query_route(address: str, flags: int) -> bytes:
     parsed = ip_address(address)
     family = socket.AF_INET if parsed.version == 4 else socket.AF_INET6
     body = struct.pack("=BBBBBBBBI", family, len(parsed.packed) * 8, 0, 0, 0, 0, 0, 0, flags)
     body += struct.pack("=HH", 4 + len(parsed.packed), _RTA_DST) + parsed.packed
-    question = struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as asked:
-        asked.settimeout(2)
+    request = struct.pack("=IHHII", 16 + len(body), _RTM_GETROUTE, _NLM_F_REQUEST, 1, 0) + body
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, socket.NETLINK_ROUTE) as netlink:
+        netlink.settimeout(2)
         try:
-            asked.bind((0, 0))
-            asked.send(question)
-            return asked.recv(_ANSWER_MAX)
+            netlink.bind((0, 0))
+            netlink.send(request)
+            return netlink.recv(_ANSWER_MAX)
         except OSError as error:
             raise ProbeError(f"the kernel's routes cannot be read: {error.strerror or error}") from None
 
@@ -99,38 +99,38 @@ def _parse_route(answer: bytes, address: str) -> Route:
         raise ProbeError(f"no route to {address}: {os.strerror(code) if code in errno.errorcode else f'error {code}'}")
     if kind != _RTM_NEWROUTE:
         raise ProbeError(f"no route to {address}")
-    found: dict[int, bytes] = {}
-    place = 28
-    while place + 4 <= len(answer):
-        size, name = struct.unpack("=HH", answer[place : place + 4])
+    attributes: dict[int, bytes] = {}
+    offset = 28
+    while offset + 4 <= len(answer):
+        size, name = struct.unpack("=HH", answer[offset : offset + 4])
         if size < 4:
             break
-        found[name] = answer[place + 4 : place + size]
-        place += (size + 3) & ~3
-    if len(found.get(_RTA_OIF, b"")) != 4:
+        attributes[name] = answer[offset + 4 : offset + size]
+        offset += (size + 3) & ~3
+    if len(attributes.get(_RTA_OIF, b"")) != 4:
         raise ProbeError(f"no route to {address}: the kernel names no interface")
-    if any(len(found[name]) not in (4, 16) for name in (_RTA_PREFSRC, _RTA_GATEWAY) if name in found):
+    if any(len(attributes[name]) not in (4, 16) for name in (_RTA_PREFSRC, _RTA_GATEWAY) if name in attributes):
         raise ProbeError(f"no route to {address}: the kernel's answer has a malformed address")
-    number = struct.unpack("=I", found[_RTA_OIF])[0]
+    number = struct.unpack("=I", attributes[_RTA_OIF])[0]
     try:
         interface = socket.if_indextoname(number)
     except OSError:
         raise ProbeError(f"no route to {address}: interface {number} has just gone") from None
     return Route(
         interface=interface,
-        source=str(ip_address(found[_RTA_PREFSRC])) if _RTA_PREFSRC in found else "",
-        gateway=str(ip_address(found[_RTA_GATEWAY])) if _RTA_GATEWAY in found else "",
+        source=str(ip_address(attributes[_RTA_PREFSRC])) if _RTA_PREFSRC in attributes else "",
+        gateway=str(ip_address(attributes[_RTA_GATEWAY])) if _RTA_GATEWAY in attributes else "",
         is_local=answer[23] == _RTN_LOCAL,
     )
 
 
 def state_of(name: str) -> Interface:
     """Return the state of an interface. Raises ProbeError if it does not exist."""
-    asked = name.encode()[:15].ljust(40, b"\0")
+    ifreq = name.encode()[:15].ljust(40, b"\0")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as any_socket:
         try:
-            flags = struct.unpack("=H", fcntl.ioctl(any_socket, _SIOCGIFFLAGS, asked)[16:18])[0]
-            mac = fcntl.ioctl(any_socket, _SIOCGIFHWADDR, asked)[18:24]
+            flags = struct.unpack("=H", fcntl.ioctl(any_socket, _SIOCGIFFLAGS, ifreq)[16:18])[0]
+            mac = fcntl.ioctl(any_socket, _SIOCGIFHWADDR, ifreq)[18:24]
         except OSError as error:
             raise ProbeError(f"interface {name}: {error.strerror}; see `ip link`") from None
     is_up = bool(flags & _IFF_UP)

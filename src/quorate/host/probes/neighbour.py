@@ -41,37 +41,37 @@ async def holders(
     ProbeError if the address is not on one of this machine's networks, or the socket cannot be opened.
     """
     if not interface_name:
-        way = interface.route_to(address)
-        if way.gateway:
-            raise ProbeError(f"{address} is behind the gateway {way.gateway}: nobody here can be asked for it")
-        interface_name, own_address = way.interface, own_address or way.source
+        route = interface.route_to(address)
+        if route.gateway:
+            raise ProbeError(f"{address} is behind the gateway {route.gateway}: nobody here can be asked for it")
+        interface_name, own_address = route.interface, own_address or route.source
     state = interface.state_of(interface_name)
     if not state.is_up or state.has_carrier is False:
         raise ProbeError(f"interface {interface_name} has no carrier: look at the cable and at the switch's port")
-    asking = _Arp if ip_address(address).version == 4 else _Discovery
-    look = asking(address, state, own_address)
+    probe_class = _Arp if ip_address(address).version == 4 else _Discovery
+    probe = probe_class(address, state, own_address)
     try:
         for _ in range(TRIES):
-            look.send()
-            if await look.wait(timeout_s / TRIES, until_first):
+            probe.send()
+            if await probe.wait(timeout_s / TRIES, until_first):
                 break
     finally:
-        look.close()
-    return frozenset(look.found if with_own else look.found - interface.own_macs())
+        probe.close()
+    return frozenset(probe.macs if with_own else probe.macs - interface.own_macs())
 
 
-class _Asking(abc.ABC):
+class _NeighbourProbe(abc.ABC):
     """One probe for an address: the socket, and the MACs that have replied."""
 
     def __init__(self, address: str, state: interface.Interface, own_address: str) -> None:
-        self.found: set[str] = set()
-        self.heard = asyncio.Event()
+        self.macs: set[str] = set()
+        self.replied = asyncio.Event()
         self._address = address
         self._state = state
         self._own_address = own_address or "0.0.0.0"
-        with _refused(state.name):
+        with _as_probe_error(state.name):
             self._socket = self._open()
-        asyncio.get_running_loop().add_reader(self._socket.fileno(), self._readable)
+        asyncio.get_running_loop().add_reader(self._socket.fileno(), self._on_readable)
 
     async def wait(self, seconds: float, until_first: bool) -> bool:
         """Wait for replies, and return whether the probe can stop. Without `until_first`, always wait the full time,
@@ -82,7 +82,7 @@ class _Asking(abc.ABC):
             return False
         try:
             async with asyncio.timeout(seconds):
-                await self.heard.wait()
+                await self.replied.wait()
         except TimeoutError:
             return False
         return True
@@ -100,7 +100,7 @@ class _Asking(abc.ABC):
         asyncio.get_running_loop().remove_reader(self._socket.fileno())
         self._socket.close()
 
-    def _readable(self) -> None:
+    def _on_readable(self) -> None:
         for _ in range(_PACKETS_PER_TURN):
             try:
                 holder = self._receive()
@@ -111,22 +111,22 @@ class _Asking(abc.ABC):
             if (
                 holder is not None
                 and holder.address == str(ip_address(self._address))
-                and len(self.found) < _HOLDERS_MAX
+                and len(self.macs) < _HOLDERS_MAX
             ):
                 if holder.mac != network.mac_text(self._state.mac):
-                    self.found.add(holder.mac)
-                    self.heard.set()
+                    self.macs.add(holder.mac)
+                    self.replied.set()
 
 
-class _Arp(_Asking):
+class _Arp(_NeighbourProbe):
     def _open(self) -> socket.socket:
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        opened = socket.socket(socket.AF_PACKET, kind, socket.htons(network.ETHERTYPE_ARP))
-        opened.bind((self._state.name, network.ETHERTYPE_ARP))
-        return opened
+        sock = socket.socket(socket.AF_PACKET, kind, socket.htons(network.ETHERTYPE_ARP))
+        sock.bind((self._state.name, network.ETHERTYPE_ARP))
+        return sock
 
     def send(self) -> None:
-        with _refused(self._state.name):
+        with _as_probe_error(self._state.name):
             self._socket.send(network.arp_request(self._state.mac, self._own_address, self._address))
 
     def _receive(self) -> network.AddressHolder | None:
@@ -136,19 +136,19 @@ class _Arp(_Asking):
         return network.parse_arp(frame)
 
 
-class _Discovery(_Asking):
+class _Discovery(_NeighbourProbe):
     def _open(self) -> socket.socket:
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        opened = socket.socket(socket.AF_INET6, kind, socket.IPPROTO_ICMPV6)
-        opened.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._state.name.encode())
-        opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, network.HOP_LIMIT)
-        opened.setsockopt(socket.IPPROTO_IPV6, _IPV6_RECVHOPLIMIT, 1)
-        opened.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(136))
-        return opened
+        sock = socket.socket(socket.AF_INET6, kind, socket.IPPROTO_ICMPV6)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._state.name.encode())
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, network.HOP_LIMIT)
+        sock.setsockopt(socket.IPPROTO_IPV6, _IPV6_RECVHOPLIMIT, 1)
+        sock.setsockopt(socket.IPPROTO_ICMPV6, _ICMP6_FILTER, only_icmp6(136))
+        return sock
 
     def send(self) -> None:
         group = network.solicited_node(self._address)
-        with _refused(self._state.name):
+        with _as_probe_error(self._state.name):
             number = socket.if_nametoindex(self._state.name)
             self._socket.sendto(network.solicitation(self._state.mac, self._address), (group, 0, 0, number))
 
@@ -162,7 +162,7 @@ class _Discovery(_Asking):
 
 
 @contextmanager
-def _refused(name: str) -> Iterator[None]:
+def _as_probe_error(name: str) -> Iterator[None]:
     try:
         yield
     except OSError as error:

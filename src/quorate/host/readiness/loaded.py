@@ -47,14 +47,14 @@ def parameter_paths(parameters: Mapping[str, str]) -> Iterator[str]:
                 yield path
 
 
-def loaded_paths(parameters: Mapping[str, str], reach: Reach, more: Iterable[str] = ()) -> tuple[str, ...]:
+def loaded_paths(parameters: Mapping[str, str], reach: Reach, default_files: Iterable[str] = ()) -> tuple[str, ...]:
     """Return the service's programs and configuration files. `default_files` are files that its test reads by default.
     Raises NotChecked.
     """
-    named = [*parameter_paths(parameters), *more]
+    named = [*parameter_paths(parameters), *default_files]
     reached = [
         path
-        for path, origin in reach.found.items()
+        for path, origin in reach.paths.items()
         if is_program(path)
         or (path in reach.texts and not _is_output(path) and (origin.depth == 0 or is_below(path, ("/etc",))))
     ]
@@ -72,27 +72,27 @@ def _directory_of(pattern: str) -> str:
 
 def _with_includes(paths: list[str]) -> dict[str, None]:
     """Return the paths with everything that they include or load, wherever it is. Raises NotChecked."""
-    found: dict[str, None] = {}
+    collected: dict[str, None] = {}
     # each with the directory of its main file
-    waiting = [(path, os.path.dirname(path)) for path in reversed(paths)]
-    while waiting:
-        path, base = waiting.pop()
-        if path in found or "\0" in path:
+    stack = [(path, os.path.dirname(path)) for path in reversed(paths)]
+    while stack:
+        path, base = stack.pop()
+        if path in collected or "\0" in path:
             continue
-        if len(found) >= PATHS_MAX:
+        if len(collected) >= PATHS_MAX:
             raise NotChecked(say("drill.too-many-includes", most=PATHS_MAX))
-        found[path] = None
+        collected[path] = None
         if is_program(path):
             continue
         for suffix in _CONFIGURATION_SUFFIXES:  # the files in a directory, as with `haproxy -f DIRECTORY`
-            waiting += [(match, base) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
+            stack += [(match, base) for match in glob.glob(os.path.join(glob.escape(path), f"*{suffix}"))]
         for target in _DIRECTIVE.findall(text_of(path) or ""):
             for name in dict.fromkeys(os.path.join(directory, target) for directory in (base, os.path.dirname(path))):
                 pattern = os.path.join(name, "*") if os.path.isdir(name) else name
                 if re.search(r"[*?\[$]", pattern):
                     matches = glob.glob(pattern)
-                    found |= dict.fromkeys((_directory_of(pattern), *glob.glob(os.path.dirname(pattern))))
-                    waiting += [(match, base) for match in matches]
+                    collected |= dict.fromkeys((_directory_of(pattern), *glob.glob(os.path.dirname(pattern))))
+                    stack += [(match, base) for match in matches]
                 else:
-                    waiting.append((name, base))
-    return found
+                    stack.append((name, base))
+    return collected

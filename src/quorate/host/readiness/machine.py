@@ -32,7 +32,7 @@ SETTINGS = (
     "vm.nr_hugepages",
     "vm.overcommit_memory",
 )
-UNIT_FOLDERS = (
+UNIT_DIRECTORIES = (
     "/etc/systemd/system",
     "/run/systemd/system",
     "/usr/local/lib/systemd/system",
@@ -40,7 +40,7 @@ UNIT_FOLDERS = (
     "/lib/systemd/system",
 )
 _LOCALE = re.compile(r"\b[a-z]{2,3}_[A-Z]{2}(?:\.[\w-]+)?(?:@\w+)?\b")
-_LITTLE_BYTES, _LITTLE_PART = 64 * 1024**2, 0.01
+_LOW_SPACE_BYTES, _LOW_SPACE_FRACTION = 64 * 1024**2, 0.01
 _TAG = re.compile(r"(?:(UUID|LABEL|PARTUUID|PARTLABEL)=|-([UL])\s*)(\S+)")
 
 
@@ -57,27 +57,27 @@ def file_system(parameters: Mapping[str, str]) -> Iterator[Fact]:
     """Yield the facts for a Filesystem resource: its device, and what the kernel needs to mount it."""
     kind, device = parameters.get("fstype", ""), parameters.get("device", "")
     if kind and kind not in ("auto", "none", "bind"):
-        yield Fact("module", kind, "present" if _is_known(kind) else "", "fstype")
+        yield Fact("module", kind, "present" if _is_supported(kind) else "", "fstype")
         if os.path.exists(f"/sbin/mount.{kind}") or os.path.exists(f"/usr/sbin/mount.{kind}"):
             yield Fact("program", f"mount.{kind}", "present", "fstype")
     tag = _TAG.fullmatch(device.strip())
     if tag is not None:
-        folder = {"U": "uuid", "L": "label"}.get(tag[2] or "", (tag[1] or "").lower())
-        device = f"/dev/disk/by-{folder}/{tag[3]}"
+        directory = {"U": "uuid", "L": "label"}.get(tag[2] or "", (tag[1] or "").lower())
+        device = f"/dev/disk/by-{directory}/{tag[3]}"
     if device.startswith("/dev/"):
-        is_there = os.path.exists(device)
-        yield Fact("disk", device, "present" if is_there else "", "device")
-        if is_there and kind:
-            told = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
-            if told.code == 0 and told.out.strip():
-                yield Fact("disk-kind", device, told.out.strip(), "device")
+        exists = os.path.exists(device)
+        yield Fact("disk", device, "present" if exists else "", "device")
+        if exists and kind:
+            result = run(["blkid", "-p", "-o", "value", "-s", "TYPE", device])
+            if result.code == 0 and result.out.strip():
+                yield Fact("disk-kind", device, result.out.strip(), "device")
 
 
-def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
+def unmanaged_mounts(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
     """Yield a fact if the machine mounts a cluster-managed disk outside the cluster, either at boot or now."""
-    folder = parameters.get("directory", "").rstrip("/")
+    directory = parameters.get("directory", "").rstrip("/")
     device = parameters.get("device", "")
-    wanted = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", folder} - {
+    identifiers = {device if device.startswith(("/dev/", "UUID=", "LABEL=")) else "", directory} - {
         ""
     }  # a network share is not matched by its source, because it may be mounted elsewhere too
     for table, kind in (("/etc/fstab", "in-fstab"), ("/proc/mounts", "mounted")):
@@ -92,14 +92,14 @@ def outside(parameters: Mapping[str, str], is_active: bool) -> Iterator[Fact]:
         for row in rows:
             if (
                 len(row) > 3
-                and wanted & set(row[:2])
+                and identifiers & set(row[:2])
                 and "noauto" not in row[3].split(",")
                 and not (kind == "mounted" and is_active)
             ):
-                yield Fact(kind, folder or row[1], row[0])
+                yield Fact(kind, directory or row[1], row[0])
 
 
-def _is_known(kind: str) -> bool:
+def _is_supported(kind: str) -> bool:
     """Return whether the running kernel supports a file system or has a module for it."""
     try:
         if kind in Path("/proc/filesystems").read_text(errors="replace").split():
@@ -116,56 +116,60 @@ def modules(parameters: Mapping[str, str]) -> Iterator[Fact]:
     """Yield a fact for each kernel module that a parameter names."""
     for name, value in parameters.items():
         if "module" in name.lower() and re.fullmatch(r"[\w-]+", value):
-            is_there = (
+            exists = (
                 os.path.exists(f"/sys/module/{value.replace('-', '_')}")
                 or run(["modprobe", "--dry-run", "--quiet", value]).code == 0
             )
-            yield Fact("module", value, "present" if is_there else "", name)
+            yield Fact("module", value, "present" if exists else "", name)
 
 
-def written_folders(facts: Iterable[Fact]) -> list[str]:
+def written_directories(facts: Iterable[Fact]) -> list[str]:
     """Return the directories in which a service may write.
 
     On a node where it has never run, only its log directory exists, which may be a separate file system.
     """
-    there = [fact for fact in facts if fact.kind == "path" and fact.value and fact.name.startswith(("/var/", "/run/"))]
-    return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in there})
+    existing = [
+        fact for fact in facts if fact.kind == "path" and fact.value and fact.name.startswith(("/var/", "/run/"))
+    ]
+    return sorted({fact.name if fact.value == "folder" else os.path.dirname(fact.name) for fact in existing})
 
 
-def room(folders: Iterable[str]) -> Iterator[Fact]:
+def space_facts(directories: Iterable[str]) -> Iterator[Fact]:
     """Yield a fact for each file system of these directories that is full, read-only or out of inodes."""
     seen = set()
-    for folder in folders:
+    for directory in directories:
         try:
-            device, found = os.stat(folder).st_dev, os.statvfs(folder)
+            device, filesystem = os.stat(directory).st_dev, os.statvfs(directory)
         except OSError:
             continue
         if device in seen:
             continue
         seen.add(device)
-        if found.f_flag & os.ST_RDONLY:
-            yield Fact("room", folder, "read-only")
-        elif found.f_blocks and found.f_bavail * found.f_frsize < min(
-            _LITTLE_BYTES, found.f_blocks * found.f_frsize * _LITTLE_PART
+        if filesystem.f_flag & os.ST_RDONLY:
+            yield Fact("room", directory, "read-only")
+        elif filesystem.f_blocks and filesystem.f_bavail * filesystem.f_frsize < min(
+            _LOW_SPACE_BYTES, filesystem.f_blocks * filesystem.f_frsize * _LOW_SPACE_FRACTION
         ):
-            yield Fact("room", folder, "full")
-        elif found.f_files and not found.f_favail:
-            yield Fact("room", folder, "no-inodes")
+            yield Fact("room", directory, "full")
+        elif filesystem.f_files and not filesystem.f_favail:
+            yield Fact("room", directory, "no-inodes")
 
 
 def locales(texts: Iterable[str]) -> Iterator[Fact]:
     """Yield, for each locale that the texts name, whether it is installed."""
-    wanted = dict.fromkeys(word for text in texts for word in _LOCALE.findall(text))
-    if not wanted:
+    names = dict.fromkeys(word for text in texts for word in _LOCALE.findall(text))
+    if not names:
         return
-    known = {_plain(line) for line in output(["locale", "-a"]).splitlines()}
-    for name in wanted:
+    installed = {_normalize(line) for line in output(["locale", "-a"]).splitlines()}
+    for name in names:
         yield Fact(
-            "locale", name, "present" if _plain(name) in known or _plain(name.partition(".")[0]) in known else ""
+            "locale",
+            name,
+            "present" if _normalize(name) in installed or _normalize(name.partition(".")[0]) in installed else "",
         )
 
 
-def _plain(name: str) -> str:
+def _normalize(name: str) -> str:
     return name.strip().lower().replace("-", "")
 
 
@@ -175,11 +179,18 @@ def unit_files(name: str) -> tuple[str, ...]:
         name += ".service"
     generic = re.sub(r"@[^@]*(?=\.\w+$)", "@", name)
     main = next(
-        (path for each in (name, generic) for folder in UNIT_FOLDERS if os.path.lexists(path := f"{folder}/{each}")),
+        (
+            path
+            for candidate in (name, generic)
+            for directory in UNIT_DIRECTORIES
+            if os.path.lexists(path := f"{directory}/{candidate}")
+        ),
         None,
     )
-    more = [str(path) for folder in UNIT_FOLDERS for path in sorted(Path(folder, f"{name}.d").glob("*.conf"))]
-    return (*((main,) if main else ()), *dict.fromkeys(more))
+    drop_ins = [
+        str(path) for directory in UNIT_DIRECTORIES for path in sorted(Path(directory, f"{name}.d").glob("*.conf"))
+    ]
+    return (*((main,) if main else ()), *dict.fromkeys(drop_ins))
 
 
 def unit(name: str) -> Iterator[Fact]:
@@ -198,12 +209,12 @@ def at_boot(programs: Iterable[str]) -> Iterator[Fact]:
 
     Interpreters are ignored, because their name does not show what they run.
     """
-    wanted = {each for each in programs if not _INTERPRETER.fullmatch(os.path.basename(each))}
+    binaries = {program for program in programs if not _INTERPRETER.fullmatch(os.path.basename(program))}
     for link in sorted(Path("/etc/systemd/system").glob("*.wants/*.service")):
         try:
             text = link.read_text(errors="replace")
         except OSError:
             continue
         started = {os.path.realpath(match) for match in re.findall(r"^ExecStart=[-@:+!]*(/\S+)", text, re.MULTILINE)}
-        if started & wanted:
+        if started & binaries:
             yield Fact("at-boot", link.name, "enabled")

@@ -35,7 +35,7 @@ class Socket(msgspec.Struct, frozen=True):
     pid: int
 
 
-class Card(msgspec.Struct, frozen=True):
+class Nic(msgspec.Struct, frozen=True):
     """A network interface and its addresses."""
 
     name: str
@@ -45,7 +45,7 @@ class Card(msgspec.Struct, frozen=True):
 
 
 def sockets() -> tuple[Socket, ...]:
-    found = []
+    listeners = []
     for line in output(["ss", "-Hlntup"]).splitlines():
         fields = line.split()
         if len(fields) < 5 or fields[0] not in ("tcp", "udp"):
@@ -54,32 +54,40 @@ def sockets() -> tuple[Socket, ...]:
         holder = _HOLDER.search(line)
         if port.isdigit():
             program, pid = (holder[1], int(holder[2])) if holder else ("", 0)
-            found.append(Socket(fields[0], address.partition("%")[0].strip("[]"), int(port), program, pid))
-    return tuple(found)
+            listeners.append(Socket(fields[0], address.partition("%")[0].strip("[]"), int(port), program, pid))
+    return tuple(listeners)
 
 
-def cards() -> tuple[Card, ...]:
+def nics() -> tuple[Nic, ...]:
     try:
-        told = decode_json(output(["ip", "-j", "addr", "show"]) or "[]")
+        entries = decode_json(output(["ip", "-j", "addr", "show"]) or "[]")
     except ValueError:
         return ()
-    found = []
-    for card in told:
-        own = tuple(f"{each['local']}/{each['prefixlen']}" for each in card.get("addr_info", ()) if "local" in each)
-        found.append(Card(card.get("ifname", ""), "LOWER_UP" in card.get("flags", ()), own, card.get("mtu", 0)))
-    return tuple(found)
+    interfaces = []
+    for interface in entries:
+        networks = tuple(
+            f"{address['local']}/{address['prefixlen']}"
+            for address in interface.get("addr_info", ())
+            if "local" in address
+        )
+        interfaces.append(
+            Nic(
+                interface.get("ifname", ""), "LOWER_UP" in interface.get("flags", ()), networks, interface.get("mtu", 0)
+            )
+        )
+    return tuple(interfaces)
 
 
-def ports(known: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
+def ports(listeners: Sequence[Socket], programs: Collection[str], pids: Collection[int]) -> Iterator[Fact]:
     """Yield a `serves` fact for each port of the service, identified by its processes or programs, and a `taken` fact
     for every port in use.
     """
     own = () if pids else [program for program in programs if not _INTERPRETERS.search(program)]
-    for each in known:
-        name = f"{each.protocol} {each.address} {each.port}"
-        if each.pid in pids or _program(each.pid) in own:
-            yield Fact("serves", name, each.program)
-        yield Fact("taken", name, each.program or "?")
+    for listener in listeners:
+        name = f"{listener.protocol} {listener.address} {listener.port}"
+        if listener.pid in pids or _program(listener.pid) in own:
+            yield Fact("serves", name, listener.program)
+        yield Fact("taken", name, listener.program or "?")
 
 
 def _program(pid: int) -> str:
@@ -93,48 +101,48 @@ def commands(pids: Iterable[int]) -> dict[str, str]:
     """Return the program and command line of each of the service's processes. They reveal settings that no parameter
     names.
     """
-    found = {}
+    command_lines = {}
     for pid in sorted(pids)[:_COMMANDS_MAX]:
         try:
-            words = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
+            command_line = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode(errors="replace")
         except OSError:
             continue
-        found[f"process {pid}"] = f"{_program(pid)} {words}"
-    return found
+        command_lines[f"process {pid}"] = f"{_program(pid)} {command_line}"
+    return command_lines
 
 
-def family(pids: Iterable[int]) -> set[int]:
+def with_descendants(pids: Iterable[int]) -> set[int]:
     """Return these PIDs and those of all their descendants."""
     children: dict[int, list[int]] = {}
-    for place in Path("/proc").glob("[0-9]*/stat"):
+    for stat_file in Path("/proc").glob("[0-9]*/stat"):
         try:
-            behind = place.read_text(errors="replace").rpartition(")")[2].split()
-            children.setdefault(int(behind[1]), []).append(int(place.parent.name))
+            fields = stat_file.read_text(errors="replace").rpartition(")")[2].split()
+            children.setdefault(int(fields[1]), []).append(int(stat_file.parent.name))
         except (OSError, IndexError, ValueError):
             continue  # the process has just exited
-    found: set[int] = set()
-    edge = {pid for pid in pids if pid > 1}
-    while edge:
-        found |= edge
-        edge = {child for pid in edge for child in children.get(pid, ())} - found
-    return found
+    result: set[int] = set()
+    frontier = {pid for pid in pids if pid > 1}
+    while frontier:
+        result |= frontier
+        frontier = {child for pid in frontier for child in children.get(pid, ())} - result
+    return result
 
 
-def addresses(agent: str, parameters: Mapping[str, str], known: Sequence[Card]) -> Iterator[Fact]:
+def addresses(agent: str, parameters: Mapping[str, str], interfaces: Sequence[Nic]) -> Iterator[Fact]:
     """Yield the facts for a virtual (floating) IP: the local subnet that contains it, and whether that subnet's NIC has
     a link.
     """
     if nic := parameters.get("nic", "").partition(":")[0]:
-        yield Fact("card", nic, _state([each for each in known if each.name == nic]), "nic")
+        yield Fact("card", nic, _state([candidate for candidate in interfaces if candidate.name == nic]), "nic")
     if agent not in ADDRESS_AGENTS:
         return
     try:
         address = ipaddress.ip_address(parameters.get("ip", "").partition("/")[0])
     except ValueError:
         return
-    holding = []
-    for card in known:
-        for text in card.networks:
+    matches = []
+    for interface in interfaces:
+        for text in interface.networks:
             own = ipaddress.ip_interface(text)
             if (
                 own.version == address.version
@@ -142,21 +150,21 @@ def addresses(agent: str, parameters: Mapping[str, str], known: Sequence[Card]) 
                 and own.ip != address
                 and own.network.prefixlen < own.max_prefixlen
             ):
-                holding.append((card, str(own.network)))
-    yield Fact("network-of", str(address), holding[0][1] if holding else "", "ip")
-    if holding:
-        yield Fact("link-of", str(address), "up" if any(card.is_up for card, _ in holding) else "down", "ip")
-        yield Fact("mtu-of", str(address), str(holding[0][0].mtu), "ip")
+                matches.append((interface, str(own.network)))
+    yield Fact("network-of", str(address), matches[0][1] if matches else "", "ip")
+    if matches:
+        yield Fact("link-of", str(address), "up" if any(interface.is_up for interface, _ in matches) else "down", "ip")
+        yield Fact("mtu-of", str(address), str(matches[0][0].mtu), "ip")
 
 
-def way_out() -> Iterator[Fact]:
+def default_route() -> Iterator[Fact]:
     """Yield whether there is a default route, which clients in other networks need."""
-    found = output(["ip", "-o", "route", "show", "default"]).strip()
-    yield Fact("way-out", "default", "present" if found else "")
+    routes = output(["ip", "-o", "route", "show", "default"]).strip()
+    yield Fact("way-out", "default", "present" if routes else "")
 
 
-def _state(found: Sequence[Card]) -> str:
-    return ("up" if found[0].is_up else "down") if found else ""
+def _state(matches: Sequence[Nic]) -> str:
+    return ("up" if matches[0].is_up else "down") if matches else ""
 
 
 def names(texts: Iterable[str]) -> Iterator[Fact]:
@@ -165,8 +173,8 @@ def names(texts: Iterable[str]) -> Iterator[Fact]:
         rows = [line.partition("#")[0].split() for line in Path(HOSTS).read_text(errors="replace").splitlines()]
     except OSError:
         return
-    known = {name: row[0] for row in reversed(rows) for name in row[1:]}
+    hosts = {name: row[0] for row in reversed(rows) for name in row[1:]}
     used = {word for text in texts for word in re.findall(r"[A-Za-z0-9][\w.-]*", text)}
-    for name in sorted(known.keys() & used):
+    for name in sorted(hosts.keys() & used):
         if name != "localhost" and not name.startswith("ip6-"):
-            yield Fact("host", name, known[name], HOSTS)
+            yield Fact("host", name, hosts[name], HOSTS)

@@ -14,7 +14,7 @@ import msgspec
 from quorate.checks.programs import output
 from quorate.model.readiness import Fact
 
-_ASKED_MAX = 1000  # paths in one call
+_QUERY_PATHS_MAX = 1000  # paths in one call
 _CHECKED_MAX = 12
 _DEPTH_MAX = 4
 _IGNORED = ("/usr/share/doc", "/usr/share/man", "/usr/share/info", "/usr/share/locale", "/usr/share/lintian")
@@ -31,11 +31,11 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     needs: tuple[str, ...] = ()  # its dependencies
 
 
-def installed() -> Mapping[str, Package]:
+def list_installed() -> Mapping[str, Package]:
     """Return the installed packages by name, or an empty mapping if there is neither dpkg nor rpm."""
     if shutil.which("dpkg-query"):
-        asked = "${Package}\\t${db:Status-Abbrev}\\t${Version}\\t${Pre-Depends},${Depends}\\n"
-        rows = (line.split("\t") for line in output(["dpkg-query", "-W", "-f", asked]).splitlines())
+        query_format = "${Package}\\t${db:Status-Abbrev}\\t${Version}\\t${Pre-Depends},${Depends}\\n"
+        rows = (line.split("\t") for line in output(["dpkg-query", "-W", "-f", query_format]).splitlines())
         return {
             row[0]: Package(version=row[2], state=row[1].strip(), needs=_names(row[3]))
             for row in rows
@@ -63,64 +63,73 @@ def owners(paths: Iterable[str]) -> dict[str, str]:
     """Return the owning package, by path, for the paths that belong to one."""
     if not shutil.which("dpkg-query"):
         return _owners_by_rpm(paths)
-    asked: dict[str, str] = {}
-    for path in list(paths)[:_ASKED_MAX]:
+    aliases: dict[str, str] = {}
+    for path in list(paths)[:_QUERY_PATHS_MAX]:
         real = os.path.realpath(path)
-        for way in (
+        for alias in (
             path,
             real,
-            *(each.removeprefix("/usr") for each in (path, real) if each.removeprefix("/usr").startswith(_MERGED)),
+            *(
+                variant.removeprefix("/usr")
+                for variant in (path, real)
+                if variant.removeprefix("/usr").startswith(_MERGED)
+            ),
         ):
-            asked.setdefault(way, path)
-    found: dict[str, str] = {}
-    for line in output(["dpkg-query", "-S", *asked]).splitlines() if asked else ():
+            aliases.setdefault(alias, path)
+    by_path: dict[str, str] = {}
+    for line in output(["dpkg-query", "-S", *aliases]).splitlines() if aliases else ():
         names, _, path = line.partition(": ")
-        if path in asked and not names.startswith("diversion"):
-            found.setdefault(asked[path], names.split(",")[0].split(":")[0])
-    return found
+        if path in aliases and not names.startswith("diversion"):
+            by_path.setdefault(aliases[path], names.split(",")[0].split(":")[0])
+    return by_path
 
 
 def _owners_by_rpm(paths: Iterable[str]) -> dict[str, str]:
     if not shutil.which("rpm"):
         return {}
-    found = {}
+    by_path = {}
     for path in list(paths)[:_CHECKED_MAX]:
         name = output(["rpm", "-qf", "--qf", "%{NAME}", path])
         if name and " " not in name:
-            found[path] = name
-    return found
+            by_path[path] = name
+    return by_path
 
 
-def with_needed(names: Iterable[str], known: Mapping[str, Package]) -> tuple[str, ...]:
+def with_needed(names: Iterable[str], installed_packages: Mapping[str, Package]) -> tuple[str, ...]:
     """Return these packages and their dependencies."""
-    found = dict.fromkeys(name for name in names if name in known)
-    edge = tuple(found)
+    result = dict.fromkeys(name for name in names if name in installed_packages)
+    frontier = tuple(result)
     for _ in range(_DEPTH_MAX):
-        edge = tuple(need for name in edge for need in known[name].needs if need in known and need not in found)
-        found |= dict.fromkeys(edge)
-    return tuple(found)
+        frontier = tuple(
+            need
+            for name in frontier
+            for need in installed_packages[name].needs
+            if need in installed_packages and need not in result
+        )
+        result |= dict.fromkeys(frontier)
+    return tuple(result)
 
 
-def facts(known: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]) -> Iterator[Fact]:
+def facts(installed_packages: Mapping[str, Package], files: Iterable[str], programs: Iterable[str]) -> Iterator[Fact]:
     """Yield the facts about the packages that own a service's files.
 
     `installed_packages` are all packages of this node. `files` are all existing files that the service refers to.
     `programs` are those that it runs.
     """
-    if not known:
+    if not installed_packages:
         return
-    of = owners(dict.fromkeys((*programs, *files)))
-    for path, name in of.items():
+    owner_of = owners(dict.fromkeys((*programs, *files)))
+    for path, name in owner_of.items():
         yield Fact("from", path, name)
-    for name in with_needed(of.values(), known):
-        yield Fact("package", name, known[name].version)
-        if known[name].state[1:2] in _UNFINISHED:
-            yield Fact("unfinished", name, known[name].state)
-    direct = tuple(dict.fromkeys(of[path] for path in programs if path in of))[:_CHECKED_MAX]
-    yield from _damaged(direct)
+    for name in with_needed(owner_of.values(), installed_packages):
+        yield Fact("package", name, installed_packages[name].version)
+        if installed_packages[name].state[1:2] in _UNFINISHED:
+            yield Fact("unfinished", name, installed_packages[name].state)
+    direct = tuple(dict.fromkeys(owner_of[path] for path in programs if path in owner_of))[:_CHECKED_MAX]
+    yield from _damaged_files(direct)
 
 
-def _damaged(names: tuple[str, ...]) -> Iterator[Fact]:
+def _damaged_files(names: tuple[str, ...]) -> Iterator[Fact]:
     """Yield the files that differ from their packages. Configuration files may differ."""
     if not names:
         return

@@ -29,27 +29,27 @@ from quorate.model.secrets import names_a_secret
 
 DEPTH_MAX = 5
 FILE_BYTES_MAX = 1024 * 1024
-FOLDER_ENTRIES_MAX = 100
+DIRECTORY_ENTRIES_MAX = 100
 _WORDS_MAX = 20_000  # per file
-_NOT_LOOKED_AT = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
+_IGNORED = ("/proc", "/sys", "/dev", "/tmp", "/var/tmp")
 _NOT_READ = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/run", "/var/run", "/var/log", "/var/cache", "/boot")
 _ABSOLUTE = re.compile(r"""(?<![\w./}$)*-])/[^\s"'`<>|;,(){}\[\]\\]*""")
-_BESIDE = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
+_RELATIVE = re.compile(r"""(?<![\w./$\\{*-])[\w*][\w.+@*?-]*(?:/[\w.+@*?-]+)*""")
 _ASSIGNED = re.compile(r"""^\s*(?:export\s+|Define\s+)?([A-Za-z_]\w*)(?:=|\s+)["']?([^\s"'$]+)""", re.MULTILINE)
 _VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)\}?")
 _COMMENT = re.compile(r"^\s*(?:[#;].*|//.*)$", re.MULTILINE)
 _PEM = re.compile(r"-----BEGIN [A-Z ]+-----(?:(?!-----BEGIN ).)*?-----END [A-Z ]+-----", re.DOTALL)
 
 
-class Reached(msgspec.Struct, frozen=True, kw_only=True):
+class PathOrigin(msgspec.Struct, frozen=True, kw_only=True):
     """How a path was found."""
 
     by: str  # the parameter or file that names it
     depth: int = 0  # 0 if a parameter names it
 
 
-def is_below(path: str, folders: Iterable[str]) -> bool:
-    return any(path == folder or path.startswith(folder.rstrip("/") + "/") for folder in folders)
+def is_below(path: str, directories: Iterable[str]) -> bool:
+    return any(path == directory or path.startswith(directory.rstrip("/") + "/") for directory in directories)
 
 
 def text_of(path: str) -> str | None:
@@ -70,88 +70,88 @@ class Reach:
     """Finds the files that a service needs, starting from its parameters and following the files that they name."""
 
     def __init__(self) -> None:
-        self.found: dict[str, Reached] = {}  # in the order of discovery
+        self.paths: dict[str, PathOrigin] = {}  # in the order of discovery
         self.texts: dict[str, str] = {}  # the content of the files that were read
         self.patterns: dict[str, list[str]] = {}  # the matches of each glob pattern
-        self.is_cut = False
+        self.is_truncated = False
         self._variables: dict[str, str] = {}
         # text, its origin, base directories, depth
-        self._waiting: deque[tuple[str, str, tuple[str, ...], int]] = deque()
+        self._queue: deque[tuple[str, str, tuple[str, ...], int]] = deque()
 
     def follow(self, parameters: Mapping[str, str], files: Iterable[str] = ()) -> None:
         """Follow all paths in the parameters. `files` are further starting points, such as the service's unit files."""
         for name, value in parameters.items():
             self._variables.setdefault(name, value)
-            self._waiting.append((value, name, (), 0))
+            self._queue.append((value, name, (), 0))
         for path in files:
-            self._name(path, path, (), 0)
+            self._add_path(path, path, (), 0)
         self._drain()
-        late = [(path, text) for path, text in self.texts.items() if _VARIABLE.search(text)]
-        for path, text in late:  # a variable may be set in a file that was read later
-            self._waiting.append((text, path, (os.path.dirname(path),), self.found[path].depth + 1))
+        with_variables = [(path, text) for path, text in self.texts.items() if _VARIABLE.search(text)]
+        for path, text in with_variables:  # a variable may be set in a file that was read later
+            self._queue.append((text, path, (os.path.dirname(path),), self.paths[path].depth + 1))
         self._drain()
 
     def _drain(self) -> None:
-        while self._waiting:
-            text, by, folders, depth = self._waiting.popleft()
-            for path in self._named(text, folders):
-                self._name(path, by, folders, depth)
+        while self._queue:
+            text, by, directories, depth = self._queue.popleft()
+            for path in self._paths_in(text, directories):
+                self._add_path(path, by, directories, depth)
 
-    def _named(self, text: str, folders: tuple[str, ...]) -> Iterator[str]:
+    def _paths_in(self, text: str, directories: tuple[str, ...]) -> Iterator[str]:
         text = _VARIABLE.sub(lambda match: self._variables.get(match[1], match[0]), text)
         for match in _ABSOLUTE.finditer(text):
             path = match[0].rstrip(".:=&!?")
             if path.startswith("//") or len(path) < 2 or "$" in path or "%" in path:
                 continue
-            yield from self._matching(os.path.normpath(path))
-        if not folders:
+            yield from self._expand(os.path.normpath(path))
+        if not directories:
             return
-        words = dict.fromkeys(match[0].rstrip(".") for match in _BESIDE.finditer(text))
+        words = dict.fromkeys(match[0].rstrip(".") for match in _RELATIVE.finditer(text))
         for number, word in enumerate(words):
             if number >= _WORDS_MAX:
                 return
             if len(word) < 3 or word.strip("*?.") == "":
                 continue
-            for folder in folders:
-                path = os.path.normpath(os.path.join(folder, word))
+            for directory in directories:
+                path = os.path.normpath(os.path.join(directory, word))
                 if "*" in word or "?" in word:
-                    yield from self._matching(path)
+                    yield from self._expand(path)
                 elif os.path.lexists(path):
                     yield path
 
-    def _matching(self, path: str) -> Iterator[str]:
+    def _expand(self, path: str) -> Iterator[str]:
         if "*" not in path and "?" not in path:
             yield path
             return
         yield os.path.dirname(re.split(r"[*?]", path, maxsplit=1)[0] + "x")
         matches = sorted(glob.glob(path))
-        if len(matches) <= FOLDER_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
+        if len(matches) <= DIRECTORY_ENTRIES_MAX and len(self.patterns) < PATHS_MAX:
             self.patterns[path] = matches
-        yield from matches[:FOLDER_ENTRIES_MAX]
+        yield from matches[:DIRECTORY_ENTRIES_MAX]
 
-    def _name(self, path: str, by: str, folders: tuple[str, ...], depth: int) -> None:
-        if path == "/" or path in self.found or is_below(path, _NOT_LOOKED_AT):
+    def _add_path(self, path: str, by: str, directories: tuple[str, ...], depth: int) -> None:
+        if path == "/" or path in self.paths or is_below(path, _IGNORED):
             return
-        if len(self.found) >= PATHS_MAX:
-            self.is_cut = True
+        if len(self.paths) >= PATHS_MAX:
+            self.is_truncated = True
             return
-        self.found[path] = Reached(by=by, depth=depth)
+        self.paths[path] = PathOrigin(by=by, depth=depth)
         if depth >= DEPTH_MAX or is_below(path, _NOT_READ):
             return
         if os.path.isdir(path):
-            self._list(path, folders, depth)
+            self._add_directory(path, directories, depth)
             return
         text = text_of(path)
         if text is None:
             return
-        plain = _COMMENT.sub("", _PEM.sub("", text))
-        self.texts[path] = plain
-        for match in _ASSIGNED.finditer(plain):
+        stripped = _COMMENT.sub("", _PEM.sub("", text))
+        self.texts[path] = stripped
+        for match in _ASSIGNED.finditer(stripped):
             self._variables.setdefault(match[1], match[2])
-        own = os.path.dirname(path)
-        self._waiting.append((plain, path, tuple(dict.fromkeys((own, *folders)))[:3], depth + 1))
+        parent = os.path.dirname(path)
+        self._queue.append((stripped, path, tuple(dict.fromkeys((parent, *directories)))[:3], depth + 1))
 
-    def _list(self, path: str, folders: tuple[str, ...], depth: int) -> None:
+    def _add_directory(self, path: str, directories: tuple[str, ...], depth: int) -> None:
         """Add the entries of a configuration directory below /etc."""
         if not path.startswith("/etc/"):
             return
@@ -159,18 +159,18 @@ class Reach:
             names = sorted(os.listdir(path))
         except OSError:
             return
-        if len(names) > FOLDER_ENTRIES_MAX:
+        if len(names) > DIRECTORY_ENTRIES_MAX:
             return
         for name in names:
             inner = os.path.join(path, name)
             if depth and os.path.isdir(inner):
                 continue
-            self._name(inner, path, folders, depth + 1)
+            self._add_path(inner, path, directories, depth + 1)
 
 
 _LINES_MAX = 5000
 _CERTIFICATES_MAX = 8  # per file; a file with more is a CA bundle
-_OWN_BY_NATURE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
+_NODE_SPECIFIC_LINE = re.compile(r"^\W*(?:server|node|broker)[-_. ]?id\b|^\W*report[-_]host\b", re.IGNORECASE)
 _LOGIN = re.compile(r"://[^/@\s]*@")
 _NAME = re.compile(r"[\w.-]+")
 _CERTIFICATE = b"-----BEGIN CERTIFICATE-----"
@@ -206,7 +206,7 @@ def kind_of(path: str) -> str:
         mode = os.stat(path).st_mode
     except OSError:
         return ""
-    return next((name for is_one, name in _KINDS if is_one(mode)), "")
+    return next((name for has_type, name in _KINDS if has_type(mode)), "")
 
 
 class Contents:
@@ -216,9 +216,9 @@ class Contents:
 
     def __init__(self, salt: bytes, marks: Sequence[str]) -> None:
         self._salt = salt[:64]
-        names = sorted({each for each in marks if len(each) > 1}, key=lambda each: (-len(each), each))
-        self._own = (
-            re.compile("|".join(rf"(?<![\w.:]){re.escape(each)}(?![\w:]|\.\w)" for each in names)) if names else None
+        names = sorted({mark for mark in marks if len(mark) > 1}, key=lambda mark: (-len(mark), mark))
+        self._node_specific = (
+            re.compile("|".join(rf"(?<![\w.:]){re.escape(mark)}(?![\w:]|\.\w)" for mark in names)) if names else None
         )
 
     def _lines(self, text: str) -> Iterator[tuple[int, str]]:
@@ -227,17 +227,19 @@ class Contents:
         """
         for number, line in enumerate(text.splitlines()[:_LINES_MAX], 1):
             plain = " ".join(line.split())
-            if not plain or plain[0] in "#;" or plain.startswith("//") or _OWN_BY_NATURE.match(plain):
+            if not plain or plain[0] in "#;" or plain.startswith("//") or _NODE_SPECIFIC_LINE.match(plain):
                 continue
             plain = _LOGIN.sub("://@", plain)
             secret = next((match for match in _NAME.finditer(plain) if names_a_secret(match[0])), None)
             if secret is not None:
                 plain = plain[: secret.end()]
-            yield number, self._own.sub("(own)", plain) if self._own is not None else plain
+            yield number, self._node_specific.sub("(own)", plain) if self._node_specific is not None else plain
 
-    def is_own(self, name: str) -> bool:
+    def is_node_specific(self, name: str) -> bool:
         """Return whether `name` contains the name or an address of a node."""
-        return self._own is not None and any(map(self._own.search, (name, *re.split(r"[./_]", name))))
+        return self._node_specific is not None and any(
+            map(self._node_specific.search, (name, *re.split(r"[./_]", name)))
+        )
 
     def _digest(self, text: str, size: int) -> str:
         return hashlib.blake2b(text.encode(), key=self._salt, digest_size=size).hexdigest()
@@ -256,16 +258,16 @@ def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) ->
     yield Fact("path", path, kind, by)
     if not kind:
         return
-    found = os.stat(path)
-    yield Fact("mode", path, f"{stat.S_IMODE(found.st_mode):04o}", by)
-    yield Fact("owner", path, f"{user_name(found.st_uid)}:{group_name(found.st_gid)}", by)
+    status = os.stat(path)
+    yield Fact("mode", path, f"{stat.S_IMODE(status.st_mode):04o}", by)
+    yield Fact("owner", path, f"{user_name(status.st_uid)}:{group_name(status.st_gid)}", by)
     if kind != "file" or is_below(path, ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/var", "/run", "/boot")):
         return
     text = text_of(path)
     if text is None:
         return
     if "-----BEGIN " in text:
-        yield from _of_pem(path, text, by, contents)
+        yield from _pem_facts(path, text, by, contents)
     else:
         yield Fact(
             "lines" if in_detail else "content",
@@ -275,7 +277,7 @@ def facts(path: str, by: str, contents: Contents, *, in_detail: bool = False) ->
         )
 
 
-def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]:
+def _pem_facts(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]:
     """Yield the facts about a PEM file.
 
     Keys and certificates differ between nodes, so their content is not compared. A certificate must be valid, and must
@@ -287,18 +289,25 @@ def _of_pem(path: str, text: str, by: str, contents: Contents) -> Iterator[Fact]
         from cryptography import x509  # a large library
 
         try:
-            found = x509.load_pem_x509_certificates(text.encode())
-            ends = min(int(each.not_valid_after_utc.timestamp()) for each in found)
-            begins = max(int(each.not_valid_before_utc.timestamp()) for each in found)
-            listed = [each.value for each in found[0].extensions if isinstance(each.value, x509.SubjectAlternativeName)]
+            certificates = x509.load_pem_x509_certificates(text.encode())
+            not_after = min(int(certificate.not_valid_after_utc.timestamp()) for certificate in certificates)
+            not_before = max(int(certificate.not_valid_before_utc.timestamp()) for certificate in certificates)
+            alternative_names = [
+                extension.value
+                for extension in certificates[0].extensions
+                if isinstance(extension.value, x509.SubjectAlternativeName)
+            ]
         except (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType):
             yield Fact("certificate", path, "damaged", by)
         else:
-            yield Fact("certificate", path, str(ends), by)
-            yield Fact("certificate-from", path, str(begins), by)
-            names = {name.lower() for each in listed for name in each.get_values_for_type(x509.DNSName)}
+            yield Fact("certificate", path, str(not_after), by)
+            yield Fact("certificate-from", path, str(not_before), by)
+            names = {name.lower() for entry in alternative_names for name in entry.get_values_for_type(x509.DNSName)}
             yield Fact(
-                "certificate-for", path, " ".join(sorted(name for name in names if not contents.is_own(name))), by
+                "certificate-for",
+                path,
+                " ".join(sorted(name for name in names if not contents.is_node_specific(name))),
+                by,
             )
 
 
@@ -307,31 +316,33 @@ def all_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterato
 
     `disks` are the mount points of the cluster's file systems. Their content moves with the service, so it is skipped.
     """
-    for path, reached in reach.found.items():
+    for path, origin in reach.paths.items():
         if path in disks:
-            yield Fact("mount-point", path, kind_of(path), reached.by)
+            yield Fact("mount-point", path, kind_of(path), origin.by)
         elif not is_below(path, disks):
-            yield from facts(path, reached.by, contents)
+            yield from facts(path, origin.by, contents)
     for pattern, matches in reach.patterns.items():
         if is_below(pattern, ("/etc",)) and not is_below(pattern, disks):
-            yield Fact("pattern", pattern, "\n".join(each for each in matches if not contents.is_own(each)))
+            yield Fact(
+                "pattern", pattern, "\n".join(match for match in matches if not contents.is_node_specific(match))
+            )
 
 
-def folders_above(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
+def parent_directory_facts(reach: Reach, disks: Sequence[str], contents: Contents) -> Iterator[Fact]:
     """Yield the facts about the parent directories of a service's files.
 
     For a file that the service creates, its directory must exist. For an existing file, every directory on its path
     must grant access.
     """
-    known = set(reach.found)
-    for path, reached in reach.found.items():
+    visited = set(reach.paths)
+    for path, origin in reach.paths.items():
         if not is_below(path, ("/etc", "/var", "/srv", "/opt", "/home")) or is_below(path, disks):
             continue
-        above = os.path.dirname(path)
-        while above.count("/") >= 2:
-            if above not in known:
-                known.add(above)
-                yield from facts(above, reached.by, contents)
+        parent = os.path.dirname(path)
+        while parent.count("/") >= 2:
+            if parent not in visited:
+                visited.add(parent)
+                yield from facts(parent, origin.by, contents)
             if not kind_of(path):
                 break
-            above = os.path.dirname(above)
+            parent = os.path.dirname(parent)

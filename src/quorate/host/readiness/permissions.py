@@ -29,16 +29,16 @@ def firewall() -> Iterator[Fact]:
     them at run time.
     """
     if shutil.which("nft"):
-        rules = list(_of_nftables(output(["nft", "list", "ruleset"])))
+        rules = list(_nftables_input_rules(output(["nft", "list", "ruleset"])))
     elif shutil.which("iptables-save"):
-        told = output(["iptables-save", "-t", "filter"]).splitlines()
-        rules = [_COUNTED.sub("", line).strip() for line in told if line.startswith((":INPUT", "-A INPUT"))]
+        lines = output(["iptables-save", "-t", "filter"]).splitlines()
+        rules = [_COUNTED.sub("", line).strip() for line in lines if line.startswith((":INPUT", "-A INPUT"))]
     else:
         return
     yield Fact("firewall", "input", "\n".join(rules[:_RULES_MAX]))
 
 
-def _of_nftables(text: str) -> Iterator[str]:
+def _nftables_input_rules(text: str) -> Iterator[str]:
     """Yield the rules of all chains that are attached to the input hook."""
     chain: list[str] = []
     for line in text.splitlines():
@@ -46,7 +46,7 @@ def _of_nftables(text: str) -> Iterator[str]:
         if plain.startswith("chain "):
             chain = []
         elif plain == "}":
-            if any("hook input" in each for each in chain):
+            if any("hook input" in rule for rule in chain):
                 yield from chain
             chain = []
         elif plain:
@@ -70,19 +70,19 @@ def confinement(programs: Iterable[str]) -> Iterator[Fact]:
 
 def limits(users: Iterable[str]) -> Iterator[Fact]:
     """Yield the limits that pam_limits sets for each of the users."""
-    places = [Path(LIMITS[0]), *sorted(Path(LIMITS[1]).glob("*.conf"))]
+    files = [Path(LIMITS[0]), *sorted(Path(LIMITS[1]).glob("*.conf"))]
     rows: list[list[str]] = []
-    for place in places:
+    for file in files:
         try:
-            rows += [line.partition("#")[0].split() for line in place.read_text(errors="replace").splitlines()]
+            rows += [line.partition("#")[0].split() for line in file.read_text(errors="replace").splitlines()]
         except OSError:
             continue
     for user in users:
-        found = {(row[1], row[2]): row[3] for row in rows if len(row) == 4 and row[0] in ("*", user)}
+        user_limits = {(row[1], row[2]): row[3] for row in rows if len(row) == 4 and row[0] in ("*", user)}
         yield Fact(
             "limits",
             user,
-            ", ".join(f"{kind} {name} {value}" for (kind, name), value in sorted(found.items())) or "none",
+            ", ".join(f"{kind} {name} {value}" for (kind, name), value in sorted(user_limits.items())) or "none",
         )
 
 
@@ -97,20 +97,20 @@ _LINE = re.compile(
     re.IGNORECASE | re.MULTILINE,
 )
 _NAME = re.compile(r"[A-Za-z_][\w.-]*\$?")
-_NOBODY = ("root", "nobody", "nogroup")
+_IGNORED_NAMES = ("root", "nobody", "nogroup")
 _DAY = 86_400
 
 
 def named_users(parameters: Mapping[str, str], texts: Iterable[str]) -> tuple[str, ...]:
     """Return the users and groups that parameters name, or lines such as `user www-data;`. Shell variables are ignored."""
-    found = [
+    names = [
         value.partition(":")[0]
         for name, value in parameters.items()
         if _PARAMETER.search(name) and _NAME.fullmatch(value.partition(":")[0])
     ]
     for text in texts:
-        found += [name for match in _LINE.finditer(text) for name in match.groups() if name]
-    return tuple(dict.fromkeys(name for name in found if name not in _NOBODY))
+        names += [name for match in _LINE.finditer(text) for name in match.groups() if name]
+    return tuple(dict.fromkeys(name for name in names if name not in _IGNORED_NAMES))
 
 
 def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
@@ -124,28 +124,28 @@ def user_facts(names: Iterable[str], owners: Iterable[str]) -> Iterator[Fact]:
         user, _, group = owner.partition(":")
         users[user] = groups[group] = None
     for name in groups:
-        if name not in _NOBODY and (number := group_id(name)) is not None:
+        if name not in _IGNORED_NAMES and (number := group_id(name)) is not None:
             yield Fact("group", name, "present")
             yield Fact("group-number", name, str(number))
     for name in users:
-        if name in _NOBODY:
+        if name in _IGNORED_NAMES:
             continue
         try:
-            found = pwd.getpwnam(name)
+            account = pwd.getpwnam(name)
         except KeyError:
             continue
         yield Fact("user", name, "present")
-        yield Fact("user-number", name, str(found.pw_uid))
-        yield Fact("shell", name, found.pw_shell)
+        yield Fact("user-number", name, str(account.pw_uid))
+        yield Fact("shell", name, account.pw_shell)
         member = sorted(
-            {grp_name for number in os.getgrouplist(name, found.pw_gid) if (grp_name := group_name(number))}
+            {grp_name for number in os.getgrouplist(name, account.pw_gid) if (grp_name := group_name(number))}
         )
         yield Fact("groups-of", name, " ".join(member))
-        if _has_ended(name):
+        if _has_expired(name):
             yield Fact("account-ended", name, "ended")
 
 
-def _has_ended(name: str) -> bool:
+def _has_expired(name: str) -> bool:
     """Return whether the account has expired (`chage -E`), in which case `su` to it fails."""
     try:
         with open("/etc/shadow", encoding="utf-8", errors="replace") as file:

@@ -23,67 +23,77 @@ from .paths import Reach
 
 # The services' own configuration tests, such as `nginx -t`. They find errors that the agents do not check for.
 
-_Maker = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
+_TestBuilder = Callable[[Mapping[str, str]], "tuple[str, ...] | None"]
 
 
-def _program(given: Mapping[str, str], name: str, *usual: str) -> str:
+def _program(parameters: Mapping[str, str], name: str, *usual: str) -> str:
     """Return the path of the program that the parameter `name` gives, or else of the first installed one in `usual`, or
     "".
     """
-    names = (given.get(name, ""), *usual)  # an agent's default may be meant for another distribution
-    return next((path for each in names if each and (path := shutil.which(each)) is not None), "")
+    names = (parameters.get(name, ""), *usual)  # an agent's default may be meant for another distribution
+    return next(
+        (path for program_name in names if program_name and (path := shutil.which(program_name)) is not None), ""
+    )
 
 
-def _nginx(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    program = _program(given, "httpd", "nginx")
-    return (program, "-t", "-q", *(("-c", given["configfile"]) if given.get("configfile") else ())) if program else None
-
-
-def _apache(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    control = shutil.which("apache2ctl") or shutil.which("apachectl")
-    return (control, "-t", *(("-f", given["configfile"]) if given.get("configfile") else ())) if control else None
-
-
-def _named(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    """Return the test for the agent `named`, the BIND name server."""
-    program = shutil.which("named-checkconf")
-    return (program, given.get("named_conf") or "/etc/named.conf") if program else None
-
-
-def _mysql(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    program = next((path for each in ("mariadbd", "mysqld") if (path := shutil.which(each))), None)
+def _nginx(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    program = _program(parameters, "httpd", "nginx")
     return (
-        (program, f"--defaults-file={given['config']}", "--help", "--verbose")
-        if program and given.get("config")
+        (program, "-t", "-q", *(("-c", parameters["configfile"]) if parameters.get("configfile") else ()))
+        if program
         else None
     )
 
 
-def _anything(given: Mapping[str, str]) -> tuple[str, ...] | None:
+def _apache(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    control = shutil.which("apache2ctl") or shutil.which("apachectl")
+    return (
+        (control, "-t", *(("-f", parameters["configfile"]) if parameters.get("configfile") else ()))
+        if control
+        else None
+    )
+
+
+def _bind(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    """Return the test for the agent `named`, the BIND name server."""
+    program = shutil.which("named-checkconf")
+    return (program, parameters.get("named_conf") or "/etc/named.conf") if program else None
+
+
+def _mysql(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    program = next((path for program_name in ("mariadbd", "mysqld") if (path := shutil.which(program_name))), None)
+    return (
+        (program, f"--defaults-file={parameters['config']}", "--help", "--verbose")
+        if program and parameters.get("config")
+        else None
+    )
+
+
+def _anything(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
     """Return the test for the agent `anything`, which is used to run haproxy when it has no agent of its own."""
-    program, options = given.get("binfile", ""), given.get("cmdline_options", "").split()
+    program, options = parameters.get("binfile", ""), parameters.get("cmdline_options", "").split()
     if os.path.basename(program) != "haproxy" or "-f" not in options[:-1]:
         return None
     return (program, "-c", "-q", "-f", options[options.index("-f") + 1])
 
 
-def _haproxy(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    program = _program(given, "binpath", "haproxy")
-    return (program, "-c", "-q", "-f", given.get("conffile") or "/etc/haproxy/haproxy.cfg") if program else None
+def _haproxy(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    program = _program(parameters, "binpath", "haproxy")
+    return (program, "-c", "-q", "-f", parameters.get("conffile") or "/etc/haproxy/haproxy.cfg") if program else None
 
 
-def _postgres(given: Mapping[str, str]) -> tuple[str, ...] | None:
-    program = os.path.join(os.path.dirname(os.path.realpath(given.get("pgctl", ""))), "postgres")
-    if not os.path.exists(program) or not os.path.exists(os.path.join(given.get("pgdata", ""), "PG_VERSION")):
+def _postgres(parameters: Mapping[str, str]) -> tuple[str, ...] | None:
+    program = os.path.join(os.path.dirname(os.path.realpath(parameters.get("pgctl", ""))), "postgres")
+    if not os.path.exists(program) or not os.path.exists(os.path.join(parameters.get("pgdata", ""), "PG_VERSION")):
         return None
-    config = ("-c", f"config_file={given['config']}") if given.get("config") else ()
-    return (program, "-D", given["pgdata"], *config, "-C", "port")
+    config = ("-c", f"config_file={parameters['config']}") if parameters.get("config") else ()
+    return (program, "-D", parameters["pgdata"], *config, "-C", "port")
 
 
-_TESTS: Mapping[str, _Maker] = {
+_TESTS: Mapping[str, _TestBuilder] = {
     "nginx": _nginx,
     "apache": _apache,
-    "named": _named,
+    "named": _bind,
     "mysql": _mysql,
     "mariadb": _mysql,
     "anything": _anything,
@@ -97,9 +107,9 @@ def _own_test(candidate: Candidate) -> tuple[str, ...] | None:
 
     Return None if it has no such test, or if the program is missing, which other facts report.
     """
-    maker = _TESTS.get(candidate.agent)
-    given = candidate.all_parameters
-    argv = maker(given) if maker is not None else None
+    builder = _TESTS.get(candidate.agent)
+    parameters = candidate.all_parameters
+    argv = builder(parameters) if builder is not None else None
     return argv if argv and os.path.exists(argv[0]) else None
 
 
@@ -175,12 +185,12 @@ _NEED_THE_NETWORK = (
     "IPaddr2", "IPaddr", "IPsrcaddr", "IPv6addr", "SharedAddress", "Route", "ethmonitor", "ping", "pingd", "SendArp", "iface-vlan",
     "iface-bridge", "iface-macvlan", "iface-bonding", "LVM-activate", "drbd", "iSCSILogicalUnit", "iSCSITarget", "nfsserver", "exportfs",
 )  # fmt: skip
-_OWN_WORDS = re.compile(r"ocf-exit-reason:\s*(.*)")
-_STAMP = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\]\s+\d+#\d+:\s*|\(\w+\)\[\d+\]:?\s*")
-_WORDS_MAX = 300
+_EXIT_REASON = re.compile(r"ocf-exit-reason:\s*(.*)")
+_LOG_PREFIX = re.compile(r"^\S*\d{4}[-/]\d\d[-/]\d\d\S*\s+(?:[\d:.]+\s+)?|\[\w+\]\s+\d+#\d+:\s*|\(\w+\)\[\d+\]:?\s*")
+_REASON_CHARACTERS_MAX = 300
 
 
-def facts(look: Look, candidate: Candidate, reach: Reach, libraries: Iterable[str]) -> Iterator[Fact | Said]:
+def facts(request: Look, candidate: Candidate, reach: Reach, libraries: Iterable[str]) -> Iterator[Fact | Said]:
     """Run the agent's `validate-all` and the service's own test, and yield their results. Also yield a message for each
     skipped check.
     """
@@ -188,8 +198,8 @@ def facts(look: Look, candidate: Candidate, reach: Reach, libraries: Iterable[st
     sandbox = Sandbox(
         user=service_user(candidate),
         has_own_network=candidate.agent not in _NEED_THE_NETWORK,
-        disks=tuple(place for place, is_mounted in look.disks.items() if not is_mounted),
-        directories=tuple(path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in reach.found),
+        disks=tuple(mount_point for mount_point, is_mounted in request.disks.items() if not is_mounted),
+        directories=tuple(path if not os.path.splitext(path)[1] else os.path.dirname(path) for path in reach.paths),
     )
     defaults = (
         *_DEFAULT_CONFIGURATION.get(candidate.agent, ()),
@@ -260,6 +270,6 @@ def _verdict(code: int | None, text: str) -> str:
         return "0"
     if code is None:
         return "late"
-    reasons = _OWN_WORDS.findall(text)
-    lines = reasons or [_STAMP.sub("", line).strip() for line in text.splitlines() if line.strip()]
-    return f"{code} {'; '.join(dict.fromkeys(lines[-3:]))[:_WORDS_MAX]}".strip()
+    reasons = _EXIT_REASON.findall(text)
+    lines = reasons or [_LOG_PREFIX.sub("", line).strip() for line in text.splitlines() if line.strip()]
+    return f"{code} {'; '.join(dict.fromkeys(lines[-3:]))[:_REASON_CHARACTERS_MAX]}".strip()

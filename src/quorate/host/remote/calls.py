@@ -49,30 +49,34 @@ class Calls:
     """
 
     def __init__(
-        self, settings: Settings, secrets: Path, post: Post, heard: Callable[[str], Awaitable[None]] | None = None
+        self,
+        settings: Settings,
+        secrets: Path,
+        post: Post,
+        wait_until_handled: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         self._settings = settings
         self._secrets = SecretStore(secrets)
         self._post = post
-        self._heard = heard
+        self._wait_until_handled = wait_until_handled
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by remote node
         self._links: dict[str, RemoteLink] = {}
-        self._ending: set[asyncio.Task[None]] = set()
+        self._unfinished_tasks: set[asyncio.Task[None]] = set()
         # by local client number: connection, remote node, the client's number there
         self._clients: dict[int, tuple[RemoteLink, str, int]] = {}
-        self._next = remote.FIRST_CLIENT
+        self._next_client = remote.FIRST_CLIENT
 
     def perform(self, effect: effects.CallRemote | effects.ToRemote | effects.HangUp) -> None:
         match effect:
             case effects.CallRemote():
                 self._hang_up(effect.node)
-                task = self._tasks[effect.node] = asyncio.get_running_loop().create_task(self._converse(effect))
-                self._ending.add(task)
-                task.add_done_callback(self._ending.discard)
+                task = self._tasks[effect.node] = asyncio.get_running_loop().create_task(self._run_connection(effect))
+                self._unfinished_tasks.add(task)
+                task.add_done_callback(self._unfinished_tasks.discard)
             case effects.ToRemote():
                 link = self._links.get(effect.node)
                 if link is not None:
-                    self._say(link, effect.message)
+                    self._send(link, effect.message)
             case effects.HangUp():
                 self._hang_up(effect.node)
 
@@ -85,43 +89,45 @@ class Calls:
     async def close(self) -> None:
         for node in list(self._tasks):
             self._hang_up(node)
-        await asyncio.gather(*self._ending, return_exceptions=True)
+        await asyncio.gather(*self._unfinished_tasks, return_exceptions=True)
 
-    async def _converse(self, effect: effects.CallRemote) -> None:
+    async def _run_connection(self, effect: effects.CallRemote) -> None:
         node = effect.node
         try:
             keys = remote_key_of(self._settings, node)
-            link = await self._reach(self._located(effect), keys)
+            link = await self._connect(self._resolve_address(effect), keys)
         except (LinkBroken, AuthKeyError) as error:
             self._post(events.RemoteLost(node=node, call=effect.call, cause=str(error)))
             return
         self._links[node] = link
         cause = "it was ended"
 
-        def hear(data: bytes) -> None:
+        def on_message(data: bytes) -> None:
             message = remote.decode_from_remote(data)
             if isinstance(message, remote.Question):
-                self._asked(link, node, message)
+                self._on_question(link, node, message)
             elif isinstance(message, remote.Gone):
-                self._gone(link, message.client)
+                self._on_client_gone(link, message.client)
             else:
                 if isinstance(message, remote.Ready):
                     link.send(remote.encode(remote.Keys(text=remote_key.render(keys))))
                 self._post(events.RemoteHeard(node=node, call=effect.call, message=message))
 
         try:
-            await link.serve(hear, _POKE, None if self._heard is None else partial(self._heard, node))
+            await link.serve(
+                on_message, _POKE, None if self._wait_until_handled is None else partial(self._wait_until_handled, node)
+            )
         except (LinkBroken, msgspec.MsgspecError) as error:
             cause = str(error)
             self._post(events.RemoteLost(node=node, call=effect.call, cause=cause))
         finally:
             if self._links.get(node) is link:
                 del self._links[node]
-            for number in [number for number, asked in self._clients.items() if asked[0] is link]:
+            for number in [number for number, entry in self._clients.items() if entry[0] is link]:
                 del self._clients[number]
                 self._post(events.ClientGone(client=number))
 
-    def _located(self, effect: effects.CallRemote) -> effects.CallRemote:
+    def _resolve_address(self, effect: effects.CallRemote) -> effects.CallRemote:
         """Replace a member's name in the effect with its link address.
 
         A container without its own address is reached at its host, and this way the host's name need not be in DNS.
@@ -135,7 +141,7 @@ class Calls:
         return msgspec.structs.replace(effect, address=address)
 
     @staticmethod
-    async def _reach(effect: effects.CallRemote, keys: remote_key.RemoteKey) -> RemoteLink:
+    async def _connect(effect: effects.CallRemote, keys: remote_key.RemoteKey) -> RemoteLink:
         """Connect to a remote node, trying each key, because during a key rotation it may still have the previous one.
         Raises LinkBroken.
         """
@@ -146,69 +152,69 @@ class Calls:
                 continue
         return await call(effect.address, effect.port, keys.keys[-1])
 
-    def _say(self, link: RemoteLink, message: remote.ToRemote) -> None:
+    def _send(self, link: RemoteLink, message: remote.ToRemote) -> None:
         if isinstance(message, remote.Committed) and isinstance(message.entry, ActionRequest):
-            if secrets := self._values(message.entry):
+            if secrets := self._secrets_for(message.entry):
                 link.send(remote.encode(remote.Secrets(secrets=secrets)))
         link.send(remote.encode(message))
 
-    def _values(self, request: ActionRequest) -> tuple[Secret, ...]:
+    def _secrets_for(self, request: ActionRequest) -> tuple[Secret, ...]:
         """Return the secrets that an action needs. A secret that is missing here is skipped, and the remote agent
         runner reports it.
         """
-        resource, found = request.resource.partition(":")[0], []
+        resource, values = request.resource.partition(":")[0], []
         for name in [name for name, value in request.parameters.items() if value == MARK]:
             try:
                 value = self._secrets.get(resource, name)
             except SecretError:
                 continue
-            found.append(Secret(resource=resource, parameter=name, value=value, changed_at=time.time_ns()))
+            values.append(Secret(resource=resource, parameter=name, value=value, changed_at=time.time_ns()))
         if request.operation == "start" and (guest := request.meta.get(bundles.NODE)):
             with contextlib.suppress(AuthKeyError):
                 text = remote_key.render(remote_key_of(self._settings, guest))
-                found.append(
+                values.append(
                     Secret(resource=resource, parameter=bundle_keys.SECRET, value=text, changed_at=time.time_ns())
                 )
-        return tuple(found)
+        return tuple(values)
 
-    def _asked(self, link: RemoteLink, node: str, asked: remote.Question) -> None:
-        request, refusal = asked.request, None
+    def _on_question(self, link: RemoteLink, node: str, question: remote.Question) -> None:
+        request, refusal = question.request, None
         if not isinstance(request, rights.OPEN):
             refusal = (
                 _RC_PERMISSION,
                 f"{node} is a remote node, which may not ask for this; do it on a node of the cluster",
             )
-        elif len(asked.user) + sum(map(len, asked.groups)) > CALLER_CHARACTERS_MAX:
+        elif len(question.user) + sum(map(len, question.groups)) > CALLER_CHARACTERS_MAX:
             refusal = (_RC_PERMISSION, f"the names of the user and his groups on {node} are too long")
-        elif sum(each[0] is link for each in self._clients.values()) >= QUESTIONS_MAX:
+        elif sum(entry[0] is link for entry in self._clients.values()) >= QUESTIONS_MAX:
             refusal = (_RC_BUSY, f"{QUESTIONS_MAX} commands of {node} wait for an answer; try again later")
         if refusal is not None:
             reply = protocol.Reply(serial=request.serial, rc=refusal[0], message=refusal[1])
-            link.send(remote.encode(remote.Answered(client=asked.client, answer=reply)))
+            link.send(remote.encode(remote.Answered(client=question.client, answer=reply)))
             return
-        number = next((number for number, each in self._clients.items() if each == (link, node, asked.client)), 0)
+        number = next((number for number, entry in self._clients.items() if entry == (link, node, question.client)), 0)
         if not number:
-            number, self._next = self._next, self._next + 1
-            self._clients[number] = (link, node, asked.client)
+            number, self._next_client = self._next_client, self._next_client + 1
+            self._clients[number] = (link, node, question.client)
         if isinstance(request, protocol.AttributeSet | protocol.AttributeQuery) and request.node is None:
             # a request without a node means the caller's own node
             request = msgspec.structs.replace(request, node=node)
         event = events.Asked(
-            client=number, uid=asked.uid, user=asked.user, groups=asked.groups, request=request, remote=node
+            client=number, uid=question.uid, user=question.user, groups=question.groups, request=request, remote=node
         )
         self._post(event)
 
-    def _gone(self, link: RemoteLink, client: int) -> None:
-        for number in [number for number, each in self._clients.items() if each[0] is link and each[2] == client]:
+    def _on_client_gone(self, link: RemoteLink, client: int) -> None:
+        for number in [number for number, entry in self._clients.items() if entry[0] is link and entry[2] == client]:
             del self._clients[number]
             self._post(events.ClientGone(client=number))
 
     def answer(self, number: int, answer: protocol.Answer) -> None:
         """Send an answer to a client on a remote node. Such clients have numbers from `remote.FIRST_CLIENT` upwards."""
-        found = self._clients.get(number)
-        if found is None:
+        entry = self._clients.get(number)
+        if entry is None:
             return
-        link, node, client = found
+        link, node, client = entry
         if isinstance(answer, protocol.StatusReply):
             answer = msgspec.structs.replace(answer, node=node, node_id=0)
         link.send(remote.encode(remote.Answered(client=client, answer=answer)))

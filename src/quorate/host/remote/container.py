@@ -19,7 +19,7 @@ from quorate.host import clock
 LOG_FILE = "/var/log/quorate-remote.log"
 # a larger log is renamed to *.1 at startup, because no logrotate runs in a container
 LOG_BYTES_MAX = 10 * 1024 * 1024
-_PASSED_ON = (signal.SIGTERM, signal.SIGINT)
+_FORWARDED_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 def boot_id() -> str:
@@ -27,11 +27,13 @@ def boot_id() -> str:
 
     The kernel's boot ID is the same for every start, although no process survives from an earlier one.
     """
-    began = Path("/proc/1/stat").read_text(errors="replace").rpartition(")")[2].split()[19]
-    return hashlib.sha256(f"{clock.boot_id()} {os.readlink('/proc/self/ns/pid')} {began}".encode()).hexdigest()[:32]
+    start_time = Path("/proc/1/stat").read_text(errors="replace").rpartition(")")[2].split()[19]
+    return hashlib.sha256(f"{clock.boot_id()} {os.readlink('/proc/self/ns/pid')} {start_time}".encode()).hexdigest()[
+        :32
+    ]
 
 
-def own_key(text: str, run: Path) -> Path:
+def copy_key(text: str, run: Path) -> Path:
     """Return the path of a writable copy of the key file, which is updated when the cluster's key changes.
 
     The container cannot write the original. A daemon that restarts inside the container keeps the existing copy. Raises
@@ -60,13 +62,13 @@ def leave_process_one() -> None:
     """
     if os.getpid() != 1:
         return
-    signal.pthread_sigmask(signal.SIG_BLOCK, _PASSED_ON)
+    signal.pthread_sigmask(signal.SIG_BLOCK, _FORWARDED_SIGNALS)
     child = os.fork()
-    for number in _PASSED_ON if child else ():
+    for number in _FORWARDED_SIGNALS if child else ():
         signal.signal(number, lambda number, _: os.kill(child, number))
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, _PASSED_ON)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _FORWARDED_SIGNALS)
     while child:
-        ended, status = os.wait()
-        if ended == child:
+        pid, status = os.wait()
+        if pid == child:
             code = os.waitstatus_to_exitcode(status)
             sys.exit(code if code >= 0 else 128 - code)

@@ -25,7 +25,7 @@ from quorate.base import atomic_file, directories
 from quorate.core import effects, events
 from quorate.core.remotes import RemoteNode
 from quorate.core.remotes.hosts import port_of
-from quorate.core.remotes.node import LetRemoteStop, Out, Say
+from quorate.core.remotes.node import LetRemoteStop, Out, SendToHost
 from quorate.host import builds, clock, places, run_reserve
 from quorate.host.agents import AgentRunner, AgentSettings, bundle_keys
 from quorate.host.ipc import IpcServer
@@ -51,7 +51,7 @@ from .link import GREETING_BYTES_MAX, GREETING_S, LinkBroken, RemoteLink, answer
 # Named timers on an asyncio loop, using the core's clock.
 
 
-_ALARM_LOOK_S = 1.0  # asyncio's clock stops while the machine is suspended
+_ALARM_POLL_S = 1.0  # asyncio's clock stops while the machine is suspended
 
 
 class Alarm:
@@ -80,9 +80,9 @@ class Alarm:
         at = self._timers.next_at()
         self.close()
         if at is not None:
-            self._handle = self._loop.call_later(min(_ALARM_LOOK_S, max(0, at - clock.now()) / SECOND), self._look)
+            self._handle = self._loop.call_later(min(_ALARM_POLL_S, max(0, at - clock.now()) / SECOND), self._fire_due)
 
-    def _look(self) -> None:
+    def _fire_due(self) -> None:
         while (name := self._timers.pop_due(clock.now())) is not None:
             self._fire(name)
         self._arm()
@@ -93,9 +93,9 @@ RUN_DIR = "/run/quorate"
 SOCKET = "manager.sock"  # where commands expect the cluster's socket
 CALLERS_MAX = 16  # connections that are not authenticated yet
 _POKE = remote.encode(remote.Poke())
-_LOOK_S = 5.0  # time between checks for stuck clients
+_CHECK_S = 5.0  # time between checks for stuck clients
 _RC_DISCONNECTED = 102
-_NOBODY = 0  # a client number that is never assigned
+_NO_CLIENT = 0  # a client number that is never assigned
 
 
 class Daemon:
@@ -125,11 +125,11 @@ class Daemon:
         self._callers: dict[
             asyncio.Task[None], str
         ] = {}  # oldest first; the peer's address, or "" once it is authenticated
-        self._stranger_told_at = -SECOND
+        self._rejection_logged_at = -SECOND
         self._wall = -1
         self._reported: dict[str, tuple[RemoteLink, str | None]] = {}  # by attribute
-        self._ipc = IpcServer(run / SOCKET, self._asked, log)
-        self._looking = asyncio.get_running_loop().create_task(self._look())
+        self._ipc = IpcServer(run / SOCKET, self._on_local_request, log)
+        self._check_task = asyncio.get_running_loop().create_task(self._check_periodically())
 
     async def serve(self, address: str | None, port: int) -> int:
         """Serve the cluster until this process is asked to stop and the cluster has released it."""
@@ -138,14 +138,14 @@ class Daemon:
             self._log.write(
                 severity, "orphan", {"what": orphan.what, "pid": str(orphan.pid), "outcome": orphan.outcome}
             )
-        if why := self._agents.services.groups.why_not:
-            self._log.write("notice", "no-service-groups", {"why": why})
+        if reason := self._agents.services.groups.why_not:
+            self._log.write("notice", "no-service-groups", {"why": reason})
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, self._asked_to_stop)
-        nothing = events.StoredState(promised=0, position=msgspec.UNSET, cib=None)  # type: ignore[arg-type]
+            loop.add_signal_handler(number, self._on_stop_signal)
+        empty_state = events.StoredState(promised=0, position=msgspec.UNSET, cib=None)  # type: ignore[arg-type]
         boot, facts = self._node.greeting.boot_id, places.load_facts(self._facts_file)
-        self._handle(events.Started(boot_id=boot, incarnation=0, stored=nothing, wall=clock.wall(), facts=facts))
+        self._handle(events.Started(boot_id=boot, incarnation=0, stored=empty_state, wall=clock.wall(), facts=facts))
         try:
             server = await asyncio.start_server(self._accept, address, port)
             try:
@@ -158,7 +158,7 @@ class Daemon:
     async def _close(self) -> None:
         if self._session is not None:
             self._session.close()
-        tasks = [*self._callers, self._looking]
+        tasks = [*self._callers, self._check_task]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -166,25 +166,25 @@ class Daemon:
         self._agents.close()
         self._alarm.close()
 
-    def _asked_to_stop(self) -> None:
+    def _on_stop_signal(self) -> None:
         if self._node.is_leaving:
             self._finish()  # on a second signal, exit at once
             return
         self._log.write("notice", "stopping", {"process": "The remote node", "cause": "it was told to"})
-        self._carry_out(self._node.leave())
+        self._perform(self._node.leave())
 
     def _finish(self) -> None:
         if not self.finished.done():
             self.finished.set_result(0)
 
-    async def _look(self) -> None:
+    async def _check_periodically(self) -> None:
         while True:
-            await asyncio.sleep(_LOOK_S)
-            self._ipc.cut_stuck(clock.now())
-            self._report(left_running.ATTRIBUTE, self._agents.services.left.attribute())
-            self._report(optional_parts.ATTRIBUTE, optional_parts.encode(self._guards.list_disabled()))
+            await asyncio.sleep(_CHECK_S)
+            self._ipc.drop_stuck_clients(clock.now())
+            self._publish_attribute(left_running.ATTRIBUTE, self._agents.services.left.attribute())
+            self._publish_attribute(optional_parts.ATTRIBUTE, optional_parts.encode(self._guards.list_disabled()))
 
-    def _report(self, name: str, value: str | None) -> None:
+    def _publish_attribute(self, name: str, value: str | None) -> None:
         """Set a private attribute of this node when its value changes, and again in each new session."""
         session, reported = self._reported.get(name, (None, None))
         if self._session is None or (value == reported and (value is None or session is self._session)):
@@ -199,35 +199,35 @@ class Daemon:
             private=True,
             wait=False,
         )
-        self._asked(events.Asked(client=_NOBODY, uid=0, user="root", request=request))
+        self._on_local_request(events.Asked(client=_NO_CLIENT, uid=0, user="root", request=request))
 
     def _handle(self, event: events.Event) -> None:
         now, wall = clock.now(), clock.wall()
         if wall != self._wall:
             self._wall = wall
-            self._carry_out(self._node.handle(events.WallClock(wall=wall), now))
-        self._carry_out(self._node.handle(event, now))
+            self._perform(self._node.handle(events.WallClock(wall=wall), now))
+        self._perform(self._node.handle(event, now))
 
-    def _carry_out(self, outs: Sequence[Out]) -> None:
-        for out in outs:
-            match out:
-                case Say(message=message):
+    def _perform(self, outputs: Sequence[Out]) -> None:
+        for output in outputs:
+            match output:
+                case SendToHost(message=message):
                     if self._session is not None:
                         self._session.send(remote.encode(message))
                 case LetRemoteStop():
                     self._finish()
                 case effects.SetTimer():
-                    self._alarm.set(out.name, out.at)
+                    self._alarm.set(output.name, output.at)
                 case effects.CancelTimer():
-                    self._alarm.cancel(out.name)
+                    self._alarm.cancel(output.name)
                 case effects.Report():
-                    self._log.write(out.severity, out.code, out.fields)
+                    self._log.write(output.severity, output.code, output.fields)
                 case effects.SaveFacts():
-                    self._save_facts(out.data)
+                    self._save_facts(output.data)
                 case effects.RunAgent() | effects.RunFenceAgent() | effects.KillAgent() | effects.LoadMetadata():
-                    self._agents.perform(out)
+                    self._agents.perform(output)
                 case _:
-                    raise TypeError(f"an effect that no remote node knows: {type(out).__name__}")
+                    raise TypeError(f"an effect that no remote node knows: {type(output).__name__}")
 
     def _save_facts(self, data: bytes) -> None:
         try:
@@ -244,24 +244,24 @@ class Daemon:
         If too many are unauthenticated, the address with the most loses its oldest. A client that connects and stays
         silent therefore cannot lock out a cluster node.
         """
-        strangers = {task: address for task, address in self._callers.items() if address}
-        if len(strangers) >= CALLERS_MAX:
-            most = Counter(strangers.values()).most_common(1)[0][0]
-            next(task for task, address in strangers.items() if address == most).cancel()
-        task = asyncio.get_running_loop().create_task(self._converse(reader, writer))
+        unauthenticated = {task: address for task, address in self._callers.items() if address}
+        if len(unauthenticated) >= CALLERS_MAX:
+            top_address = Counter(unauthenticated.values()).most_common(1)[0][0]
+            next(task for task, address in unauthenticated.items() if address == top_address).cancel()
+        task = asyncio.get_running_loop().create_task(self._run_connection(reader, writer))
         self._callers[task] = _address_of(writer)
         task.add_done_callback(lambda _: writer.close())
         task.add_done_callback(self._callers.pop)
 
-    async def _converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _run_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = _address_of(writer)
         try:
             link = await answer(reader, writer, self._keys())
             link.send(remote.encode(self._node.greeting))
             begin = remote.decode_to_remote(await link.receive(GREETING_S, GREETING_BYTES_MAX))
         except (LinkBroken, AuthKeyError, msgspec.MsgspecError) as error:
-            if clock.now() - self._stranger_told_at > SECOND:  # rate limit: a flood must not fill the disk
-                self._stranger_told_at = clock.now()
+            if clock.now() - self._rejection_logged_at > SECOND:  # rate limit: a flood must not fill the disk
+                self._rejection_logged_at = clock.now()
                 self._log.write("warning", "remote-caller", {"peer": peer, "cause": str(error)})
             return
         if (task := asyncio.current_task()) in self._callers:
@@ -272,9 +272,9 @@ class Daemon:
         await self._serve(link, begin)
 
     async def _serve(self, link: RemoteLink, begin: remote.Begin) -> None:
-        outs = self._node.begins(begin, clock.now())
-        first = outs[0]
-        if isinstance(first, Say) and isinstance(first.message, remote.CallerRefused):
+        outputs = self._node.on_begin(begin, clock.now())
+        first = outputs[0]
+        if isinstance(first, SendToHost) and isinstance(first.message, remote.CallerRefused):
             link.send(remote.encode(first.message))
             link.close()
             return
@@ -283,15 +283,15 @@ class Daemon:
             self._session.close()
         self._session = link
         self._log.write("notice", "remote-session", {"host": begin.host, "peer": link.peer})
-        self._carry_out(outs)
+        self._perform(outputs)
         cause = "it was ended"
 
-        def hear(data: bytes) -> None:
+        def on_data(data: bytes) -> None:
             if self._session is link:  # messages from a host that another one has replaced may still arrive
-                self._hear(data)
+                self._on_message(data)
 
         try:
-            await link.serve(hear, _POKE)
+            await link.serve(on_data, _POKE)
         except (LinkBroken, msgspec.MsgspecError) as error:
             cause = str(error)
         finally:
@@ -299,13 +299,13 @@ class Daemon:
             if self._session is link:
                 self._session = None
                 self._log.write("warning", "remote-session-ended", {"host": begin.host, "cause": cause})
-                self._carry_out(self._node.lost(clock.now()))
+                self._perform(self._node.on_session_lost(clock.now()))
 
     def _keys(self) -> Sequence[AuthKey]:
         """Return the keys in the key file. It is read for each connection, so a new file takes effect at once."""
         return load_key(self._key_file).keys
 
-    def _hear(self, data: bytes) -> None:
+    def _on_message(self, data: bytes) -> None:
         message = remote.decode_to_remote(data)
         if not REMOTE_NODE.allows(Role.AUTHENTICATED, message):
             raise LinkBroken(f"{type(message).__name__} is not allowed")
@@ -319,11 +319,11 @@ class Daemon:
                 except SecretError as error:
                     self._log.write("error", "remote-values", {"error": str(error)})
             case remote.Keys():
-                self._renew(message.text)
+                self._renew_key(message.text)
             case _:
-                self._carry_out(self._node.hears(message, clock.now()))
+                self._perform(self._node.on_message(message, clock.now()))
 
-    def _renew(self, text: str) -> None:
+    def _renew_key(self, text: str) -> None:
         """Store this node's new key during a rotation of the cluster's key."""
         try:
             if load_key(self._key_file) == remote_key.parse(text, "the new key"):
@@ -339,19 +339,23 @@ class Daemon:
         else:
             self._log.write("notice", "remote-renewed", {"file": str(self._key_file)})
 
-    def _asked(self, event: events.Event) -> None:
+    def _on_local_request(self, event: events.Event) -> None:
         """Forward a request from the local socket to the cluster, on behalf of the user that the kernel has identified."""
         match event:
             case events.Asked(request=request) if self._session is None:
-                why = "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
-                self._ipc.answer(event.client, protocol.Reply(serial=request.serial, rc=_RC_DISCONNECTED, message=why))
+                reason = (
+                    "no node of the cluster is connected to this remote node; `crm_mon` on a cluster node tells more"
+                )
+                self._ipc.answer(
+                    event.client, protocol.Reply(serial=request.serial, rc=_RC_DISCONNECTED, message=reason)
+                )
             case events.Asked():
-                asked = remote.Question(
+                question = remote.Question(
                     client=event.client, uid=event.uid, user=event.user, groups=event.groups, request=event.request
                 )
-                self._carry_out([Say(asked)])
+                self._perform([SendToHost(question)])
             case events.ClientGone():
-                self._carry_out([Say(remote.Gone(client=event.client))])
+                self._perform([SendToHost(remote.Gone(client=event.client))])
             case _:
                 pass
 
@@ -389,7 +393,7 @@ def run_remote_node(key_file: str, address: str | None, port: int, run_dir: str,
         directories.own(run, 0o755)
         run_reserve.fill(run)
         if given:
-            key_file = str(container.own_key(remote_key.render(key), run))
+            key_file = str(container.copy_key(remote_key.render(key), run))
         if is_in_use(run / SOCKET):
             told = "a node of a cluster, or another remote node, runs here already; stop it (quorate stop), or choose another --run-dir"
             click.echo(f"error: {run}: {told}", err=True)

@@ -13,37 +13,37 @@ import socket
 from collections.abc import Awaitable, Callable, Sequence
 
 from quorate.base import frames, handshake
-from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES, TAG_BYTES, Forged, Seal
+from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES, TAG_BYTES, AuthenticationError, SessionCipher
 from quorate.model.files.authkey import AuthKey
 from quorate.model.messages import protocol
 
 # What makes the connection to a remote node private and authentic: the handshake (`quorate.base.handshake`) with that node's key.
 
 
-_LANGUAGE = handshake.Language(b"quorate-remote-1", b"quorate remote connection 1\0")
+_PROTOCOL = handshake.ProtocolId(b"quorate-remote-1", b"quorate remote connection 1\0")
 
 
-class ClusterSide(handshake.Caller):
+class ClusterSide(handshake.Initiator):
     """The cluster's side of the handshake, which is the initiator."""
 
     def __init__(self, key: AuthKey) -> None:
-        super().__init__(_LANGUAGE, _secret(key))
+        super().__init__(_PROTOCOL, _secret(key))
 
 
-def answered(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, Seal]:
+def respond_to_hello(hello: bytes, keys: Sequence[AuthKey]) -> tuple[bytes, SessionCipher]:
     """Perform the remote node's side of the handshake. Return the reply to the initiator's hello, and the session's
     cipher.
 
-    Raises Forged.
+    Raises AuthenticationError.
     """
-    if not hello.startswith(_LANGUAGE.magic):
-        raise Forged("it does not speak as a quorate of this version does")
+    if not hello.startswith(_PROTOCOL.magic):
+        raise AuthenticationError("it does not speak as a quorate of this version does")
     epoch = hello[MAGIC_BYTES]
     if all(key.epoch != epoch for key in keys):
-        raise Forged(
+        raise AuthenticationError(
             f"it has the key of epoch {epoch}, and this node has not; bring a new key file here (`quorate remote-key NAME`)"
         )
-    reply, _, seal = handshake.answered(_LANGUAGE, hello, [_secret(key) for key in keys])
+    reply, _, seal = handshake.respond(_PROTOCOL, hello, [_secret(key) for key in keys])
     return reply, seal
 
 
@@ -55,7 +55,7 @@ def _secret(key: AuthKey) -> handshake.Secret:
 CONNECT_S = 2.0
 GREETING_S = 5.0
 GREETING_BYTES_MAX = 64 * 1024
-POKE_S = 1.0  # time between keepalives
+KEEPALIVE_S = 1.0  # time between keepalives
 SILENCE_S = 5.0  # after this much silence the peer is considered lost
 FRAME_BYTES_MAX = protocol.FRAME_BYTES_MAX + 4096  # a command's answer is the longest message
 WAITING_BYTES_MAX = 2 * FRAME_BYTES_MAX  # data that the peer has not read yet
@@ -68,7 +68,7 @@ class LinkBroken(Exception):
 class RemoteLink:
     """An encrypted connection between a cluster node and a remote node. `send` never blocks."""
 
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, seal: Seal) -> None:
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, seal: SessionCipher) -> None:
         self._reader = reader
         self._writer = writer
         self._seal = seal
@@ -88,21 +88,24 @@ class RemoteLink:
         self._writer.write(frames.frame(sealed))
 
     async def serve(
-        self, hear: Callable[[bytes], None], poke: bytes, handled: Callable[[], Awaitable[None]] | None = None
+        self,
+        on_message: Callable[[bytes], None],
+        keepalive: bytes,
+        wait_until_handled: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
         """Pass each received message to `on_message` until the connection ends, which always raises LinkBroken.
 
         `keepalive` is the message that is sent periodically to show that this side is alive. `wait_until_handled` is
         awaited before each further read, so that the peer cannot send faster than its messages are handled.
         """
-        poking = asyncio.get_running_loop().create_task(self._poke(poke))
+        keepalive_task = asyncio.get_running_loop().create_task(self._poke(keepalive))
         try:
             while True:
-                hear(await self.receive(SILENCE_S))
-                if handled is not None:
-                    await handled()
+                on_message(await self.receive(SILENCE_S))
+                if wait_until_handled is not None:
+                    await wait_until_handled()
         finally:
-            poking.cancel()
+            keepalive_task.cancel()
             self.close()
 
     async def receive(self, seconds: float, longest: int = FRAME_BYTES_MAX) -> bytes:
@@ -117,12 +120,12 @@ class RemoteLink:
             raise LinkBroken(f"it has been silent for {seconds:g} s") from None
         except asyncio.IncompleteReadError:
             raise LinkBroken("the connection was closed") from None
-        except (OSError, Forged) as error:
-            raise LinkBroken(_said(error)) from None
+        except (OSError, AuthenticationError) as error:
+            raise LinkBroken(_format_error(error)) from None
 
     async def _poke(self, data: bytes) -> None:
         while True:
-            await asyncio.sleep(POKE_S)
+            await asyncio.sleep(KEEPALIVE_S)
             self.send(data)
 
     def close(self) -> None:
@@ -137,7 +140,7 @@ async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
             async with asyncio.timeout(CONNECT_S):
                 reader, writer = await asyncio.open_connection(address, port)
             try:
-                _set(writer)
+                _set_nodelay(writer)
                 caller = ClusterSide(key)
                 writer.write(caller.hello)
                 return RemoteLink(reader, writer, caller.finish(await reader.readexactly(HELLO_BYTES)))
@@ -152,8 +155,8 @@ async def call(address: str, port: int, key: AuthKey) -> RemoteLink:
         ) from None
     except UnicodeError:
         raise LinkBroken(f"{address!r} is no address and no host name; correct the parameter server") from None
-    except (OSError, Forged) as error:
-        raise LinkBroken(f"{address} port {port}: {_said(error)}") from None
+    except (OSError, AuthenticationError) as error:
+        raise LinkBroken(f"{address} port {port}: {_format_error(error)}") from None
 
 
 async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, keys: Sequence[AuthKey]) -> RemoteLink:
@@ -162,26 +165,26 @@ async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, key
     """
     try:
         async with asyncio.timeout(GREETING_S):
-            _set(writer)
-            reply, seal = answered(await reader.readexactly(HELLO_BYTES), keys)
+            _set_nodelay(writer)
+            reply, seal = respond_to_hello(await reader.readexactly(HELLO_BYTES), keys)
             writer.write(reply)
             return RemoteLink(reader, writer, seal)
     except (TimeoutError, asyncio.IncompleteReadError):
         writer.close()
         raise LinkBroken("it connected and did not say who it is") from None
-    except (OSError, Forged) as error:
+    except (OSError, AuthenticationError) as error:
         writer.close()
-        raise LinkBroken(_said(error)) from None
+        raise LinkBroken(_format_error(error)) from None
 
 
-def _set(writer: asyncio.StreamWriter) -> None:
+def _set_nodelay(writer: asyncio.StreamWriter) -> None:
     """Disable Nagle's algorithm, so that small messages are sent at once."""
     connection = writer.get_extra_info("socket")
     if connection is not None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
-def _said(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     if isinstance(error, OSError) and error.errno and error.errno > 0:
         return os.strerror(error.errno)  # asyncio's own message is longer
     return str(error)

@@ -32,7 +32,7 @@ from quorate.host import clock, memory, places
 from quorate.host.log import Log
 from quorate.host.sockets import listen
 from quorate.host.sockets.admission import is_allowed
-from quorate.host.sockets.half_sent import PATIENCE_NS
+from quorate.host.sockets.half_sent import REQUEST_TIMEOUT_NS
 from quorate.model import settings
 from quorate.model.access.table import SCHEDULER
 from quorate.model.graph import Graph
@@ -42,7 +42,7 @@ from quorate.model.untrusted import decode_msgpack
 from quorate.model.zones import LocalTime
 
 INPUTS_MAX = 4_000  # upper limit, regardless of the option
-KEPT = 400
+SERIES_MAX_DEFAULT = 400
 WAITING_MAX = 4  # inputs in memory that are not written yet
 NICE = 10
 _MEMORY_MAX = 4 * 1024**3
@@ -55,7 +55,7 @@ class SchedulerJob(msgspec.Struct, frozen=True, array_like=True):
     key: int
     wall: int
     cib: bytes
-    kept: int = KEPT  # how many inputs are kept; negative means as many as possible
+    kept: int = SERIES_MAX_DEFAULT  # how many inputs are kept; negative means as many as possible
 
 
 class SchedulerResult(msgspec.Struct, frozen=True, array_like=True):
@@ -85,28 +85,28 @@ class Inputs:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._mark = directory / "pe-input.last"
+        self._last_number_file = directory / "pe-input.last"
         self._jobs: queue.Queue[tuple[int, int, bytes]] = queue.Queue(WAITING_MAX)
         self._thread: threading.Thread | None = None
         try:
             directories.own(directory, 0o750)
-            self._next = int(self._mark.read_text()) + 1
+            self._next = int(self._last_number_file.read_text()) + 1
         except (OSError, ValueError):
             self._next = 0
 
-    def name(self, kept: int = KEPT) -> str:
+    def name(self, series_max: int = SERIES_MAX_DEFAULT) -> str:
         """Return the file name of the next input, or "" if no inputs are kept."""
-        return str(self._path(self._next % most)) if (most := _most(kept)) else ""
+        return str(self._path(self._next % limit)) if (limit := _effective_limit(series_max)) else ""
 
-    def keep(self, cib: bytes, kept: int = KEPT) -> None:
+    def keep(self, cib: bytes, series_max: int = SERIES_MAX_DEFAULT) -> None:
         """Queue an input for writing. This blocks only if WAITING_MAX inputs are already queued."""
         if self._thread is None:
             self._thread = threading.Thread(target=self._work, name="inputs", daemon=True)
             self._thread.start()
-        most = _most(kept)
-        number = self._next % most if most else 0
-        self._next = number + 1 if most else self._next
-        self._jobs.put((number, most, cib))
+        limit = _effective_limit(series_max)
+        number = self._next % limit if limit else 0
+        self._next = number + 1 if limit else self._next
+        self._jobs.put((number, limit, cib))
 
     def wait(self) -> None:
         """Wait until all inputs are written."""
@@ -117,13 +117,13 @@ class Inputs:
 
     def _work(self) -> None:
         os.nice(NICE)  # on Linux this affects only this thread, so scheduling runs have priority
-        dropped = -1  # no limit has been applied yet
+        applied_limit = -1  # no limit has been applied yet
         while True:
-            number, most, cib = self._jobs.get()
-            if most != dropped:
-                dropped = most
-                self._drop(most)
-            if most:
+            number, limit, cib = self._jobs.get()
+            if limit != applied_limit:
+                applied_limit = limit
+                self._drop(limit)
+            if limit:
                 self._write(number, cib)
             del cib
             self._jobs.task_done()
@@ -134,19 +134,19 @@ class Inputs:
             atomic_file.write(
                 self._path(number), bz2.compress(cib, 6), 0o640, durable=False, is_masked=True
             )  # it contains passwords
-            self._mark.write_text(str(number))
+            self._last_number_file.write_text(str(number))
 
-    def _drop(self, most: int) -> None:
+    def _drop(self, limit: int) -> None:
         """Remove the inputs beyond the number that is kept."""
         for path in self._directory.glob("pe-input-*.bz2"):
             number = path.name.removeprefix("pe-input-").removesuffix(".bz2")
-            if number.isdecimal() and int(number) >= most:
+            if number.isdecimal() and int(number) >= limit:
                 with contextlib.suppress(OSError):
                     path.unlink()
 
 
-def _most(kept: int) -> int:
-    return INPUTS_MAX if kept < 0 else min(kept, INPUTS_MAX)
+def _effective_limit(series_max: int) -> int:
+    return INPUTS_MAX if series_max < 0 else min(series_max, INPUTS_MAX)
 
 
 def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log) -> None:
@@ -157,49 +157,49 @@ def serve(listener: socket.socket, schedule: Schedule, inputs: Inputs, log: Log)
         with connection:
             try:
                 if is_allowed(SCHEDULER, connection, SchedulerJob.__name__):
-                    _converse(connection, schedule, inputs)
+                    _serve_connection(connection, schedule, inputs)
             except (OSError, frames.FrameTooLong, msgspec.DecodeError) as error:
                 log.write("warning", "scheduler-client", {"error": str(error)})
 
 
-def _converse(connection: socket.socket, schedule: Schedule, inputs: Inputs) -> None:
+def _serve_connection(connection: socket.socket, schedule: Schedule, inputs: Inputs) -> None:
     connection.setblocking(True)
     connection.sendall(frames.frame(msgspec.msgpack.encode(WorkerHello(os.getpid()))))
     reader = frames.FrameReader(protocol.FRAME_BYTES_MAX)
     while data := connection.recv(_READ_BYTES):
-        for one in reader.feed(data):
-            _answer(connection, decode_msgpack(one, SchedulerJob), schedule, inputs)
+        for frame in reader.feed(data):
+            _answer(connection, decode_msgpack(frame, SchedulerJob), schedule, inputs)
             gc.collect()  # collect between runs only: during a run, collection takes a tenth of the time
-            if len(one) >= memory.LARGE:
+            if len(frame) >= memory.LARGE:
                 memory.give_back()
         # a half-sent job must not block other clients forever
-        connection.settimeout(PATIENCE_NS / SECOND if reader.held else None)
+        connection.settimeout(REQUEST_TIMEOUT_NS / SECOND if reader.held else None)
 
 
-def _answer(connection: socket.socket, work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> None:
-    outcome = _run(work, schedule, inputs)
+def _answer(connection: socket.socket, job: SchedulerJob, schedule: Schedule, inputs: Inputs) -> None:
+    outcome = _run(job, schedule, inputs)
     connection.sendall(frames.frame(msgspec.msgpack.encode(outcome)))
-    inputs.keep(work.cib, work.kept)
+    inputs.keep(job.cib, job.kept)
 
 
-def _run(work: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerResult:
-    began = clock.now()
+def _run(job: SchedulerJob, schedule: Schedule, inputs: Inputs) -> SchedulerResult:
+    started_at = clock.now()
     graph: Graph | None = None
     messages: tuple[str, ...] = ()
     error = ""
     try:
-        graph, messages = schedule(work.cib, work.wall)
+        graph, messages = schedule(job.cib, job.wall)
     except MemoryError:
         error = "the scheduler ran out of memory"
     except Exception as failure:  # an internal error; the saved input allows reproducing it
         error = f"{type(failure).__name__}: {failure}"
     return SchedulerResult(
-        key=work.key,
+        key=job.key,
         graph=graph,
         error=error,
         messages=messages,
-        input_name=inputs.name(work.kept),
-        took_ms=(clock.now() - began) // 1_000_000,
+        input_name=inputs.name(job.kept),
+        took_ms=(clock.now() - started_at) // 1_000_000,
     )
 
 
@@ -209,29 +209,29 @@ def schedule(cib: bytes, wall: int) -> tuple[Graph, tuple[str, ...]]:
     Exceptions from the CIB or the scheduler propagate, and the worker turns them into an error result.
     """
     result = schedule_bytes(cib, LocalTime(wall, clock.zone()))
-    told = (message for message in result.messages if message.level in ("error", "warning"))
+    problems = (message for message in result.messages if message.level in ("error", "warning"))
     return result.graph, tuple(
-        f"{message.text} ({message.place})" if message.place else message.text for message in told
+        f"{message.text} ({message.place})" if message.place else message.text for message in problems
     )
 
 
 def bound_memory() -> None:
-    machine = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    limit = min(_MEMORY_MAX, max(512 * 1024**2, machine // 2))
+    physical_bytes = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
+    limit = min(_MEMORY_MAX, max(512 * 1024**2, physical_bytes // 2))
     _, hard = resource.getrlimit(resource.RLIMIT_AS)
     resource.setrlimit(resource.RLIMIT_AS, (limit if hard == resource.RLIM_INFINITY else min(limit, hard), hard))
 
 
-def run(chosen: settings.Settings) -> int:
+def run(local_settings: settings.Settings) -> int:
     """Run the worker process."""
-    where = places.places(chosen)
+    paths = places.places(local_settings)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     bound_memory()
     gc.disable()  # see _serve_connection
-    log = Log(chosen.node, "scheduler", chosen.log_file)
+    log = Log(local_settings.node, "scheduler", local_settings.log_file)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
-    serve(listen(where.worker_socket), schedule, Inputs(where.state / "pengine"), log)
+    serve(listen(paths.worker_socket), schedule, Inputs(paths.state / "pengine"), log)
     return 0
 
 
@@ -240,9 +240,9 @@ def main(arguments: list[str] | None = None) -> int:
 
     parser = argparse.ArgumentParser(prog="quorate-scheduler", description="The scheduler's process of one node.")
     parser.add_argument("--config", help="quorate.toml of the node")
-    chosen = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     try:
-        return run(places.load_settings(places.config_path(chosen.config)))
+        return run(places.load_settings(places.config_path(options.config)))
     except (places.PlaceError, settings.SettingsError) as error:
         print(error, file=sys.stderr)
         return 78

@@ -52,11 +52,11 @@ class Clearing:
         own_programs: Collection[str],
         worker_programs: Collection[str],
         limit_s: float,
-        then: Callable[[Remains], None],
+        on_done: Callable[[Remains], None],
     ) -> None:
-        self._later, self._find, self._describe, self._then = later, find, describe, then
+        self._later, self._find, self._describe, self._on_done = later, find, describe, on_done
         self._own_programs, self._worker_programs = own_programs, worker_programs
-        self._began = clock.now()
+        self._started_at = clock.now()
         self._limit = max(limit_s, LEAST_S)
         self._own: dict[ProcessKey, Process] = {}
         self._left: dict[ProcessKey, Process] = {}
@@ -68,7 +68,7 @@ class Clearing:
     def poll(self) -> None:
         """Signal what is left of the service, and poll again until it is gone. Each round also finds what was forked meanwhile."""
         living = self._find((*self._own.values(), *self._left.values()))
-        elapsed = (clock.now() - self._began) / SECOND
+        elapsed = (clock.now() - self._started_at) / SECOND
         if living and self._decided_at is None:
             if elapsed < GRACE_S or (elapsed < min(PATIENCE_S, self._limit / 4) and self._is_ambiguous(living)):
                 self._later(POLL_S, self.poll)
@@ -88,7 +88,7 @@ class Clearing:
             self._later(min(max(POLL_S, elapsed / 50), POLL_S_MAX, self._limit / 20), self.poll)
             return
         alive = {entry.process.key for entry in own}
-        self._then(
+        self._on_done(
             Remains(
                 killed=tuple(process for key, process in self._own.items() if key not in alive),
                 surviving=tuple(entry.process for entry in own),

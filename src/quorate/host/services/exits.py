@@ -17,18 +17,18 @@ from quorate.host.optional_parts import Guard, guarded
 from quorate.host.timers import Loop
 
 from .exit_status import is_crash
-from .processes import Process, children, line_below, look, ticks_ago
+from .processes import Process, chain_below, children, read_process, ticks_ago
 from .watching import KernelWatch
 
-RESTLESS = 3  # after this many benign exits below a main process, only the main processes are watched
+BENIGN_EXITS_MAX = 3  # after this many benign exits below a main process, only the main processes are watched
 WATCHED_MAX = 16  # the oldest main processes per service; each costs descriptors, and the manager has only 1024
-HEARD_WITHIN_S = 1.0  # a supervisor may fork again before this manager notices its child's exit
+NOTICE_DELAY_S = 1.0  # a supervisor may fork again before this manager notices its child's exit
 
 
 class ProcessExit(msgspec.Struct, frozen=True, kw_only=True):
     """The exit of a watched process, kept until a monitor finds the service running again."""
 
-    heard: int  # when the exit was noticed, in clock ticks since boot
+    noticed_at: int  # when the exit was noticed, in clock ticks since boot
     supervisors: tuple[Process, ...]  # its living ancestors among the watched processes
     has_crashed: bool
 
@@ -42,15 +42,15 @@ class ExitWatch:
             loop,
             self._on_exit,
             lambda address: report(ServiceNews(about="address", name=address)),
-            lambda place: report(ServiceNews(about="mount", name=place)),
+            lambda mount_point: report(ServiceNews(about="mount", name=mount_point)),
             guard,
         )
         self._report = report
-        self._lines: dict[
+        self._chains: dict[
             str, tuple[tuple[Process, ...], ...]
         ] = {}  # the watched chains of processes; each process is the child of the one before
         self._changed: set[str] = set()  # services that have had an event since their processes were selected
-        self._restless: Counter[str] = Counter()  # how often the exit of a descendant had no consequence
+        self._benign_exits: Counter[str] = Counter()  # how often the exit of a descendant had no consequence
         self._exits: dict[str, dict[Process, ProcessExit]] = {}
 
     @guarded(None)
@@ -60,9 +60,11 @@ class ExitWatch:
         """
         oldest = sorted(mains, key=lambda main: (main.began, main.pid))[:WATCHED_MAX]
         # such as a script that starts one program after another
-        is_restless = self._restless[service] >= RESTLESS
-        self._lines[service] = tuple((main,) if is_restless else line_below(main) for main in oldest)
-        self.kernel.watch(service, dict.fromkeys(process for line in self._lines[service] for process in line), group)
+        has_churn = self._benign_exits[service] >= BENIGN_EXITS_MAX
+        self._chains[service] = tuple((main,) if has_churn else chain_below(main) for main in oldest)
+        self.kernel.watch(
+            service, dict.fromkeys(process for chain in self._chains[service] for process in chain), group
+        )
 
     @guarded(False)
     def is_current(self, service: str) -> bool:
@@ -71,18 +73,20 @@ class ExitWatch:
 
     @guarded(False)
     def has_exit_within(self, service: str, seconds: float) -> bool:
-        return any(exit.heard > ticks_ago(seconds) + 1 for exit in self._exits.get(service, {}).values())
+        return any(exit.noticed_at > ticks_ago(seconds) + 1 for exit in self._exits.get(service, {}).values())
 
     @guarded(False)
     def is_recovering(self, service: str) -> bool:
         """Return whether a supervisor of the service has forked a new child since a watched process below it exited."""
-        watched = {process.pid for line in self._lines.get(service, ()) for process in line}
-        slack = ticks_ago(0) - ticks_ago(HEARD_WITHIN_S)
+        watched = {process.pid for chain in self._chains.get(service, ()) for process in chain}
+        slack = ticks_ago(0) - ticks_ago(NOTICE_DELAY_S)
         return any(
-            child not in watched and (found := look(child)) is not None and found[0].began >= exit.heard - slack
+            child not in watched
+            and (child_info := read_process(child)) is not None
+            and child_info[0].began >= exit.noticed_at - slack
             for exit in self._exits.get(service, {}).values()
             for supervisor in exit.supervisors
-            if supervisor.lives()
+            if supervisor.is_alive()
             for child in children(supervisor.pid)
         )
 
@@ -101,12 +105,12 @@ class ExitWatch:
     @guarded(None)
     def on_survived(self, service: str) -> None:
         """Record that a service still runs in spite of its events."""
-        if service in self._changed and any(line[0].lives() for line in self._lines.get(service, ())):
-            self._restless[service] += 1
+        if service in self._changed and any(chain[0].is_alive() for chain in self._chains.get(service, ())):
+            self._benign_exits[service] += 1
         self._changed.discard(service)
 
     def forget(self, service: str) -> None:
-        for table in (self._lines, self._restless, self._exits):
+        for table in (self._chains, self._benign_exits, self._exits):
             table.pop(service, None)
         self._changed.discard(service)
         self.kernel.forget(service)
@@ -114,13 +118,15 @@ class ExitWatch:
     def _on_exit(self, service: str, process: Process | None, status: int | None) -> None:
         has_crashed = is_crash(status)
         was_stopped = status is not None and not has_crashed
-        above = (
-            [line[: line.index(process)] for line in self._lines.get(service, ()) if process in line] if process else []
+        ancestors = (
+            [chain[: chain.index(process)] for chain in self._chains.get(service, ()) if process in chain]
+            if process
+            else []
         )
         self._changed.add(service)
-        supervisors = tuple(process for line in above for process in line if process.lives())
+        supervisors = tuple(process for chain in ancestors for process in chain if process.is_alive())
         if process is not None:
-            exit = ProcessExit(heard=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
+            exit = ProcessExit(noticed_at=ticks_ago(0), supervisors=supervisors, has_crashed=has_crashed)
             self._exits.setdefault(service, {})[process] = exit
         news = ServiceNews(
             about="service",

@@ -16,7 +16,7 @@ from pathlib import Path
 from quorate.base import directories, kernel
 
 RUN_DIRECTORY = Path("/run/quorate")  # unless the settings name another
-FOLDER = "services"
+DIRECTORY = "services"
 PROCESSES_MAX = 2000  # processes read per group
 _BYTES_MAX = 16 * PROCESSES_MAX
 _NAME_BYTES_MAX = 255
@@ -35,21 +35,21 @@ def own_group(process: str = "self") -> Path:
     path = next((line[3:] for line in lines if line.startswith("0::")), None)
     if path is None:
         raise NoGroups("this kernel has no control groups of version 2")
-    return place_of(path)
+    return directory_of(path)
 
 
-def place_of(path: str) -> Path:
+def directory_of(path: str) -> Path:
     """Return the directory of a group, given its path as the kernel or systemd reports it. Raises NoGroups."""
     try:
         mounts = kernel.read_lines("/proc/self/mountinfo")
     except OSError as error:
         raise NoGroups(f"{error.filename} cannot be read: {error.strerror}") from None
     for mount in mounts:
-        before, _, behind = mount.partition(" - ")
-        if behind.startswith("cgroup2 "):
-            root, place = before.split(" ")[3:5]
+        mount_fields, _, source_fields = mount.partition(" - ")
+        if source_fields.startswith("cgroup2 "):
+            root, mount_point = mount_fields.split(" ")[3:5]
             if os.path.commonpath((root, path)) == root and ".." not in path:
-                return Path(place, os.path.relpath(path, root))
+                return Path(mount_point, os.path.relpath(path, root))
     raise NoGroups("no file system of type cgroup2 is mounted that shows quorate's own group")
 
 
@@ -61,7 +61,7 @@ def leave() -> None:
     """
     try:
         own = own_group()
-        if own.parent.name.partition("-")[0] == FOLDER:
+        if own.parent.name.partition("-")[0] == DIRECTORY:
             (own.parent.parent / "cgroup.procs").write_text("0")
     except (NoGroups, OSError):
         pass  # the process stays in the group, and a stop reports it
@@ -74,8 +74,8 @@ class Groups:
     """
 
     def __init__(self, run_directory: Path) -> None:
-        self._folder = (
-            FOLDER if run_directory == RUN_DIRECTORY else f"{FOLDER}-{zlib.crc32(os.fsencode(run_directory)):08x}"
+        self._directory_name = (
+            DIRECTORY if run_directory == RUN_DIRECTORY else f"{DIRECTORY}-{zlib.crc32(os.fsencode(run_directory)):08x}"
         )
         self._base: Path | None = None
         self.why_not = ""  # why groups cannot be used, worded as the end of a sentence
@@ -83,7 +83,7 @@ class Groups:
     def prepare(self) -> None:
         """Check whether groups can be created here, and set `why_not` if they cannot."""
         try:
-            base = own_group() / self._folder
+            base = own_group() / self._directory_name
             directories.make(base, 0o755)
             if not os.access(base / "cgroup.procs", os.W_OK):
                 raise NoGroups(f"{base} cannot be written")
@@ -105,24 +105,24 @@ class Groups:
 
         systemd removes empty groups, so this is done for every start.
         """
-        place = self.of(service)
-        if place is None:
+        directory = self.of(service)
+        if directory is None:
             return None
         try:
-            directories.make(place, 0o755)
+            directories.make(directory, 0o755)
         except OSError:
             return None
         return (
-            place if (place / "cgroup.procs").exists() else None
+            directory if (directory / "cgroup.procs").exists() else None
         )  # a service may have the same name as one of the kernel's control files
 
     def processes(self, service: str) -> tuple[int, ...]:
         """Return the PIDs in a service's group, at most PROCESSES_MAX."""
-        place = self.of(service)
-        if place is None:
+        directory = self.of(service)
+        if directory is None:
             return ()
         try:
-            with open(place / "cgroup.procs", "rb") as file:
+            with open(directory / "cgroup.procs", "rb") as file:
                 text = file.read(_BYTES_MAX)
         except OSError:
             return ()
@@ -130,30 +130,30 @@ class Groups:
 
     def remove(self, service: str) -> None:
         """Remove a service's group if it is empty."""
-        place = self.of(service)
-        if place is not None:
-            _remove(place)
+        directory = self.of(service)
+        if directory is not None:
+            _remove(directory)
 
     def close(self) -> None:
         """Remove all empty groups."""
         if self._base is not None:
-            for place in self._services():
-                _remove(place)
+            for directory in self._services():
+                _remove(directory)
             _remove(self._base)
 
     def names(self) -> tuple[str, ...]:
         """Return the names of the services that have a group."""
-        return tuple(place.name for place in self._services() if kernel.is_text(place.name))
+        return tuple(directory.name for directory in self._services() if kernel.is_text(directory.name))
 
     def _services(self) -> list[Path]:
         try:
-            return [] if self._base is None else [Path(each) for each in os.scandir(self._base) if each.is_dir()]
+            return [] if self._base is None else [Path(entry) for entry in os.scandir(self._base) if entry.is_dir()]
         except OSError:
             return []
 
 
-def _remove(place: Path) -> None:
+def _remove(directory: Path) -> None:
     try:
-        place.rmdir()
+        directory.rmdir()
     except OSError:
         pass  # it is in use or already removed

@@ -46,7 +46,7 @@ class KeeperCopy:
         used.
         """
         file = self._records.file(service)
-        command = python.file(str(self.path), group, str(file or ""), *argv)
+        command = python.script_argv(str(self.path), group, str(file or ""), *argv)
         can_run = (
             file is not None and self.path.exists() and os.access(command[0], os.X_OK)
         )  # an upgrade of Python may be in progress

@@ -40,7 +40,7 @@ ROUNDS_MAX = 10  # rounds of searching for processes that were forked while othe
 IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
-def begin(command: list[str]) -> int:
+def spawn_agent(command: list[str]) -> int:
     """Start the agent as the manager itself would, and return its PID. Raises OSError."""
     try:
         return os.posix_spawn(command[0], command, os.environ, setsigdef=IGNORED_BY_PYTHON)
@@ -70,22 +70,22 @@ def wait(agent: int) -> int:
 
 
 def children(pid: int) -> list[int]:
-    found: list[int] = []
+    pids: list[int] = []
     try:
         for thread in os.listdir(f"/proc/{pid}/task"):
             with open(f"/proc/{pid}/task/{thread}/children", errors="replace") as file:
-                found += map(int, file.read().split())
+                pids += map(int, file.read().split())
     except OSError:
         pass  # the process has exited, or this kernel lacks the file; the manager then reads the control group
-    return found
+    return pids
 
 
-def descendants(first: list[int]) -> Iterator[int]:
-    waiting, seen = list(first), 0
-    while waiting and seen < PROCESSES_MAX:
-        yield (pid := waiting.pop())
-        seen += 1
-        waiting += children(pid)
+def descendants(roots: list[int]) -> Iterator[int]:
+    stack, count = list(roots), 0
+    while stack and count < PROCESSES_MAX:
+        yield (pid := stack.pop())
+        count += 1
+        stack += children(pid)
 
 
 def group_of(process: int | str) -> str:
@@ -115,18 +115,20 @@ def move(pid: int, group: str) -> bool:
     return True
 
 
-def bring_home(first: list[int], group: str) -> None:
+def move_out_of_sessions(roots: list[int], group: str) -> None:
     """Move the service's processes from login sessions into `group`, the control group that this process is in.
 
     They stay in a session if no holder can be started there: an early stop at shutdown does less harm than losing their
     shared memory.
     """
-    own = group_of("self")
+    own_group = group_of("self")
     is_held: dict[str, bool] = {}
     for _ in range(ROUNDS_MAX):
-        sessions = {pid: session for pid in descendants(first) if is_session(session := group_of(pid))}
+        sessions = {pid: session for pid in descendants(roots) if is_session(session := group_of(pid))}
         for session in set(sessions.values()) - is_held.keys():
-            is_held[session] = start_holder(os.path.normpath(os.path.join(group, os.path.relpath(session, own))), group)
+            is_held[session] = start_holder(
+                os.path.normpath(os.path.join(group, os.path.relpath(session, own_group))), group
+            )
         movable = [pid for pid, session in sessions.items() if is_held[session]]
         for pid in movable:
             move(pid, group)
@@ -142,9 +144,9 @@ def start_holder(session: str, group: str) -> bool:
         holder, ready = spawn_holder(events)
     except OSError:
         return False
-    answer = select.poll()
-    answer.register(ready, select.POLLIN)
-    is_placed = move(holder, session) and bool(answer.poll(HOLDER_START_MS) and os.read(ready, 1))
+    poller = select.poll()
+    poller.register(ready, select.POLLIN)
+    is_placed = move(holder, session) and bool(poller.poll(HOLDER_START_MS) and os.read(ready, 1))
     os.close(ready)
     for pid in earlier if is_placed else [holder]:
         try:
@@ -242,7 +244,7 @@ def has_processes(group: str) -> bool:
         return bool(file.read(1))
 
 
-def told(pid: int) -> list[object]:
+def describe_process(pid: int) -> list[object]:
     """Return a process's PID, start time (clock ticks since boot) and program, or an empty list if it has exited."""
     try:
         with open(f"/proc/{pid}/stat", "rb") as file:
@@ -252,23 +254,23 @@ def told(pid: int) -> list[object]:
         return []
 
 
-def record(path: str, text: dict[str, object]) -> None:
+def write_record(path: str, content: dict[str, object]) -> None:
     """Write the keeper's record atomically, because the manager may read it at any time."""
     directory, name = os.path.split(path)
-    beside = f"{directory}/.new-{name}"  # the name that `atomic_file` uses for unfinished files
+    temporary = f"{directory}/.new-{name}"  # the name that `atomic_file` uses for unfinished files
     try:
-        with open(os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "w") as file:
-            json.dump(text, file)
-        os.replace(beside, path)
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "w") as file:
+            json.dump(content, file)
+        os.replace(temporary, path)
     # the manager then reads the control group; a message here would be mistaken for the agent's
     except OSError:
         try:
-            os.unlink(beside)
+            os.unlink(temporary)
         except OSError:
             pass
 
 
-def end_as(code: int) -> None:
+def exit_like_agent(code: int) -> None:
     """Exit as the agent did: with its exit code, or by its signal but without a second core dump."""
     if code >= 0:
         os._exit(code)
@@ -282,20 +284,20 @@ def main() -> None:
     if sys.argv[1:] == [HOLD]:
         hold_session()
         return
-    group, place, *command = sys.argv[1:]
+    group, record_path, *command = sys.argv[1:]
     is_inside = bool(group) and move(0, group)  # the agent also works outside the group
     ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     try:
-        agent = begin(command)
+        agent = spawn_agent(command)
     except OSError as error:
-        record(place, {"error": error.errno})
+        write_record(record_path, {"error": error.errno})
         sys.exit(1)
     code = wait(agent)
-    first = children(os.getpid())
+    roots = children(os.getpid())
     if is_inside:
-        bring_home(first, group)
-    record(place, {"first": [each for pid in first if (each := told(pid))]})
-    end_as(code)
+        move_out_of_sessions(roots, group)
+    write_record(record_path, {"first": [entry for pid in roots if (entry := describe_process(pid))]})
+    exit_like_agent(code)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from quorate.host.timers import Loop
 
 from .groups import Groups
 from .left_running import LeftRunning
-from .processes import Process, look, read_stat
+from .processes import Process, read_process, read_stat
 from .records import FORMAT, KeeperRecord, Records
 from .survey import (
     Survey,
@@ -66,13 +66,13 @@ class KnownProcesses:
         return self._mains.get(service, ())
 
     def living_mains(self, service: str) -> tuple[Process, ...]:
-        return tuple(process for process in self.mains(service) if process.lives())
+        return tuple(process for process in self.mains(service) if process.is_alive())
 
     def died_before_stop(self, service: str) -> Collection[str]:
         """Return the programs of the main processes that had exited when the stop began."""
         return self._died_before_stop.get(service, ())
 
-    def may_be_of(self, service: str, definition: int) -> bool:
+    def matches_definition(self, service: str, definition: int) -> bool:
         """Return whether a service was started here with the definition that has this checksum, or with an unknown one."""
         return self._definitions.get(service) in (0, definition)
 
@@ -91,14 +91,16 @@ class KnownProcesses:
         self.set_mains(service, self.mains(service) or tuple(dict.fromkeys(root_of(pid, living) for pid in living)))
         self._roots[service] = _roots_of(living) | self._orphans(service)
         self._died_before_stop[service] = {
-            process.program for process in self.mains(service) if process.program and not process.lives()
+            process.program for process in self.mains(service) if process.program and not process.is_alive()
         }
 
     def set_mains(self, service: str, mains: tuple[Process, ...]) -> None:
         """Replace the main processes of a service, and store them."""
         self._mains[service] = mains
-        former = self._sessions.get(service, {})
-        self._sessions[service] = sessions = {main.pid: _session_of(main) or former.get(main.pid, 0) for main in mains}
+        previous = self._sessions.get(service, {})
+        self._sessions[service] = sessions = {
+            main.pid: _session_of(main) or previous.get(main.pid, 0) for main in mains
+        }
         self._records.write(
             service, KeeperRecord(mains, sessions=sessions, definition=self._definitions.get(service, 0), format=FORMAT)
         )
@@ -109,8 +111,8 @@ class KnownProcesses:
     def note_pid_files(self, service: str, is_mount: Callable[[str], bool]) -> None:
         """Record which pid files name the living main processes."""
         if living := {main.pid: main for main in self.living_mains(service)}:
-            found = {path: living[pid] for path, pid in find_pid_files(is_mount).items() if pid in living}
-            self._pid_files.setdefault(service, {}).update(found)
+            by_path = {path: living[pid] for path, pid in find_pid_files(is_mount).items() if pid in living}
+            self._pid_files.setdefault(service, {}).update(by_path)
 
     def replace_exited(self, service: str) -> None:
         """Update the main processes that have exited although the service still runs.
@@ -119,17 +121,17 @@ class KnownProcesses:
         replaces it. One that never had a pid file, beside a living one that had, was a side job and is dropped.
         Otherwise either case would look like the exit of the service itself.
         """
-        files, former = self._pid_files.get(service, {}), self.mains(service)
-        mains = {main.key: main for main in former}
+        files, previous = self._pid_files.get(service, {}), self.mains(service)
+        mains = {main.key: main for main in previous}
         for path, main in files.items():
-            if main.key in mains and not main.lives() and (successor := _find_successor(path, main)) is not None:
+            if main.key in mains and not main.is_alive() and (successor := _find_successor(path, main)) is not None:
                 del mains[main.key]
                 mains[successor.key] = files[path] = successor
                 self._adopted.setdefault(service, set()).add(read_control_group(successor.pid))
         named = {main.key for main in files.values()}
-        if any(key in named and main.lives() for key, main in mains.items()):
-            mains = {key: main for key, main in mains.items() if key in named or main.lives()}
-        if tuple(mains.values()) != former:
+        if any(key in named and main.is_alive() for key, main in mains.items()):
+            mains = {key: main for key, main in mains.items() if key in named or main.is_alive()}
+        if tuple(mains.values()) != previous:
             self.set_mains(service, tuple(mains.values()))
 
     def forget(self, service: str) -> None:
@@ -145,8 +147,8 @@ class KnownProcesses:
             table.pop(service, None)
         self._records.remove(service)
 
-    def survey(self, service: str, more: Collection[Process] = ()) -> Survey:
-        known = (*self.mains(service), *self._roots.get(service, ()), *self.left.of(service), *more)
+    def survey(self, service: str, extra: Collection[Process] = ()) -> Survey:
+        known = (*self.mains(service), *self._roots.get(service, ()), *self.left.of(service), *extra)
         return survey(self._groups, service, known, adopted=self._adopted.get(service, ()))
 
     def describe(
@@ -172,7 +174,7 @@ class KnownProcesses:
                 pid=main.pid, session=sessions.get(main.pid, 0), program=main.name, is_main=True, has_exited=True
             )
             for main in self.mains(service)
-            if not main.lives() and main.key not in left
+            if not main.is_alive() and main.key not in left
         ]
         return exited + [
             ServiceProcess(
@@ -193,14 +195,18 @@ class KnownProcesses:
 
     def _orphans(self, service: str) -> dict[Process, Process]:
         """Return the processes that were seen below a main process that has exited since, each with that main process."""
-        exited = {process.key for process in self.mains(service) if not process.lives()}
+        exited = {process.key for process in self.mains(service) if not process.is_alive()}
         return {process: root for process, root in self._roots.get(service, {}).items() if root.key in exited}
 
 
 def _find_successor(pid_file: str, exited: Process) -> Process | None:
     """Return the process that a pid file names now, if it is a younger process of the same program."""
-    found = look(pid) if (pid := read_pid(pid_file)) > 1 else None
-    return found[0] if found is not None and found[0].name == exited.name and found[0].began >= exited.began else None
+    candidate = read_process(pid) if (pid := read_pid(pid_file)) > 1 else None
+    return (
+        candidate[0]
+        if candidate is not None and candidate[0].name == exited.name and candidate[0].began >= exited.began
+        else None
+    )
 
 
 def _roots_of(living: Survey) -> dict[Process, Process]:

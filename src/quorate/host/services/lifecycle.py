@@ -22,15 +22,15 @@ from . import keeper_program
 from .clearing import Clearing, Remains
 from .definition import ServiceDefinition
 from .exits import ExitWatch
-from .groups import Groups, NoGroups, place_of
+from .groups import Groups, NoGroups, directory_of
 from .keeper_copy import KeeperCopy
 from .known import KnownProcesses
-from .processes import Process, children, look, topmost
+from .processes import Process, children, read_process, topmost
 from .records import KeeperRecord, Records
 from .survey import Survey, survey
-from .usage import ServicePlace
+from .usage import ServiceLocation
 
-BRINGING = frozenset(
+SPAWNING_ACTIONS = frozenset(
     {"start", "promote", "demote", "reload", "reload-agent", "migrate_from"}
 )  # actions that may start or replace processes
 SETTLED_S = 3.0  # settling time after a start: some agents exit before their daemon has forked
@@ -76,7 +76,7 @@ class Services:
         self._kernel.close()
         self.groups.close()
 
-    def begun(self, service: str, definition: ServiceDefinition) -> str:
+    def on_action_started(self, service: str, definition: ServiceDefinition) -> str:
         """Prepare for one of SPAWNING_ACTIONS. Return the control group that its agent enters, or "" if there is none."""
         self._known.on_action(service, definition.checksum)
         return str(self.groups.make(service) or "")
@@ -87,10 +87,12 @@ class Services:
         It can no longer record them itself, and those that `su` has put into a login session are not in the service's
         group.
         """
-        started = (found[0] for pid in keeper_program.descendants(children(keeper)) if (found := look(pid)) is not None)
+        started = (
+            entry[0] for pid in keeper_program.descendants(children(keeper)) if (entry := read_process(pid)) is not None
+        )
         self._interrupted.setdefault(service, []).extend(started)
 
-    def acted(self, service: str, operation: str, killed: int = 0) -> int:
+    def on_action_finished(self, service: str, operation: str, killed: int = 0) -> int:
         """Record the main processes after one of SPAWNING_ACTIONS. `killed` is the action's process group, if that was
         killed.
 
@@ -111,7 +113,7 @@ class Services:
             self._loop.call_later(SETTLED_S, self._on_settled, service, self._known.mains(service))
         return record.error
 
-    def answered(self, service: str, took_s: float = 0.0) -> None:
+    def on_monitor_success(self, service: str, took_s: float = 0.0) -> None:
         """Handle a monitor that took `took_s` and found the service running, possibly with different processes than
         before.
         """
@@ -122,25 +124,25 @@ class Services:
             return
         self._exits.on_survived(service)
         self._known.replace_exited(service)
-        former, alive = self._known.mains(service), self._known.living_mains(service)
-        if found := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
-            if service not in self._unconfirmed and {process.key for process in found} == {
+        previous, alive = self._known.mains(service), self._known.living_mains(service)
+        if mains := tuple(dict.fromkeys((*alive, *topmost(self.groups.processes(service))))):
+            if service not in self._unconfirmed and {process.key for process in mains} == {
                 process.key for process in alive
             }:
                 # a main process may have been replaced externally, so the others may be mere helpers
-                found = former
+                mains = previous
             self._unconfirmed.discard(service)
-            if found != former:
-                self._known.set_mains(service, found)
+            if mains != previous:
+                self._known.set_mains(service, mains)
             self._watch(service)
 
-    def stops(self, service: str) -> None:
+    def on_stop_started(self, service: str) -> None:
         """Stop watching a service whose stop action begins, because exits are expected from now on."""
         self._kernel.forget(service)
         self._known.on_stop(service)
 
-    def stopped(
-        self, service: str, definition: ServiceDefinition, limit_s: float, then: Callable[[Remains], None]
+    def on_stop_succeeded(
+        self, service: str, definition: ServiceDefinition, limit_s: float, on_done: Callable[[Remains], None]
     ) -> None:
         """Kill what is left of a service after a successful stop action. Call `on_done` when it is gone, or after
         `limit_s`.
@@ -150,7 +152,7 @@ class Services:
             if not remains.surviving:
                 self._forget(service)
             self.left.record(service, remains.left)
-            then(remains)
+            on_done(remains)
 
         Clearing(
             self._loop.call_later,
@@ -159,7 +161,7 @@ class Services:
             own_programs=definition.programs,
             worker_programs=self._known.died_before_stop(service),
             limit_s=limit_s,
-            then=on_cleared,
+            on_done=on_cleared,
         ).poll()
 
     def probed_as_stopped(self, service: str, definition: ServiceDefinition) -> tuple[Process, ...]:
@@ -170,7 +172,7 @@ class Services:
         another definition.
         """
         living = self._known.survey(service)
-        if living and self._known.may_be_of(service, definition.checksum):
+        if living and self._known.matches_definition(service, definition.checksum):
             if own := service_pids(self._describe(service, definition, living), definition.programs):
                 return tuple(living[pid].process for pid in sorted(own))
         if living or service in self._known.services():
@@ -178,16 +180,16 @@ class Services:
             self.left.record(service, (entry.process for entry in living.values()))
         return ()
 
-    def runs_in(self, service: str, group: str) -> None:
+    def set_unit_group(self, service: str, group: str) -> None:
         """Record the control group of a service that systemd runs. `group` is the unit's group as systemd names it, or
         "" once it has stopped.
         """
         self._units.pop(service, None)
         if group:
             with contextlib.suppress(NoGroups):
-                self._units[service] = str(place_of(group))
+                self._units[service] = str(directory_of(group))
 
-    def first(self, service: str) -> tuple[int, ...]:
+    def main_pids(self, service: str) -> tuple[int, ...]:
         """Return the PIDs of a service's living main processes."""
         return tuple(process.pid for process in self._known.living_mains(service))
 
@@ -195,12 +197,12 @@ class Services:
         """Return whether the exit of a service is noticed at once."""
         return self._kernel.watches(service)
 
-    def hears(self, service: str, values: Iterable[str]) -> bool:
+    def is_failure_observable(self, service: str, values: Iterable[str]) -> bool:
         """Return whether the kernel would report the service's failure: through its processes, or through an address or
         mount among the parameter `values`.
         """
-        given = tuple(values)
-        if mounts := tuple(value for value in given if value.startswith("/") and self._kernel.has(value)):
+        candidates = tuple(values)
+        if mounts := tuple(value for value in candidates if value.startswith("/") and self._kernel.has(value)):
             self.mounts[service] = mounts
         if self._exits.guard.is_disabled:
             return False
@@ -208,7 +210,7 @@ class Services:
             bool(mounts)
             or service in self._settling
             or self._kernel.watches(service)
-            or any(map(self._kernel.has, given))
+            or any(map(self._kernel.has, candidates))
         )
 
     def is_recovering(self, service: str) -> bool:
@@ -217,22 +219,22 @@ class Services:
     def has_unit(self, service: str) -> bool:
         return service in self._units
 
-    def places(self) -> dict[str, ServicePlace]:
+    def locations(self) -> dict[str, ServiceLocation]:
         """Return where each service runs, for the services whose processes or control group this node knows."""
-        places = {
-            name: ServicePlace(
+        by_service = {
+            name: ServiceLocation(
                 group=str(self.groups.of(name) or ""), first=tuple(main.pid for main in self._known.mains(name))
             )
             for name in self._known.services()
         }
-        return places | {name: ServicePlace(group=group) for name, group in self._units.items()}
+        return by_service | {name: ServiceLocation(group=group) for name, group in self._units.items()}
 
     def _on_settled(self, service: str, mains: tuple[Process, ...]) -> None:
         """Add the processes that were forked since the service's start, unless it was restarted in the meantime."""
         self._settling.discard(service)
         if service not in self._known.services() or self._known.mains(service) != mains:
             return
-        if all(main.lives() for main in mains):
+        if all(main.is_alive() for main in mains):
             self._known.set_mains(service, tuple(dict.fromkeys((*mains, *topmost(self.groups.processes(service))))))
         else:
             self._unconfirmed.add(service)

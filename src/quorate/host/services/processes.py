@@ -16,8 +16,8 @@ from pathlib import Path, PurePath
 import msgspec
 
 _DELETED = " (deleted)"  # the suffix on the path of a program that an upgrade has replaced
-_ENDED = (b"Z", b"X")
-_LINE_MAX = 8
+_EXITED_STATES = (b"Z", b"X")
+_CHAIN_MAX = 8
 _THREADS_MAX = 100
 _CHILDREN_MAX = 2000
 
@@ -41,7 +41,7 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
         """The name of its program, without the directory."""
         return PurePath(self.program).name
 
-    def lives(self) -> bool:
+    def is_alive(self) -> bool:
         """Return whether the process still runs. A zombie does not."""
         stat = read_stat(self.pid)
         return stat is not None and stat.began == self.began and not stat.has_exited
@@ -51,13 +51,13 @@ class Process(msgspec.Struct, frozen=True, array_like=True):
         with contextlib.suppress(OSError):
             descriptor = os.pidfd_open(self.pid)
             try:
-                if self.lives():
+                if self.is_alive():
                     signal.pidfd_send_signal(descriptor, number)
             finally:
                 os.close(descriptor)
 
 
-def look(pid: int) -> tuple[Process, int] | None:
+def read_process(pid: int) -> tuple[Process, int] | None:
     """Return the process and its parent's PID, or None if it has exited."""
     stat = read_stat(pid)
     if stat is None or stat.has_exited:
@@ -80,8 +80,12 @@ def topmost(pids: Iterable[int], dying: int = 0) -> tuple[Process, ...]:
 
     `dying` is a process group that was just killed and may take a moment to exit. Its members are ignored.
     """
-    found = {pid: each for pid in pids if (each := look(pid)) is not None and not (dying and _is_in_group(pid, dying))}
-    return tuple(process for process, parent in found.values() if parent not in found)
+    living = {
+        pid: entry
+        for pid in pids
+        if (entry := read_process(pid)) is not None and not (dying and _is_in_group(pid, dying))
+    }
+    return tuple(process for process, parent in living.values() if parent not in living)
 
 
 def _is_in_group(pid: int, group: int) -> bool:
@@ -91,30 +95,34 @@ def _is_in_group(pid: int, group: int) -> bool:
         return True
 
 
-def line_below(first: Process) -> tuple[Process, ...]:
+def chain_below(root: Process) -> tuple[Process, ...]:
     """Return the process, its child if it has exactly one, and so on.
 
     The chain ends at a process with several children, because the exit of one of those does not mean that the service
     has stopped.
     """
-    line = [first]
-    while len(line) < _LINE_MAX and len(below := children(line[-1].pid)) == 1 and (found := look(below[0])) is not None:
-        line.append(found[0])
-    return tuple(line)
+    chain = [root]
+    while (
+        len(chain) < _CHAIN_MAX
+        and len(below := children(chain[-1].pid)) == 1
+        and (child := read_process(below[0])) is not None
+    ):
+        chain.append(child[0])
+    return tuple(chain)
 
 
 def children(pid: int) -> list[int]:
     """Return the PIDs of a process's children, at most `_CHILDREN_MAX`."""
-    found: list[int] = []
+    pids: list[int] = []
     with contextlib.suppress(OSError):
         for thread in os.listdir(f"/proc/{pid}/task")[:_THREADS_MAX]:
             with open(f"/proc/{pid}/task/{thread}/children", "rb") as file:
-                found += map(
+                pids += map(
                     int, file.read(8 * _CHILDREN_MAX).rpartition(b" ")[0].split()
                 )  # each PID is followed by a space
-            if len(found) >= _CHILDREN_MAX:
+            if len(pids) >= _CHILDREN_MAX:
                 break
-    return found[:_CHILDREN_MAX]
+    return pids[:_CHILDREN_MAX]
 
 
 class ProcessStat(msgspec.Struct, frozen=True, kw_only=True):
@@ -142,7 +150,7 @@ def read_stat(pid: int) -> ProcessStat | None:
         parent=int(fields[1]),
         session=int(fields[3]),
         began=int(fields[19]),
-        has_exited=fields[0] in _ENDED and int(fields[17]) <= 1,
+        has_exited=fields[0] in _EXITED_STATES and int(fields[17]) <= 1,
         wait_status=int(fields[49]),
         ignores_sigterm=bool(ignored >> (signal.SIGTERM - 1) & 1),
     )

@@ -50,29 +50,31 @@ def survey(
     `adopted` are the control groups in which the service was restarted manually.
     """
     group = groups.of(service)
-    inside = f"/{group.parent.name}/{group.name}/" if group is not None else None
+    group_path = f"/{group.parent.name}/{group.name}/" if group is not None else None
     members = set(groups.processes(service))
-    managers = read_control_group("self")
+    manager_group = read_control_group("self")
 
-    def is_at_home(pid: int) -> bool:
-        place = read_control_group(pid)
-        if place in adopted:
+    def is_in_expected_group(pid: int) -> bool:
+        control_group = read_control_group(pid)
+        if control_group in adopted:
             return True
-        if inside is None:
-            return place == managers or _is_login(place)
-        return inside in f"{place}/" or (_is_login(place) and place != managers)
+        if group_path is None:
+            return control_group == manager_group or _is_login(control_group)
+        return group_path in f"{control_group}/" or (_is_login(control_group) and control_group != manager_group)
 
-    waiting = deque(sorted(members) if with_group else ())
-    waiting += (
-        process.pid for process in known if process.lives() and (process.pid in members or is_at_home(process.pid))
+    queue = deque(sorted(members) if with_group else ())
+    queue += (
+        process.pid
+        for process in known
+        if process.is_alive() and (process.pid in members or is_in_expected_group(process.pid))
     )
     living: dict[int, LivingProcess] = {}
-    while waiting and len(living) < PROCESSES_MAX:
-        pid = waiting.popleft()
+    while queue and len(living) < PROCESSES_MAX:
+        pid = queue.popleft()
         if pid in living or (stat := read_stat(pid)) is None or stat.has_exited or stat.name == MACHINE_WIDE:
             continue
         living[pid] = LivingProcess(Process(pid, stat.began, program_of(pid)), stat)
-        waiting += (child for child in children(pid) if child in members or _follows_parent(child, pid))
+        queue += (child for child in children(pid) if child in members or _follows_parent(child, pid))
     return living
 
 
@@ -135,10 +137,10 @@ def read_pid(path: str) -> int:
 
 def _follows_parent(child: int, parent: int) -> bool:
     """Return whether a child is part of its parent's service. `su` opens a login session for the service; `sshd` opens one for a user."""
-    place = read_control_group(child)
-    if f"{place}/".startswith(f"{read_control_group(parent)}/"):
+    control_group = read_control_group(child)
+    if f"{control_group}/".startswith(f"{read_control_group(parent)}/"):
         return True
-    return _is_login(place) and PurePath(program_of(child)).name in (*USER_SWITCHES, "sudo")
+    return _is_login(control_group) and PurePath(program_of(child)).name in (*USER_SWITCHES, "sudo")
 
 
 def _is_login(control_group: str) -> bool:

@@ -29,7 +29,7 @@ _OWN, _SHARED = (b"RssAnon", b"VmSwap"), (b"RssShmem", b"HugetlbPages")
 _FIELD = re.compile(rb"^(RssAnon|VmSwap|RssShmem|HugetlbPages):\s+(\d+) kB", re.MULTILINE)
 
 
-class ServicePlace(msgspec.Struct, frozen=True, kw_only=True):
+class ServiceLocation(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs."""
 
     group: str = ""  # its control group; "" if it has none
@@ -43,43 +43,43 @@ class Usage(msgspec.Struct, frozen=True, kw_only=True):
     cpu_s: float  # CPU seconds so far; this can decrease when processes outside a control group exit
 
 
-def usage_of(place: ServicePlace) -> Usage | None:
+def usage_of(location: ServiceLocation) -> Usage | None:
     """Measure what a service uses. Return None if none of its known processes is running."""
-    groups = list(_groups(place.group))
+    groups = list(_groups(location.group))
     inside = {pid for group in groups for pid in _processes(group)}
-    outside = set(_below(place.first)) - inside
+    outside = set(_with_descendants(location.first)) - inside
     if not inside and not outside:
         return None
-    counted = _counted(place.group) if inside else None
-    memory = _memory(inside | outside) if counted is None else counted + _huge(inside) + _memory(outside)
-    spent = _spent_by_group(place.group) if inside else None
-    ticks = sum(map(_ticks, outside if spent is not None else inside | outside))
-    return Usage(memory_mib=memory // _MIB, cpu_s=(spent or 0.0) + ticks / _TICKS)
+    counted = _group_memory(location.group) if inside else None
+    memory = _memory(inside | outside) if counted is None else counted + _huge_page_bytes(inside) + _memory(outside)
+    group_cpu_s = _group_cpu_seconds(location.group) if inside else None
+    ticks = sum(map(_ticks, outside if group_cpu_s is not None else inside | outside))
+    return Usage(memory_mib=memory // _MIB, cpu_s=(group_cpu_s or 0.0) + ticks / _TICKS)
 
 
-def room(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
+def machine_memory(meminfo: Path = Path("/proc/meminfo")) -> tuple[int, int]:
     """Return the machine's total memory and the memory in use, in MiB. Unused huge pages count as free, because
     services may use them.
     """
-    found = {
+    values = {
         name: int(rest.split()[0])
         for name, _, rest in (line.partition(":") for line in kernel.read_lines(meminfo))
         if rest
     }
-    pages = max(0, found.get("HugePages_Free", 0) - found.get("HugePages_Rsvd", 0)) * found.get("Hugepagesize", 0)
-    total = found["MemTotal"]
-    return total // 1024, max(0, total - found.get("MemAvailable", found.get("MemFree", 0)) - pages) // 1024
+    pages = max(0, values.get("HugePages_Free", 0) - values.get("HugePages_Rsvd", 0)) * values.get("Hugepagesize", 0)
+    total = values["MemTotal"]
+    return total // 1024, max(0, total - values.get("MemAvailable", values.get("MemFree", 0)) - pages) // 1024
 
 
 def _groups(top: str) -> Iterator[str]:
     """Yield a control group and its subgroups, which containers and some units have."""
-    waiting, seen = [top] if top else [], 0
-    while waiting and seen < _GROUPS_MAX:
-        yield (group := waiting.pop())
-        seen += 1
+    stack, count = [top] if top else [], 0
+    while stack and count < _GROUPS_MAX:
+        yield (group := stack.pop())
+        count += 1
         try:
             with os.scandir(group) as entries:
-                waiting += [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
+                stack += [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
         except OSError:
             pass  # the group was removed
 
@@ -88,37 +88,37 @@ def _processes(group: str) -> list[int]:
     return [int(number) for number in _read(f"{group}/cgroup.procs").rpartition(b"\n")[0].split()[:PROCESSES_MAX]]
 
 
-def _below(first: tuple[int, ...]) -> Iterator[int]:
+def _with_descendants(main_pids: tuple[int, ...]) -> Iterator[int]:
     """Yield those of the processes that are alive, and all their descendants."""
-    waiting, seen = [pid for pid in first if _read(f"/proc/{pid}/stat")], 0
-    while waiting and seen < PROCESSES_MAX:
-        yield (pid := waiting.pop())
-        seen += 1
-        waiting += children(pid)
+    stack, count = [pid for pid in main_pids if _read(f"/proc/{pid}/stat")], 0
+    while stack and count < PROCESSES_MAX:
+        yield (pid := stack.pop())
+        count += 1
+        stack += children(pid)
 
 
-def _counted(group: str) -> int | None:
+def _group_memory(group: str) -> int | None:
     """Return a group's memory as the kernel accounts it, or None if the memory controller is off for it. It is on for
     systemd's units.
     """
-    found = dict(line.split() for line in _read(f"{group}/memory.stat").splitlines())
-    if b"anon" not in found:
+    statistics = dict(line.split() for line in _read(f"{group}/memory.stat").splitlines())
+    if b"anon" not in statistics:
         return None
     swapped = _read(f"{group}/memory.swap.current").strip()
-    return int(found[b"anon"]) + int(found.get(b"shmem", 0)) + (int(swapped) if swapped.isdigit() else 0)
+    return int(statistics[b"anon"]) + int(statistics.get(b"shmem", 0)) + (int(swapped) if swapped.isdigit() else 0)
 
 
-def _huge(pids: set[int]) -> int:
+def _huge_page_bytes(pids: set[int]) -> int:
     """Return the bytes in huge pages, which the kernel charges to no group. Processes mostly share them, so the maximum
     counts.
     """
-    found = (
+    sizes_kib = (
         int(text)
         for pid in pids
         for name, text in _FIELD.findall(_read(f"/proc/{pid}/status"))
         if name == b"HugetlbPages"
     )
-    return max(found, default=0) * 1024
+    return max(sizes_kib, default=0) * 1024
 
 
 def _memory(pids: set[int]) -> int:
@@ -132,7 +132,7 @@ def _memory(pids: set[int]) -> int:
     return (own + sum(shared.values())) * 1024
 
 
-def _spent_by_group(group: str) -> float | None:
+def _group_cpu_seconds(group: str) -> float | None:
     for line in _read(f"{group}/cpu.stat").splitlines():
         name, _, value = line.partition(b" ")
         if name == b"usage_usec":

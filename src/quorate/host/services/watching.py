@@ -50,19 +50,19 @@ class KernelWatch:
     def __init__(
         self,
         loop: Loop,
-        ended: Callable[[str, Process | None, int | None], None],
-        removed: Callable[[str], None],
-        unmounted: Callable[[str], None],
+        on_exit: Callable[[str, Process | None, int | None], None],
+        on_address_removed: Callable[[str], None],
+        on_unmounted: Callable[[str], None],
         guard: Guard | None = None,
     ) -> None:
         self.guard = guard or Guard("events")
         self._loop = GuardedLoop(loop, self.guard)
-        self._ended, self._removed, self._unmounted = ended, removed, unmounted
+        self._on_exit, self._on_address_removed, self._on_unmounted = on_exit, on_address_removed, on_unmounted
         self._poll = select.epoll()
-        self._calls: dict[int, Callable[[], None]] = {}  # by descriptor
-        self._of: dict[str, list[int]] = {}  # by service
+        self._handlers: dict[int, Callable[[], None]] = {}  # by descriptor
+        self._descriptors: dict[str, list[int]] = {}  # by service
         self._processes: dict[int, Process] = {}
-        self._table = -1
+        self._mount_table = -1
         self._mounts: frozenset[bytes] = frozenset()
         self._mounts_expire_at = 0
         self._socket: socket.socket | None = None
@@ -76,11 +76,11 @@ class KernelWatch:
                 socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.NETLINK_ROUTE
             )
             self._socket.bind((0, _GROUPS))
-            self._add(self._socket.fileno(), select.EPOLLIN, self._hear_addresses)
+            self._add(self._socket.fileno(), select.EPOLLIN, self._on_address_event)
         with contextlib.suppress(OSError):
             table = os.open(_MOUNT_TABLE, os.O_RDONLY | os.O_CLOEXEC)
-            self._mounts = _places(table)
-            self._table = table
+            self._mounts = _read_mount_points(table)
+            self._mount_table = table
             self._add(table, select.EPOLLPRI, lambda: None)
 
     @guarded(0)
@@ -90,26 +90,26 @@ class KernelWatch:
         if self._poll.closed:
             return 0
         for process in processes:
-            with contextlib.suppress(OSError), _kept(os.pidfd_open(process.pid)) as descriptor:
-                if not process.lives():
+            with contextlib.suppress(OSError), _close_on_error(os.pidfd_open(process.pid)) as descriptor:
+                if not process.is_alive():
                     raise ProcessLookupError  # the PID was reused by another process
-                self._add(descriptor, select.EPOLLIN, partial(self._hear_end, service, descriptor))
+                self._add(descriptor, select.EPOLLIN, partial(self._on_process_exit, service, descriptor))
                 self._processes[descriptor] = process
-                self._of.setdefault(service, []).append(descriptor)
-        watched = len(self._of.get(service, ()))
+                self._descriptors.setdefault(service, []).append(descriptor)
+        watched = len(self._descriptors.get(service, ()))
         if group is not None and watched:
             with (
                 contextlib.suppress(OSError),
-                _kept(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor,
+                _close_on_error(os.open(group / "cgroup.events", os.O_RDONLY | os.O_CLOEXEC)) as descriptor,
             ):
                 os.read(descriptor, 4096)  # consume the current state, so that only later changes are events
-                self._add(descriptor, select.EPOLLPRI, partial(self._hear_group, service, descriptor))
-                self._of[service].append(descriptor)
+                self._add(descriptor, select.EPOLLPRI, partial(self._on_group_event, service, descriptor))
+                self._descriptors[service].append(descriptor)
         return watched
 
     @guarded(False)
     def watches(self, service: str) -> bool:
-        return any(descriptor in self._processes for descriptor in self._of.get(service, ()))
+        return any(descriptor in self._processes for descriptor in self._descriptors.get(service, ()))
 
     def has(self, value: str) -> bool:
         """Return whether `value` is an address of this machine or a mount point."""
@@ -121,16 +121,16 @@ class KernelWatch:
 
     @guarded(None)
     def forget(self, service: str) -> None:
-        for descriptor in self._of.pop(service, ()):
+        for descriptor in self._descriptors.pop(service, ()):
             self._drop(descriptor)
 
     def close(self) -> None:
         with contextlib.suppress(ValueError):  # `begin` was never called
             self._loop.remove_reader(self._poll.fileno())
-        for descriptor in list(self._calls):
+        for descriptor in list(self._handlers):
             if self._socket is None or descriptor != self._socket.fileno():
                 os.close(descriptor)
-        for table in (self._calls, self._of, self._processes):
+        for table in (self._handlers, self._descriptors, self._processes):
             table.clear()  # the descriptor numbers may now be reused for other files
         if self._socket is not None:
             self._socket.close()
@@ -138,21 +138,21 @@ class KernelWatch:
 
     def _hear(self) -> None:
         for descriptor, _ in self._poll.poll(0, 256):
-            call = self._calls.get(descriptor)
-            if call is not None:  # an earlier handler in this batch may have removed it
-                call()
+            handler = self._handlers.get(descriptor)
+            if handler is not None:  # an earlier handler in this batch may have removed it
+                handler()
         # a mount event is reported only once, and the event loop's own poll has consumed it
-        if self._table >= 0:
-            self._hear_mounts()
+        if self._mount_table >= 0:
+            self._check_mounts()
 
-    def _hear_end(self, service: str, descriptor: int) -> None:
+    def _on_process_exit(self, service: str, descriptor: int) -> None:
         process = self._processes[descriptor]
         status = wait_status(process, descriptor)
-        self._of[service].remove(descriptor)
+        self._descriptors[service].remove(descriptor)
         self._drop(descriptor)
-        self._ended(service, process, status)
+        self._on_exit(service, process, status)
 
-    def _hear_group(self, service: str, descriptor: int) -> None:
+    def _on_group_event(self, service: str, descriptor: int) -> None:
         """Report the group if it is empty. Other states are ignored, because an exit and a fork within milliseconds
         look like no change.
         """
@@ -160,12 +160,12 @@ class KernelWatch:
             text = os.pread(descriptor, 4096, 0)
         except OSError:
             text = b"populated 0"  # the group is gone
-            self._of[service].remove(descriptor)
+            self._descriptors[service].remove(descriptor)
             self._drop(descriptor)
         if b"populated 0" in text:
-            self._ended(service, None, None)
+            self._on_exit(service, None, None)
 
-    def _hear_addresses(self) -> None:
+    def _on_address_event(self) -> None:
         assert self._socket is not None
         for _ in range(_MESSAGES_MAX):
             try:
@@ -173,12 +173,12 @@ class KernelWatch:
             except OSError:
                 return  # no more messages, or the socket overflowed; the next monitor will notice
             for address in removed_addresses(data):
-                self._removed(address)
+                self._on_address_removed(address)
 
-    def _hear_mounts(self) -> None:
-        before, self._mounts = self._mounts, _places(self._table)
-        for place in sorted(before - self._mounts):
-            self._unmounted(kernel.decode_name(place))
+    def _check_mounts(self) -> None:
+        previous, self._mounts = self._mounts, _read_mount_points(self._mount_table)
+        for mount_point in sorted(previous - self._mounts):
+            self._on_unmounted(kernel.decode_name(mount_point))
 
     def _poll_mounts(self) -> None:
         """Reread the mount table, because events no longer trigger that. Disk health and the search for pid files
@@ -187,14 +187,14 @@ class KernelWatch:
         if (now := clock.now()) >= self._mounts_expire_at:
             self._mounts_expire_at = now + _MOUNTS_FRESH_NS
             with contextlib.suppress(OSError), open(_MOUNT_TABLE, "rb", buffering=0) as table:
-                self._mounts = _places(table.fileno())
+                self._mounts = _read_mount_points(table.fileno())
 
-    def _add(self, descriptor: int, events: int, call: Callable[[], None]) -> None:
+    def _add(self, descriptor: int, events: int, handler: Callable[[], None]) -> None:
         self._poll.register(descriptor, events)
-        self._calls[descriptor] = call
+        self._handlers[descriptor] = handler
 
     def _drop(self, descriptor: int) -> None:
-        self._calls.pop(descriptor, None)
+        self._handlers.pop(descriptor, None)
         self._processes.pop(descriptor, None)
         with contextlib.suppress(OSError):
             self._poll.unregister(descriptor)
@@ -202,7 +202,7 @@ class KernelWatch:
 
 
 @contextlib.contextmanager
-def _kept(descriptor: int) -> Iterator[int]:
+def _close_on_error(descriptor: int) -> Iterator[int]:
     """Yield the descriptor, and close it if the block raises OSError."""
     try:
         yield descriptor
@@ -215,8 +215,8 @@ def _is_own_address(text: str) -> bool:
     for family in (socket.AF_INET, socket.AF_INET6):
         try:
             socket.inet_pton(family, text)
-            with socket.socket(family, socket.SOCK_DGRAM) as tried:
-                tried.bind((text, 0))
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                probe.bind((text, 0))
         except (OSError, ValueError):
             continue
         return True
@@ -225,7 +225,7 @@ def _is_own_address(text: str) -> bool:
 
 def removed_addresses(data: bytes) -> list[str]:
     """Return the addresses whose removal these netlink messages report."""
-    found = []
+    addresses = []
     while len(data) >= _HEADER.size:
         length, kind, _, _, _ = _HEADER.unpack_from(data)
         if not _HEADER.size <= length <= len(data):
@@ -235,9 +235,9 @@ def removed_addresses(data: bytes) -> list[str]:
             attributes = dict(_attributes(data[_HEADER.size + _ADDRESS.size : length]))
             address = attributes.get(_IFA_LOCAL) or attributes.get(_IFA_ADDRESS, b"")
             if len(address) == (16 if family == socket.AF_INET6 else 4):
-                found.append(socket.inet_ntop(family, address))
+                addresses.append(socket.inet_ntop(family, address))
         data = data[(length + 3) & ~3 :]
-    return found
+    return addresses
 
 
 def _attributes(data: bytes) -> Iterable[tuple[int, bytes]]:
@@ -249,18 +249,18 @@ def _attributes(data: bytes) -> Iterable[tuple[int, bytes]]:
         data = data[(length + 3) & ~3 :]
 
 
-def _places(table: int) -> frozenset[bytes]:
+def _read_mount_points(table: int) -> frozenset[bytes]:
     """Read the mount table from its beginning, and return the mount points."""
     os.lseek(table, 0, os.SEEK_SET)
     text = b""
-    while len(text) < _MOUNTS_BYTES_MAX and (more := os.read(table, 65536)):
-        text += more
+    while len(text) < _MOUNTS_BYTES_MAX and (chunk := os.read(table, 65536)):
+        text += chunk
     fields = (line.split(b" ", 5) for line in text.split(b"\n"))
-    return frozenset(_plain(each[4]) for each in fields if len(each) > 5)
+    return frozenset(_unescape(row[4]) for row in fields if len(row) > 5)
 
 
-def _plain(place: bytes) -> bytes:
+def _unescape(mount_point: bytes) -> bytes:
     """Decode the octal escapes that the kernel uses for spaces and some other characters."""
     for code, character in ((b"\\040", b" "), (b"\\011", b"\t"), (b"\\012", b"\n"), (b"\\134", b"\\")):
-        place = place.replace(code, character)
-    return place
+        mount_point = mount_point.replace(code, character)
+    return mount_point

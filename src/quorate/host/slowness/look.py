@@ -20,7 +20,7 @@ from quorate.base import kernel
 from . import places, sockets, tasks
 from .tasks import DESCRIPTOR, POLLS
 
-MOMENTS = 8
+SAMPLE_COUNT = 8
 OPERATION_MAX = 200  # Most processes of the operation that are sampled.
 SERVICE_MAX = 300
 LINKED_MAX = 20  # Most other processes that are sampled because the operation or the service waits for them.
@@ -29,20 +29,20 @@ _SLEEPS = {"nanosleep": 0, "clock_nanosleep": 2}
 _WRITABLE = 0o200
 
 
-class SeenProcess:
+class SampledProcess:
     """The samples of one process. `missed_samples` is the number of samples that were taken before the process
     appeared.
     """
 
-    def __init__(self, pid: int, parent: int, before: int) -> None:
+    def __init__(self, pid: int, parent: int, missed_samples: int) -> None:
         self.pid, self.parent, self.name = pid, parent, tasks.name(pid)
-        self.states = "-" * before  # One state letter per sample; "-" if the process did not exist.
+        self.states = "-" * missed_samples  # One state letter per sample; "-" if the process did not exist.
         self.reaped = [0, 0]  # CPU time of its exited children in ms, at the first and at the last sample.
-        self.moments: list[tasks.ThreadSample] = []
+        self.samples: list[tasks.ThreadSample] = []
         # The file and its file system, for each sample in which the process waited for a disk.
         self.files: list[tuple[str, Any]] = []
         self.wait: tuple[object, ...] = ()  # Identifies the lasting wait that `wait_details` describes.
-        self.told: dict[str, Any] = {}
+        self.wait_details: dict[str, Any] = {}
 
 
 class WaitSampler:
@@ -53,255 +53,281 @@ class WaitSampler:
     agent, and its other children belong to the service.
     """
 
-    def __init__(self, first: int, group: str, service: list[int], *, is_kept: bool) -> None:
-        if is_kept:
-            first = min(
-                tasks.children(first),
+    def __init__(self, main_pid: int, cgroup: str, service: list[int], *, has_holder: bool) -> None:
+        if has_holder:
+            main_pid = min(
+                tasks.children(main_pid),
                 key=lambda pid: int((tasks.stat(pid) or ["0"] * 20)[19]) or 1 << 62,
-                default=first,
+                default=main_pid,
             )
-        self._first, self._group, self._service = first, group, service
-        self._seen: dict[int, SeenProcess] = {}
+        self._main_pid, self._cgroup, self._service = main_pid, cgroup, service
+        self._processes: dict[int, SampledProcess] = {}
         self._operation: set[int] = set()
-        self._own: set[int] = set()
+        self._service_pids: set[int] = set()
         self._linked: dict[int, None] = {}  # An ordered set of the processes that sampled processes wait for.
         self._mounts: dict[int, list[places.Mount]] = {}
         self._count = 0
 
-    def take(self) -> None:
-        operation = tasks.tree([self._first], OPERATION_MAX)
+    def take_sample(self) -> None:
+        operation = tasks.tree([self._main_pid], OPERATION_MAX)
         in_group = (
-            [int(each) for each in tasks.text(f"{self._group}/cgroup.procs").split()[:SERVICE_MAX]]
-            if self._group
+            [int(field) for field in tasks.read_text(f"{self._cgroup}/cgroup.procs").split()[:SERVICE_MAX]]
+            if self._cgroup
             else []
         )
         service = [pid for pid in tasks.tree([*self._service, *in_group], SERVICE_MAX) if pid not in operation]
         self._operation.update(operation)
-        self._own.update(service)
-        present = {pid for pid in dict.fromkeys((*operation, *service, *self._linked)) if self._add(pid)}
+        self._service_pids.update(service)
+        present = {pid for pid in dict.fromkeys((*operation, *service, *self._linked)) if self._sample_process(pid)}
         self._count += 1
-        for pid, seen in self._seen.items():
-            seen.states += "" if pid in present else "-"
+        for pid, process in self._processes.items():
+            process.states += "" if pid in present else "-"
 
-    def _add(self, pid: int) -> bool:
+    def _sample_process(self, pid: int) -> bool:
         """Take one sample of a process. Return False if the process no longer exists."""
-        moment, reaped = tasks.moment(pid), tasks.reaped_ms(pid)
-        if moment is None:
+        sample, reaped = tasks.sample_process(pid), tasks.reaped_ms(pid)
+        if sample is None:
             return False
-        seen = self._seen.get(pid)
-        if seen is None:
-            is_other = pid in self._linked and pid not in self._own and pid not in self._operation
-            seen = self._seen[pid] = SeenProcess(
+        process = self._processes.get(pid)
+        if process is None:
+            is_other = pid in self._linked and pid not in self._service_pids and pid not in self._operation
+            process = self._processes[pid] = SampledProcess(
                 pid, int((tasks.stat(pid) or ["", "0"])[1]), 0 if is_other else self._count
             )
-            seen.reaped[0] = reaped
-        is_same = bool(seen.moments) and seen.moments[-1].wait == moment.wait
-        seen.reaped[1] = reaped
-        seen.states += moment.state
-        seen.moments.append(moment)
-        if moment.state == "D":
-            file, mount = places.waited_for(pid, moment)
-            seen.files.append((file, places.place(file, mount, self._mounts_of(pid)) if file.startswith("/") else None))
-        elif (is_same or moment.call in _SLEEPS) and (
-            seen.wait != moment.wait or self._count == MOMENTS - 1 and "sockets" in seen.told
+            process.reaped[0] = reaped
+        is_same = bool(process.samples) and process.samples[-1].wait == sample.wait
+        process.reaped[1] = reaped
+        process.states += sample.state
+        process.samples.append(sample)
+        if sample.state == "D":
+            file, mount = places.awaited_file(pid, sample)
+            process.files.append(
+                (
+                    file,
+                    places.file_system_facts(file, mount, self._cached_mounts(pid)) if file.startswith("/") else None,
+                )
+            )
+        elif (is_same or sample.call in _SLEEPS) and (
+            process.wait != sample.wait or self._count == SAMPLE_COUNT - 1 and "sockets" in process.wait_details
         ):
-            seen.wait, seen.told = moment.wait, self._details(pid, moment)
+            process.wait, process.wait_details = sample.wait, self._wait_details(pid, sample)
         return True
 
-    def _mounts_of(self, pid: int) -> list[places.Mount]:
+    def _cached_mounts(self, pid: int) -> list[places.Mount]:
         if pid not in self._mounts:
             self._mounts[pid] = places.mounts(pid)
         return self._mounts[pid]
 
-    def _details(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
+    def _wait_details(self, pid: int, sample: tasks.ThreadSample) -> dict[str, Any]:
         """Return the details of what a thread is waiting for, or {} unless it is in an interruptible sleep."""
-        if moment.state != "S":
+        if sample.state != "S":
             return {}
-        told: dict[str, Any] = {}
-        if moment.call in _SLEEPS:
-            told["sleeps_s"] = _length(pid, moment)
-        elif places.is_lock(moment):
-            told |= {
+        details: dict[str, Any] = {}
+        if sample.call in _SLEEPS:
+            details["sleeps_s"] = _sleep_duration_s(pid, sample)
+        elif places.is_lock_wait(sample):
+            details |= {
                 "is_lock": True,
-                "holders": [[each, tasks.name(each)] for each in places.lock_holders(pid, moment)],
+                "holders": [[holder, tasks.name(holder)] for holder in places.lock_holders(pid, sample)],
             }
-        elif moment.call in ("wait4", "waitid"):
-            wanted = moment.arguments[0 if moment.call == "wait4" else 1] % (1 << 32)
-            told["ends"] = (
-                [wanted] if 0 < wanted < 1 << 31 and (moment.call == "wait4" or moment.arguments[0] == 1) else []
+        elif sample.call in ("wait4", "waitid"):
+            child_pid = sample.arguments[0 if sample.call == "wait4" else 1] % (1 << 32)
+            details["ends"] = (
+                [child_pid] if 0 < child_pid < 1 << 31 and (sample.call == "wait4" or sample.arguments[0] == 1) else []
             )
         # A service that polls is only waiting for its clients.
-        elif pid not in self._own or moment.call not in POLLS:
-            told |= self._descriptors(pid, moment)
-        if moment.call not in POLLS and "sockets" not in told and "ends" not in told:
-            file, mount = places.waited_for(pid, moment)
-            told |= {
+        elif pid not in self._service_pids or sample.call not in POLLS:
+            details |= self._descriptor_details(pid, sample)
+        if sample.call not in POLLS and "sockets" not in details and "ends" not in details:
+            file, mount = places.awaited_file(pid, sample)
+            details |= {
                 "file": file,
-                "place": places.place(file, mount, self._mounts_of(pid)) if file.startswith("/") else None,
+                "place": places.file_system_facts(file, mount, self._cached_mounts(pid))
+                if file.startswith("/")
+                else None,
             }
-        return told
+        return details
 
-    def _descriptors(self, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
+    def _descriptor_details(self, pid: int, sample: tasks.ThreadSample) -> dict[str, Any]:
         """Return the sockets that a thread waits for ("sockets"), and the processes behind the pipes and pidfds that it
         waits for ("ends").
         """
-        if moment.call not in POLLS and moment.call not in DESCRIPTOR:
+        if sample.call not in POLLS and sample.call not in DESCRIPTOR:
             return {}
-        found: list[dict[str, Any]] = []
+        socket_facts: list[dict[str, Any]] = []
         ends: list[int] = []
-        for number in sockets.waited_for(pid, moment):
-            target = tasks.link(f"/proc/{pid}/fd/{number}")
+        for fd in sockets.awaited_descriptors(pid, sample):
+            target = tasks.read_link(f"/proc/{pid}/fd/{fd}")
             if target.startswith("pipe:["):
-                ends += self._other_ends(pid, number, target)
+                ends += self._pipe_peers(pid, fd, target)
             elif target == "anon_inode:[pidfd]":
-                lines = tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines()
+                lines = tasks.read_text(f"/proc/{pid}/fdinfo/{fd}").splitlines()
                 ends += [int(line.split()[1]) for line in lines if line.startswith("Pid:") and int(line.split()[1]) > 0]
-            elif (socket := sockets.facts(pid, number, moment)) is not None:
-                socket["ends"] = self._servers(pid, socket.pop("servers", []), socket.pop("listener", 0))
-                found.append(socket)
-        return {name: value for name, value in (("sockets", found), ("ends", ends)) if value}
+            elif (socket := sockets.socket_facts(pid, fd, sample)) is not None:
+                socket["ends"] = self._socket_peers(pid, socket.pop("servers", []), socket.pop("listener", 0))
+                socket_facts.append(socket)
+        return {name: value for name, value in (("sockets", socket_facts), ("ends", ends)) if value}
 
-    def _other_ends(self, pid: int, number: int, target: str) -> list[int]:
+    def _pipe_peers(self, pid: int, fd: int, target: str) -> list[int]:
         """Return the processes that hold the opposite end of a pipe, and sample them from now on."""
-        writes = _is_writable(pid, number)
-        found = []
-        for other in sockets.owners([int(target[6:-1])], [each for each in self._known() if each != pid], "pipe"):
+        writes = _is_writable(pid, fd)
+        peers = []
+        for other in sockets.owners(
+            [int(target[6:-1])], [known_pid for known_pid in self._known_pids() if known_pid != pid], "pipe"
+        ):
             ends = [
-                int(each)
-                for each in os.listdir(f"/proc/{other}/fd")
-                if tasks.link(f"/proc/{other}/fd/{each}") == target
+                int(entry)
+                for entry in os.listdir(f"/proc/{other}/fd")
+                if tasks.read_link(f"/proc/{other}/fd/{entry}") == target
             ]
-            if any(_is_writable(other, each) != writes for each in ends):
-                found.append(other)
-        return self._link(found)
+            if any(_is_writable(other, other_fd) != writes for other_fd in ends):
+                peers.append(other)
+        return self._follow(peers)
 
-    def _servers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
+    def _socket_peers(self, pid: int, inodes: list[int], listener: int) -> list[int]:
         """Return the processes that own the sockets with these inodes, and sample them from now on.
 
         For a Unix socket, `listener` is the process that started to listen; one of its children may be serving the
         connection.
         """
-        near = [
-            each for each in dict.fromkeys((*self._known(), *tasks.tree([listener] if listener else []))) if each != pid
+        candidates = [
+            candidate
+            for candidate in dict.fromkeys((*self._known_pids(), *tasks.tree([listener] if listener else [])))
+            if candidate != pid
         ]
-        found = sockets.owners(inodes, near) or (
+        owners = sockets.owners(inodes, candidates) or (
             [listener] if listener and listener != pid and tasks.stat(listener) else []
         )
-        if not found and inodes:
-            found = sockets.owners(inodes, places.all_processes(most=2000))
-        return self._link(found)
+        if not owners and inodes:
+            owners = sockets.owners(inodes, places.all_processes(limit=2000))
+        return self._follow(owners)
 
-    def _link(self, found: list[int]) -> list[int]:
+    def _follow(self, pids: list[int]) -> list[int]:
         """Include these processes in later samples, up to `LINKED_MAX` in total. Return the first `LINKED_MAX` of them."""
-        for each in found[:LINKED_MAX]:
+        for pid in pids[:LINKED_MAX]:
             if len(self._linked) < LINKED_MAX:
-                self._linked[each] = None
-        return found[:LINKED_MAX]
+                self._linked[pid] = None
+        return pids[:LINKED_MAX]
 
-    def _known(self) -> list[int]:
-        return list(dict.fromkeys((*self._seen, *self._own)))
+    def _known_pids(self) -> list[int]:
+        return list(dict.fromkeys((*self._processes, *self._service_pids)))
 
     def facts(self, window_ms: int, before: dict[str, tuple[str, int]]) -> dict[str, Any]:
         """Return the result of all samples. `before` holds the I/O counters of the block devices from before the first
         sample.
         """
-        after = places.completed()
-        processes = [self._told(each) for each in self._seen.values() if self._is_of_interest(each)]
-        numbers = {each["place"]["device"] for each in processes if each.get("place")}
-        devices = {number: found for number in numbers if (found := places.device(number, before, after)) is not None}
-        sleepers = [each["pid"] for each in processes if "sleeps_s" in each or "-" in each["states"]]
+        after = places.completed_requests()
+        processes = [
+            self._process_facts(process) for process in self._processes.values() if self._is_of_interest(process)
+        ]
+        numbers = {entry["place"]["device"] for entry in processes if entry.get("place")}
+        devices = {
+            number: device for number in numbers if (device := places.device_facts(number, before, after)) is not None
+        }
+        sleepers = [entry["pid"] for entry in processes if "sleeps_s" in entry or "-" in entry["states"]]
         return {
-            "first": self._first,
+            "first": self._main_pid,
             "window_ms": window_ms,
             "processes": processes,
             "devices": devices,
-            "full": places.full([self._first, *sleepers[:3], *sorted(self._own)[:20]]),
-            "answered_ms": sockets.answered_ms(sorted(self._own), sorted(self._operation)),
+            "full": places.full_file_systems([self._main_pid, *sleepers[:3], *sorted(self._service_pids)[:20]]),
+            "answered_ms": sockets.last_reply_age_ms(sorted(self._service_pids), sorted(self._operation)),
         }
 
-    def _is_of_interest(self, seen: SeenProcess) -> bool:
+    def _is_of_interest(self, process: SampledProcess) -> bool:
         """Return whether to report a process. A service may have hundreds of processes that only wait for their
         clients.
         """
-        return seen.pid not in self._own or seen.pid in self._linked or not set(seen.states) <= set("S-")
-
-    def _told(self, seen: SeenProcess) -> dict[str, Any]:
-        first, last = seen.moments[0], seen.moments[-1]
-        calls = {each.call for each in seen.moments}
-        told: dict[str, Any] = {"pid": seen.pid, "parent": seen.parent, "name": seen.name, "states": seen.states}
-        is_operation = not self._operation.isdisjoint(
-            (seen.pid, seen.parent)
-        )  # A child that the operation started in the meantime is in the service's cgroup too.
-        told["part"] = "operation" if is_operation else "service" if seen.pid in self._own else "other"
-        told["call"] = calls.pop() if len(calls) == 1 else ""
-        told["ran_ms"] = _since(seen, first.ran, last.ran) + seen.reaped[1] - seen.reaped[0]
-        told["waited_ms"] = _since(seen, first.waited, last.waited)
-        told["threads"], told["active_threads"] = (
-            last.threads,
-            min(moment.active_threads for moment in seen.moments[-2:]),
+        return (
+            process.pid not in self._service_pids or process.pid in self._linked or not set(process.states) <= set("S-")
         )
-        if last.wait == seen.wait:
-            told |= seen.told
-        if seen.files and "D" in seen.states:
-            points = {json.dumps(place) for _, place in seen.files}
-            told |= {"file": seen.files[-1][0], "place": seen.files[-1][1]} if len(points) == 1 else {}
-        if last.state in "DTtS" and tasks.stat(seen.pid):
-            told["functions"] = tasks.stack(seen.pid, last.task)
-            told["is_frozen"] = _is_frozen(seen.pid)
-            told["has_waiting_title"] = _has_waiting_title(seen)
+
+    def _process_facts(self, process: SampledProcess) -> dict[str, Any]:
+        first, last = process.samples[0], process.samples[-1]
+        calls = {sample.call for sample in process.samples}
+        facts: dict[str, Any] = {
+            "pid": process.pid,
+            "parent": process.parent,
+            "name": process.name,
+            "states": process.states,
+        }
+        is_operation = not self._operation.isdisjoint(
+            (process.pid, process.parent)
+        )  # A child that the operation started in the meantime is in the service's cgroup too.
+        facts["part"] = "operation" if is_operation else "service" if process.pid in self._service_pids else "other"
+        facts["call"] = calls.pop() if len(calls) == 1 else ""
+        facts["ran_ms"] = _growth_ms(process, first.ran, last.ran) + process.reaped[1] - process.reaped[0]
+        facts["waited_ms"] = _growth_ms(process, first.waited, last.waited)
+        facts["threads"], facts["active_threads"] = (
+            last.threads,
+            min(sample.active_threads for sample in process.samples[-2:]),
+        )
+        if last.wait == process.wait:
+            facts |= process.wait_details
+        if process.files and "D" in process.states:
+            points = {json.dumps(place) for _, place in process.files}
+            facts |= {"file": process.files[-1][0], "place": process.files[-1][1]} if len(points) == 1 else {}
+        if last.state in "DTtS" and tasks.stat(process.pid):
+            facts["functions"] = tasks.stack(process.pid, last.task)
+            facts["is_frozen"] = _is_frozen(process.pid)
+            facts["has_waiting_title"] = _has_waiting_title(process)
         if last.state == "t":
-            lines = kernel.split_lines(tasks.text(f"/proc/{seen.pid}/status"))
+            lines = kernel.split_lines(tasks.read_text(f"/proc/{process.pid}/status"))
             tracer = next((line.split()[1] for line in lines if line.startswith("TracerPid")), "0")
-            told["tracer"] = [int(tracer), tasks.name(int(tracer))] if tracer != "0" else None
-        return told
+            facts["tracer"] = [int(tracer), tasks.name(int(tracer))] if tracer != "0" else None
+        return facts
 
 
-def _since(seen: SeenProcess, first: int, last: int) -> int:
+def _growth_ms(process: SampledProcess, first: int, last: int) -> int:
     """Return how much a nanosecond counter grew during the sampling, in ms. For a process that started meanwhile, count
     from zero.
     """
-    return (last - (0 if seen.states.startswith("-") else first)) // 1_000_000
+    return (last - (0 if process.states.startswith("-") else first)) // 1_000_000
 
 
-def _length(pid: int, moment: tasks.ThreadSample) -> float:
-    if moment.call == "clock_nanosleep" and moment.arguments[1]:
+def _sleep_duration_s(pid: int, sample: tasks.ThreadSample) -> float:
+    if sample.call == "clock_nanosleep" and sample.arguments[1]:
         return 0  # The call sleeps until an absolute time.
-    parts = tasks.numbers(pid, moment.arguments[_SLEEPS[moment.call]], 2, 8)
+    parts = tasks.read_numbers(pid, sample.arguments[_SLEEPS[sample.call]], 2, 8)
     return parts[0] + parts[1] / 1e9 if len(parts) == 2 else 0
 
 
-def _is_writable(pid: int, number: int) -> bool:
+def _is_writable(pid: int, fd: int) -> bool:
     try:
-        return bool(os.lstat(f"/proc/{pid}/fd/{number}").st_mode & _WRITABLE)
+        return bool(os.lstat(f"/proc/{pid}/fd/{fd}").st_mode & _WRITABLE)
     except OSError:
         return False
 
 
 def _is_frozen(pid: int) -> bool:
     """Return whether the control group of a process is frozen, under cgroup v2 or v1."""
-    for line in kernel.split_lines(tasks.text(f"/proc/{pid}/cgroup")):
+    for line in kernel.split_lines(tasks.read_text(f"/proc/{pid}/cgroup")):
         _, controllers, path = line.split(":", 2)
-        if not controllers and "frozen 1" in tasks.text(f"{_unified()}{path}/cgroup.events"):
+        if not controllers and "frozen 1" in tasks.read_text(f"{_cgroup2_mount_point()}{path}/cgroup.events"):
             return True
-        if controllers == "freezer" and tasks.text(f"/sys/fs/cgroup/freezer{path}/freezer.state").startswith(
+        if controllers == "freezer" and tasks.read_text(f"/sys/fs/cgroup/freezer{path}/freezer.state").startswith(
             ("FROZEN", "FREEZING")
         ):
             return True
     return False
 
 
-def _unified() -> str:
-    return next((each.point for each in places.mounts(os.getpid()) if each.type == "cgroup2"), "/sys/fs/cgroup")
+def _cgroup2_mount_point() -> str:
+    return next((mount.point for mount in places.mounts(os.getpid()) if mount.type == "cgroup2"), "/sys/fs/cgroup")
 
 
-def _has_waiting_title(seen: SeenProcess) -> bool:
+def _has_waiting_title(process: SampledProcess) -> bool:
     """Return whether a PostgreSQL process shows "waiting" in its title.
 
     Only the end of the command line is examined, because the rest may contain passwords.
     """
-    if not seen.name.startswith("postgres"):
+    if not process.name.startswith("postgres"):
         return False
-    return tasks.patiently(lambda: tasks.text(f"/proc/{seen.pid}/cmdline"), "").rstrip("\0 ").endswith(" waiting")
+    return (
+        tasks.call_with_timeout(lambda: tasks.read_text(f"/proc/{process.pid}/cmdline"), "")
+        .rstrip("\0 ")
+        .endswith(" waiting")
+    )
 
 
 def main(arguments: list[str]) -> None:
@@ -310,15 +336,17 @@ def main(arguments: list[str]) -> None:
     The arguments are: the operation's main process; the service's control group ("" for none); the service's main
     processes; the sampling window in ms; and "kept" if the operation's main process is a holder process.
     """
-    first, group, service, window, kept = arguments
-    look = WaitSampler(int(first), group, [int(each) for each in service.split()], is_kept=kept == "kept")
-    before, begun = places.completed(), tasks.now_s()
-    pause = int(window) / 1000 / (MOMENTS - 1)
-    for number in range(MOMENTS):
-        time.sleep(max(0.0, begun + number * pause - tasks.now_s()))
-        look.take()
-    elapsed = int((tasks.now_s() - begun) * 1000)
-    print(json.dumps(look.facts(elapsed, before)), flush=True)
+    main_pid, cgroup, service, window, holder_flag = arguments
+    sampler = WaitSampler(
+        int(main_pid), cgroup, [int(field) for field in service.split()], has_holder=holder_flag == "kept"
+    )
+    before, started_at = places.completed_requests(), tasks.now_s()
+    pause = int(window) / 1000 / (SAMPLE_COUNT - 1)
+    for number in range(SAMPLE_COUNT):
+        time.sleep(max(0.0, started_at + number * pause - tasks.now_s()))
+        sampler.take_sample()
+    elapsed = int((tasks.now_s() - started_at) * 1000)
+    print(json.dumps(sampler.facts(elapsed, before)), flush=True)
     os._exit(0)  # A thread that is blocked on a dead disk must not delay the exit.
 
 

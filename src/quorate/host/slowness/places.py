@@ -34,103 +34,107 @@ class Mount(NamedTuple):
 
 def mounts(pid: int) -> list[Mount]:
     """Return the mounts as a process sees them."""
-    found = []
-    for line in kernel.split_lines(tasks.text(f"/proc/{pid}/mountinfo", 1024 * 1024))[:MOUNTS_MAX]:
-        before, _, behind = line.partition(" - ")
-        fields, more = before.split(" "), behind.split(" ")
+    result = []
+    for line in kernel.split_lines(tasks.read_text(f"/proc/{pid}/mountinfo", 1024 * 1024))[:MOUNTS_MAX]:
+        before, _, after = line.partition(" - ")
+        fields, more = before.split(" "), after.split(" ")
         if len(fields) > 4 and len(more) > 1:
-            found.append(Mount(fields[0], fields[2], _plain(fields[4]), more[0], _plain(more[1])))
-    return found
+            result.append(Mount(fields[0], fields[2], _unescape(fields[4]), more[0], _unescape(more[1])))
+    return result
 
 
-def _plain(text: str) -> str:
-    for code, letter in (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")):
-        text = text.replace(code, letter)
+def _unescape(text: str) -> str:
+    for code, character in (("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")):
+        text = text.replace(code, character)
     return text
 
 
-def mount_of(path: str, known: list[Mount]) -> Mount | None:
+def mount_of(path: str, known_mounts: list[Mount]) -> Mount | None:
     """Return the mount that contains a file, judging by the path alone. Of several mounts at one point, the last hides
     the others.
     """
     best = None
-    for each in known:
-        inside = path == each.point or path.startswith(each.point.rstrip("/") + "/")
-        if inside and (best is None or len(each.point) >= len(best.point)):
-            best = each
+    for mount in known_mounts:
+        inside = path == mount.point or path.startswith(mount.point.rstrip("/") + "/")
+        if inside and (best is None or len(mount.point) >= len(best.point)):
+            best = mount
     return best
 
 
-class Walk:
+class PathResolver:
     """Follows the symbolic links in a path. `reached` is the prefix that is being looked up, so it is useful even if
     the lookup hangs.
     """
 
     def __init__(self, path: str) -> None:
         self.reached = "/"
-        self._left = [part for part in path.split("/") if part][::-1]
+        self._remaining_parts = [part for part in path.split("/") if part][::-1]
 
-    def go(self) -> str:
-        here, links = "/", 0
-        while self._left:
-            part = self._left.pop()
+    def resolve(self) -> str:
+        current, links = "/", 0
+        while self._remaining_parts:
+            part = self._remaining_parts.pop()
             if part in (".", ".."):
-                here = here if part == "." else os.path.dirname(here)
+                current = current if part == "." else os.path.dirname(current)
                 continue
-            self.reached = os.path.join(here, part)
+            self.reached = os.path.join(current, part)
             try:
-                to = kernel.decode_name(os.readlink(self.reached))
+                target = kernel.decode_name(os.readlink(self.reached))
             except OSError:
-                here = self.reached
+                current = self.reached
                 continue
             links += 1
             if links > LINKS_MAX:
                 return self.reached
-            here = "/" if to.startswith("/") else here
-            self._left += [each for each in to.split("/") if each][::-1]
-        self.reached = here
-        return here
+            current = "/" if target.startswith("/") else current
+            self._remaining_parts += [component for component in target.split("/") if component][::-1]
+        self.reached = current
+        return current
 
 
-def waited_for(pid: int, moment: tasks.ThreadSample) -> tuple[str, str]:
+def awaited_file(pid: int, sample: tasks.ThreadSample) -> tuple[str, str]:
     """Return the path and the mount ID of the file that a thread's system call works on.
 
     The mount ID is "" if only the path is known. Both are "" if the call has no file.
     """
-    call, arguments = moment.call, moment.arguments
+    call, arguments = sample.call, sample.arguments
     if call in DESCRIPTOR:
-        return of_descriptor(pid, arguments[0] % _INT)
+        return descriptor_file(pid, arguments[0] % _INT)
     if call not in PATH_FIRST and call not in PATH_SECOND:
         return "", ""
-    written = tasks.path_at(pid, arguments[call in PATH_SECOND])
-    if not written:
+    path = tasks.read_path(pid, arguments[call in PATH_SECOND])
+    if not path:
         return "", ""
-    if not written.startswith("/"):
+    if not path.startswith("/"):
         directory = arguments[0] % _INT if call in PATH_SECOND and call != "mount" else _AT_FDCWD % _INT
-        base = tasks.link(f"/proc/{pid}/cwd" if directory == _AT_FDCWD % _INT else f"/proc/{pid}/fd/{directory}")
-        written = os.path.join(base or "/", written)
-    walk = Walk(written)
-    tasks.patiently(walk.go, "")
-    return walk.reached, ""
+        base = tasks.read_link(f"/proc/{pid}/cwd" if directory == _AT_FDCWD % _INT else f"/proc/{pid}/fd/{directory}")
+        path = os.path.join(base or "/", path)
+    resolver = PathResolver(path)
+    tasks.call_with_timeout(resolver.resolve, "")
+    return resolver.reached, ""
 
 
-def of_descriptor(pid: int, number: int) -> tuple[str, str]:
+def descriptor_file(pid: int, fd: int) -> tuple[str, str]:
     """Return the path and the mount ID of an open file."""
-    path = tasks.link(f"/proc/{pid}/fd/{number}")
-    lines = tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines() if path.startswith("/") else []
+    path = tasks.read_link(f"/proc/{pid}/fd/{fd}")
+    lines = tasks.read_text(f"/proc/{pid}/fdinfo/{fd}").splitlines() if path.startswith("/") else []
     mount = next((line.split()[1] for line in lines if line.startswith("mnt_id:")), "")
     return path.removesuffix(" (deleted)"), mount
 
 
-def place(path: str, mount: str, known: list[Mount]) -> dict[str, Any] | None:
+def file_system_facts(path: str, mount_id: str, known_mounts: list[Mount]) -> dict[str, Any] | None:
     """Return the facts about the file system of a path, or None if its mount is not found."""
-    found = next((each for each in known if each.number == mount), None) if mount else mount_of(path, known)
-    if found is None:
+    mount = (
+        next((candidate for candidate in known_mounts if candidate.number == mount_id), None)
+        if mount_id
+        else mount_of(path, known_mounts)
+    )
+    if mount is None:
         return None
-    own = (
-        tasks.text(f"/sys/class/block/{os.path.basename(path)}/dev").strip() if found.type == "devtmpfs" else ""
+    raw_device = (
+        tasks.read_text(f"/sys/class/block/{os.path.basename(path)}/dev").strip() if mount.type == "devtmpfs" else ""
     )  # The path is a block device that is used without a file system.
-    return {"point": found.point, "type": found.type, "source": found.source, "device": own or _disk_of(found)}
+    return {"point": mount.point, "type": mount.type, "source": mount.source, "device": raw_device or _disk_of(mount)}
 
 
 def _disk_of(mount: Mount) -> str:
@@ -142,83 +146,92 @@ def _disk_of(mount: Mount) -> str:
     if not mount.source.startswith("/dev/"):
         return ""
     name = os.path.basename(mount.source)
-    if number := tasks.text(f"/sys/class/block/{name}/dev").strip():
+    if number := tasks.read_text(f"/sys/class/block/{name}/dev").strip():
         return number
     try:
-        mapped = [each for each in os.listdir("/sys/class/block") if each.startswith("dm-")]
+        mapped = [entry for entry in os.listdir("/sys/class/block") if entry.startswith("dm-")]
     except OSError:
         return ""
     return next(
         (
-            tasks.text(f"/sys/class/block/{each}/dev").strip()
-            for each in mapped
-            if tasks.text(f"/sys/class/block/{each}/dm/name").strip() == name
+            tasks.read_text(f"/sys/class/block/{entry}/dev").strip()
+            for entry in mapped
+            if tasks.read_text(f"/sys/class/block/{entry}/dm/name").strip() == name
         ),
         "",
     )
 
 
-def completed() -> dict[str, tuple[str, int]]:
+def completed_requests() -> dict[str, tuple[str, int]]:
     """Return, by device number, the name of each block device and the number of requests that it has completed since
     boot.
     """
-    found = {}
-    for line in tasks.text("/proc/diskstats", 1024 * 1024).splitlines():
+    counters = {}
+    for line in tasks.read_text("/proc/diskstats", 1024 * 1024).splitlines():
         fields = line.split()
         if len(fields) > 10:
             counts = [fields[3], fields[7], *fields[14:15], *fields[18:19]]  # reads, writes, discards, flushes
-            found[f"{fields[0]}:{fields[1]}"] = fields[2], sum(map(int, counts))
-    return found
+            counters[f"{fields[0]}:{fields[1]}"] = fields[2], sum(map(int, counts))
+    return counters
 
 
-def device(number: str, before: dict[str, tuple[str, int]], after: dict[str, tuple[str, int]]) -> dict[str, Any] | None:
+def device_facts(
+    number: str, before: dict[str, tuple[str, int]], after: dict[str, tuple[str, int]]
+) -> dict[str, Any] | None:
     """Return the facts about a block device, given two results of `completed_requests`. Return None if the device is
     unknown.
     """
     if number not in after:
         return None
     name, count = after[number]
-    mapped = tasks.text(f"/sys/dev/block/{number}/dm/name").strip()
+    mapped = tasks.read_text(f"/sys/dev/block/{number}/dm/name").strip()
     return {
         "name": f"/dev/mapper/{mapped}" if mapped else f"/dev/{name}",
         "completed": count - before.get(number, (name, count))[1],
-        "is_suspended": tasks.text(f"/sys/dev/block/{number}/dm/suspended").strip() == "1",
+        "is_suspended": tasks.read_text(f"/sys/dev/block/{number}/dm/suspended").strip() == "1",
     }
 
 
-def full(pids: list[int]) -> list[str]:
+def full_file_systems(pids: list[int]) -> list[str]:
     """Return the mount points of the full file systems on which one of these processes has an open file or its working
     directory.
     """
-    found: list[str] = []
-    asked: set[str] = set()
+    full_points: list[str] = []
+    checked: set[str] = set()
     for pid in pids:
-        known = {each.number: each for each in mounts(pid)}
+        known_mounts = {entry.number: entry for entry in mounts(pid)}
         try:
             numbers = os.listdir(f"/proc/{pid}/fd")[: tasks.THREADS_MAX]
         except OSError:
             continue
-        of_files = [of_descriptor(pid, int(number))[1] for number in numbers]
-        here = mount_of(tasks.link(f"/proc/{pid}/cwd"), list(known.values()))
-        for mount in [*(known[number] for number in of_files if number in known), *([here] if here else [])]:
-            if mount.point not in asked and mount.device.split(":")[0] != "" and mount.type not in _WITHOUT_ROOM:
-                asked.add(mount.point)
-                if tasks.patiently(lambda point=mount.point: _is_full(point), False):  # type: ignore[misc]
-                    found.append(mount.point)
-    return found[:FULL_MAX]
+        mount_ids = [descriptor_file(pid, int(number))[1] for number in numbers]
+        cwd_mount = mount_of(tasks.read_link(f"/proc/{pid}/cwd"), list(known_mounts.values()))
+        for mount in [
+            *(known_mounts[number] for number in mount_ids if number in known_mounts),
+            *([cwd_mount] if cwd_mount else []),
+        ]:
+            if (
+                mount.point not in checked
+                and mount.device.split(":")[0] != ""
+                and mount.type not in _PSEUDO_OR_READ_ONLY
+            ):
+                checked.add(mount.point)
+                if tasks.call_with_timeout(lambda point=mount.point: _is_full(point), False):  # type: ignore[misc]
+                    full_points.append(mount.point)
+    return full_points[:FULL_MAX]
 
 
-_WITHOUT_ROOM = frozenset(
+_PSEUDO_OR_READ_ONLY = frozenset(
     "proc sysfs cgroup cgroup2 devpts mqueue squashfs iso9660 erofs bpf tracefs debugfs securityfs pstore".split()
 )
 
 
 def _is_full(point: str) -> bool:
     try:
-        found = os.statvfs(point)
+        usage = os.statvfs(point)
     except OSError:
         return False
-    return found.f_blocks > 0 and found.f_bavail == 0 or found.f_files > 0 and found.f_favail == 0
+    return usage.f_blocks > 0 and usage.f_bavail == 0 or usage.f_files > 0 and usage.f_favail == 0
 
 
 # The rest of this file finds the holders of a file lock that a process is waiting for. `/proc/locks` names the process
@@ -226,67 +239,71 @@ def _is_full(point: str) -> bool:
 # open files of other processes are searched, as far as time allows.
 
 
-LOCKS_LOOK_S = 0.6
+LOCK_SEARCH_S = 0.6
 HOLDERS_MAX = 3
 _SET_AND_WAIT = {7, 38}  # F_SETLKW and F_OFD_SETLKW, on all architectures that `tasks` supports.
 
 
-def is_lock(moment: tasks.ThreadSample) -> bool:
-    return moment.call == "flock" or moment.call == "fcntl" and moment.arguments[1] in _SET_AND_WAIT
+def is_lock_wait(sample: tasks.ThreadSample) -> bool:
+    return sample.call == "flock" or sample.call == "fcntl" and sample.arguments[1] in _SET_AND_WAIT
 
 
-def lock_holders(pid: int, moment: tasks.ThreadSample) -> list[int]:
+def lock_holders(pid: int, sample: tasks.ThreadSample) -> list[int]:
     """Return the processes that hold the lock that a thread is waiting for.
 
     The waiting process itself does not count, even if it has locked the file in another way.
     """
-    number = moment.arguments[0] % (1 << 32)
-    path, kind = tasks.link(f"/proc/{pid}/fd/{number}"), "FLOCK" if moment.call == "flock" else "POSIX"
+    fd = sample.arguments[0] % (1 << 32)
+    path, kind = tasks.read_link(f"/proc/{pid}/fd/{fd}"), "FLOCK" if sample.call == "flock" else "POSIX"
     inode = next(
         (
             line.split()[1]
-            for line in tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines()
+            for line in tasks.read_text(f"/proc/{pid}/fdinfo/{fd}").splitlines()
             if line.startswith("ino:")
         ),
         "",
     )
     if not path or not inode:
         return []
-    named = [each for each in _named(inode) if each != pid]
-    found: list[int] = []
-    end = tasks.now_s() + LOCKS_LOOK_S
-    for other in dict.fromkeys((*named, *all_processes())):
-        if tasks.now_s() > end or len(found) == HOLDERS_MAX:
+    listed = [holder for holder in _listed_holders(inode) if holder != pid]
+    holders: list[int] = []
+    deadline = tasks.now_s() + LOCK_SEARCH_S
+    for other in dict.fromkeys((*listed, *all_processes())):
+        if tasks.now_s() > deadline or len(holders) == HOLDERS_MAX:
             break
-        if other not in (pid, os.getpid()) and _holds(other, path, inode, kind):
-            found.append(other)
-    return found
+        if other not in (pid, os.getpid()) and _holds_lock(other, path, inode, kind):
+            holders.append(other)
+    return holders
 
 
-def _named(inode: str) -> list[int]:
+def _listed_holders(inode: str) -> list[int]:
     """Return the PIDs that `/proc/locks` lists as holders of a lock on this inode."""
-    lines = [line.split() for line in tasks.text("/proc/locks", 1024 * 1024).splitlines()]
+    lines = [line.split() for line in tasks.read_text("/proc/locks", 1024 * 1024).splitlines()]
     return [
-        int(each[4])
-        for each in lines
-        if len(each) > 5 and each[1] != "->" and each[5].endswith(f":{inode}") and int(each[4]) > 0
+        int(fields[4])
+        for fields in lines
+        if len(fields) > 5 and fields[1] != "->" and fields[5].endswith(f":{inode}") and int(fields[4]) > 0
     ]
 
 
-def all_processes(most: int = 200_000) -> list[int]:
+def all_processes(limit: int = 200_000) -> list[int]:
     """Return all PIDs, the highest first: a process that holds a lock for a short job was probably started recently."""
-    return sorted((int(each) for each in os.listdir("/proc") if each.isdigit()), reverse=True)[:most]
+    return sorted((int(entry) for entry in os.listdir("/proc") if entry.isdigit()), reverse=True)[:limit]
 
 
-def _holds(pid: int, path: str, inode: str, kind: str) -> bool:
+def _holds_lock(pid: int, path: str, inode: str, kind: str) -> bool:
     try:
         numbers = os.listdir(f"/proc/{pid}/fd")
     except OSError:
         return False
     for number in numbers[:5000]:
-        if tasks.link(f"/proc/{pid}/fd/{number}") == path:
-            lines = tasks.text(f"/proc/{pid}/fdinfo/{number}").splitlines()
+        if tasks.read_link(f"/proc/{pid}/fd/{number}") == path:
+            lines = tasks.read_text(f"/proc/{pid}/fdinfo/{number}").splitlines()
             locks = [line.split() for line in lines if line.startswith("lock:")]
-            if any(each[2] in (kind, "OFDLCK") and each[-3].endswith(f":{inode}") for each in locks if len(each) > 6):
+            if any(
+                fields[2] in (kind, "OFDLCK") and fields[-3].endswith(f":{inode}")
+                for fields in locks
+                if len(fields) > 6
+            ):
                 return True
     return False

@@ -28,52 +28,52 @@ _KINDS = {socket.SOCK_STREAM: "tcp", socket.SOCK_DGRAM: "udp", socket.SOCK_RAW: 
 _INT = 1 << 32
 
 
-def waited_for(pid: int, moment: tasks.ThreadSample) -> list[int]:
+def awaited_descriptors(pid: int, sample: tasks.ThreadSample) -> list[int]:
     """Return the descriptors that a thread's system call is waiting for."""
-    call, arguments = moment.call, moment.arguments
+    call, arguments = sample.call, sample.arguments
     if call in ("poll", "ppoll"):
-        pairs = tasks.numbers(pid, arguments[0], min(arguments[1], WAITED_MAX) * 2, 4)
+        pairs = tasks.read_numbers(pid, arguments[0], min(arguments[1], WAITED_MAX) * 2, 4)
         return [
             number for number, events in zip(pairs[::2], pairs[1::2], strict=False) if number >= 0 and events % 65536
         ]
     if call in ("select", "pselect6"):
-        sets = [tasks.memory(pid, at, (min(arguments[0], 1024) + 63) // 64 * 8) for at in arguments[1:3]]
+        sets = [tasks.read_memory(pid, at, (min(arguments[0], 1024) + 63) // 64 * 8) for at in arguments[1:3]]
         return [
             number
             for number in range(min(arguments[0], 1024))
-            if any(len(each) > number // 8 and each[number // 8] >> number % 8 & 1 for each in sets)
+            if any(len(fd_set) > number // 8 and fd_set[number // 8] >> number % 8 & 1 for fd_set in sets)
         ][:WAITED_MAX]
     if call in POLLS:
-        lines = tasks.text(f"/proc/{pid}/fdinfo/{arguments[0] % _INT}").splitlines()
+        lines = tasks.read_text(f"/proc/{pid}/fdinfo/{arguments[0] % _INT}").splitlines()
         return [int(line.split()[1]) for line in lines if line.startswith("tfd:")][:WAITED_MAX]
     return [arguments[0] % _INT]
 
 
-def facts(pid: int, number: int, moment: tasks.ThreadSample) -> dict[str, Any] | None:
+def socket_facts(pid: int, fd: int, sample: tasks.ThreadSample) -> dict[str, Any] | None:
     """Return the facts about the socket behind a descriptor, or None if it is not a socket. A socket that cannot be
     queried has the kind "other".
     """
-    inode = tasks.link(f"/proc/{pid}/fd/{number}")
+    inode = tasks.read_link(f"/proc/{pid}/fd/{fd}")
     if not inode.startswith("socket:["):
         return None
-    found = _dup(pid, number)
-    if found is None:
+    sock = _dup(pid, fd)
+    if sock is None:
         return {"kind": "other"}
-    with found:
-        if found.family == socket.AF_UNIX:
-            return _unix(found, int(inode[8:-1]), pid, moment)
-        if found.family not in (socket.AF_INET, socket.AF_INET6):
+    with sock:
+        if sock.family == socket.AF_UNIX:
+            return _unix_facts(sock, int(inode[8:-1]), pid, sample)
+        if sock.family not in (socket.AF_INET, socket.AF_INET6):
             return {"kind": "other"}
-        return _network(found, int(inode[8:-1]), pid)
+        return _inet_facts(sock, int(inode[8:-1]), pid)
 
 
-def _dup(pid: int, number: int) -> socket.socket | None:
+def _dup(pid: int, fd: int) -> socket.socket | None:
     try:
         process = os.pidfd_open(pid)
     except OSError:
         return None
     try:
-        descriptor = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, process, number, 0)
+        descriptor = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_GETFD, process, fd, 0)
     finally:
         os.close(process)
     try:
@@ -83,61 +83,61 @@ def _dup(pid: int, number: int) -> socket.socket | None:
         return None
 
 
-def _network(found: socket.socket, inode: int, pid: int) -> dict[str, Any]:
-    kind = "icmp" if found.proto in (socket.IPPROTO_ICMP, socket.IPPROTO_ICMPV6) else _KINDS.get(found.type, "other")
-    told: dict[str, Any] = {"kind": kind}
+def _inet_facts(sock: socket.socket, inode: int, pid: int) -> dict[str, Any]:
+    kind = "icmp" if sock.proto in (socket.IPPROTO_ICMP, socket.IPPROTO_ICMPV6) else _KINDS.get(sock.type, "other")
+    facts: dict[str, Any] = {"kind": kind}
     try:
-        told["peer"] = _written(*found.getpeername()[:2])
+        facts["peer"] = _format_address(*sock.getpeername()[:2])
     except OSError:
         pass  # The socket is not connected, or not yet.
     if kind != "tcp":
-        return told
-    state, retries = struct.unpack("BxB", found.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 3))
-    told["state"] = {_ESTABLISHED: "open", _SYN_SENT: "connecting", _LISTEN: "listening"}.get(state, "closing")
-    told["repeats"] = retries
+        return facts
+    state, retries = struct.unpack("BxB", sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 3))
+    facts["state"] = {_ESTABLISHED: "open", _SYN_SENT: "connecting", _LISTEN: "listening"}.get(state, "closing")
+    facts["repeats"] = retries
     if state == _ESTABLISHED:
-        told["unsent"] = struct.unpack("i", fcntl.ioctl(found, termios.TIOCOUTQ, b"\0" * 4))[0]
+        facts["unsent"] = struct.unpack("i", fcntl.ioctl(sock, termios.TIOCOUTQ, b"\0" * 4))[0]
     if state == _SYN_SENT:
-        told["peer"] = next((row[1] for row in _rows(pid) if row[3] == inode), "")
-    elif state == _ESTABLISHED and _is_here(found):
-        told["servers"] = _servers(pid, _written(*found.getsockname()[:2]), told["peer"])
-    return told
+        facts["peer"] = next((row[1] for row in _tcp_table(pid) if row[3] == inode), "")
+    elif state == _ESTABLISHED and _is_peer_local(sock):
+        facts["servers"] = _server_inodes(pid, _format_address(*sock.getsockname()[:2]), facts["peer"])
+    return facts
 
 
-def _written(host: str, port: int) -> str:
+def _format_address(host: str, port: int) -> str:
     host = host.removeprefix("::ffff:")
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
-def _is_here(found: socket.socket) -> bool:
+def _is_peer_local(sock: socket.socket) -> bool:
     """Return whether the peer may be on this machine: its address is the socket's own or a loopback address."""
-    own, peer = found.getsockname()[0], found.getpeername()[0]
+    own, peer = sock.getsockname()[0], sock.getpeername()[0]
     return bool(own == peer or peer.removeprefix("::ffff:").startswith("127."))
 
 
-def _rows(pid: int) -> list[tuple[str, str, int, int]]:
+def _tcp_table(pid: int) -> list[tuple[str, str, int, int]]:
     """Return the TCP connections in the network namespace of a process, as (local address, peer address, state, inode)."""
-    found = []
+    rows = []
     for table in ("tcp", "tcp6"):
-        for line in tasks.text(f"/proc/{pid}/net/{table}", TABLE_BYTES_MAX).splitlines()[1:]:
+        for line in tasks.read_text(f"/proc/{pid}/net/{table}", TABLE_BYTES_MAX).splitlines()[1:]:
             fields = line.split()
             if len(fields) > 9:
-                found.append((_address(fields[1]), _address(fields[2]), int(fields[3], 16), int(fields[9])))
-    return found
+                rows.append((_parse_address(fields[1]), _parse_address(fields[2]), int(fields[3], 16), int(fields[9])))
+    return rows
 
 
-def _address(text: str) -> str:
+def _parse_address(text: str) -> str:
     host, _, port = text.partition(":")
     raw = b"".join(struct.pack("=I", int(host[start : start + 8], 16)) for start in range(0, len(host), 8))
-    return _written(socket.inet_ntop(socket.AF_INET if len(raw) == 4 else socket.AF_INET6, raw), int(port, 16))
+    return _format_address(socket.inet_ntop(socket.AF_INET if len(raw) == 4 else socket.AF_INET6, raw), int(port, 16))
 
 
-def _servers(pid: int, own: str, peer: str) -> list[int]:
+def _server_inodes(pid: int, own: str, peer: str) -> list[int]:
     """Return the inodes of the local sockets at the other end of a connection.
 
     If the connection has not been accepted yet, return the inodes of the sockets that listen on its port.
     """
-    rows = _rows(pid)
+    rows = _tcp_table(pid)
     ends = [inode for local, remote, state, inode in rows if local == peer and remote == own]
     if any(ends):
         return ends
@@ -149,69 +149,69 @@ def _servers(pid: int, own: str, peer: str) -> list[int]:
     )
 
 
-def _unix(found: socket.socket, inode: int, pid: int, moment: tasks.ThreadSample) -> dict[str, Any]:
-    told: dict[str, Any] = {"kind": "unix"}
+def _unix_facts(sock: socket.socket, inode: int, pid: int, sample: tasks.ThreadSample) -> dict[str, Any]:
+    facts: dict[str, Any] = {"kind": "unix"}
     try:
-        peer = found.getpeername()
-        told["peer"] = (peer.decode(errors="replace") if isinstance(peer, bytes) else peer).replace("\0", "@")
-        told["state"] = "open"
+        peer = sock.getpeername()
+        facts["peer"] = (peer.decode(errors="replace") if isinstance(peer, bytes) else peer).replace("\0", "@")
+        facts["state"] = "open"
     except OSError:
-        is_listening = found.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
-        told["state"] = "listening" if is_listening else "connecting"
-        if moment.call in ("connect", "sendto"):
-            told["peer"] = _written_path(pid, moment)
-        return told
-    told["servers"] = [end] if (end := _other_end(inode)) else []
-    if found.type == socket.SOCK_STREAM:
-        told["listener"] = struct.unpack("3i", found.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
-    return told
+        is_listening = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
+        facts["state"] = "listening" if is_listening else "connecting"
+        if sample.call in ("connect", "sendto"):
+            facts["peer"] = _target_path(pid, sample)
+        return facts
+    facts["servers"] = [end] if (end := _peer_inode(inode)) else []
+    if sock.type == socket.SOCK_STREAM:
+        facts["listener"] = struct.unpack("3i", sock.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))[0]
+    return facts
 
 
-def _written_path(pid: int, moment: tasks.ThreadSample) -> str:
+def _target_path(pid: int, sample: tasks.ThreadSample) -> str:
     """Return the socket path that a thread passed to `connect` or `sendto`."""
     at, size = (
-        (moment.arguments[1], moment.arguments[2])
-        if moment.call == "connect"
-        else (moment.arguments[4], moment.arguments[5])
+        (sample.arguments[1], sample.arguments[2])
+        if sample.call == "connect"
+        else (sample.arguments[4], sample.arguments[5])
     )
-    return tasks.memory(pid, at, min(size, 110))[2:].rstrip(b"\0").replace(b"\0", b"@").decode(errors="replace")
+    return tasks.read_memory(pid, at, min(size, 110))[2:].rstrip(b"\0").replace(b"\0", b"@").decode(errors="replace")
 
 
-def _other_end(inode: int) -> int:
+def _peer_inode(inode: int) -> int:
     """Return the inode of a Unix socket's peer, or 0 if the connection has not been accepted. Source: `man 7
     sock_diag`.
     """
     request = struct.pack("=BBHIIIII", socket.AF_UNIX, 0, 0, 0xFFFFFFFF, inode, 4, 0xFFFFFFFF, 0xFFFFFFFF)
     try:
         with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
-            netlink.settimeout(tasks.PATIENCE_S)
+            netlink.settimeout(tasks.CALL_TIMEOUT_S)
             netlink.send(struct.pack("=IHHII", 16 + len(request), 20, 1, 1, 0) + request)
-            answer = netlink.recv(4096)
+            reply = netlink.recv(4096)
     except OSError:
         return 0
-    if struct.unpack_from("=H", answer, 4)[0] != 20:
+    if struct.unpack_from("=H", reply, 4)[0] != 20:
         return 0
     at = 16 + 16  # Skip both headers.
-    while at + 4 <= len(answer):
-        size, name = struct.unpack_from("=HH", answer, at)
+    while at + 4 <= len(reply):
+        size, name = struct.unpack_from("=HH", reply, at)
         if name == 2 and size >= 8:
-            return int(struct.unpack_from("=I", answer, at + 4)[0])
+            return int(struct.unpack_from("=I", reply, at + 4)[0])
         at += max(4, size + 3 & ~3)
     return 0
 
 
-def owners(inodes: list[int], asked: list[int], kind: str = "socket") -> list[int]:
+def owners(inodes: list[int], pids: list[int], kind: str = "socket") -> list[int]:
     """Return those of the processes that have one of these sockets (or pipes) open."""
-    wanted = {f"{kind}:[{inode}]" for inode in inodes if inode}
-    found = []
-    for pid in asked if wanted else []:
+    targets = {f"{kind}:[{inode}]" for inode in inodes if inode}
+    result = []
+    for pid in pids if targets else []:
         try:
             numbers = os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
         except OSError:
             continue
-        if any(tasks.link(f"/proc/{pid}/fd/{number}") in wanted for number in numbers):
-            found.append(pid)
-    return found
+        if any(tasks.read_link(f"/proc/{pid}/fd/{number}") in targets for number in numbers):
+            result.append(pid)
+    return result
 
 
 class _Connection(NamedTuple):
@@ -227,33 +227,40 @@ class _Connection(NamedTuple):
         return self.own[-2:]
 
 
-def answered_ms(pids: list[int], operation: list[int]) -> int:
+def last_reply_age_ms(pids: list[int], operation: list[int]) -> int:
     """Return how long ago these processes last replied to a TCP client, or -1 if there is no such client.
 
     The processes in `operation`, which are waiting for them, do not count as clients: a greeting that they received
     says nothing about other clients.
     """
-    own, asking = _sockets(pids), _sockets(operation)
-    ports = {each.port for each in _connections(1 << _LISTEN) if each.inode in own}
-    found = _connections(1 << _ESTABLISHED)
-    asked = {(each.peer, each.own) for each in found if each.inode in asking}
+    service_inodes, operation_inodes = _socket_inodes(pids), _socket_inodes(operation)
+    ports = {connection.port for connection in _connections(1 << _LISTEN) if connection.inode in service_inodes}
+    established = _connections(1 << _ESTABLISHED)
+    operation_connections = {
+        (connection.peer, connection.own) for connection in established if connection.inode in operation_inodes
+    }
     clients = [
-        each for each in found if each.port in ports and each.inode in own and (each.own, each.peer) not in asked
+        connection
+        for connection in established
+        if connection.port in ports
+        and connection.inode in service_inodes
+        and (connection.own, connection.peer) not in operation_connections
     ]
-    return min((each.sent_ms for each in clients if each.sent_ms >= 0), default=-1)
+    return min((client.sent_ms for client in clients if client.sent_ms >= 0), default=-1)
 
 
-def _sockets(pids: list[int]) -> set[int]:
+def _socket_inodes(pids: list[int]) -> set[int]:
     """Return the inodes of the sockets that these processes have open."""
-    own = set()
+    targets = set()
     for pid in pids:
         try:
-            own |= {
-                tasks.link(f"/proc/{pid}/fd/{number}") for number in os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
+            targets |= {
+                tasks.read_link(f"/proc/{pid}/fd/{number}")
+                for number in os.listdir(f"/proc/{pid}/fd")[:DESCRIPTORS_MAX]
             }
         except OSError:
             continue
-    return {int(each[8:-1]) for each in own if each.startswith("socket:[")}
+    return {int(target[8:-1]) for target in targets if target.startswith("socket:[")}
 
 
 _DUMP_MAX = 4 * 1024 * 1024
@@ -265,48 +272,48 @@ def _connections(states: int) -> list[_Connection]:
     """Return the TCP connections whose state is in the bit mask `states`. Source: `struct inet_diag_msg`, `struct
     tcp_info`.
     """
-    found: list[_Connection] = []
+    connections: list[_Connection] = []
     for family in (socket.AF_INET, socket.AF_INET6):
         request = struct.pack("=BBBBI", family, socket.IPPROTO_TCP, 1 << 1, 0, states) + bytes(
             48
         )  # The request asks for INET_DIAG_INFO.
         try:
             with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _SOCK_DIAG) as netlink:
-                netlink.settimeout(tasks.PATIENCE_S)
+                netlink.settimeout(tasks.CALL_TIMEOUT_S)
                 netlink.send(struct.pack("=IHHII", 16 + len(request), 20, 0x301, 1, 0) + request)
                 size = 0
-                while size < _DUMP_MAX and (answer := netlink.recv(65536)):
-                    size += len(answer)
-                    if not _add(found, answer):
+                while size < _DUMP_MAX and (reply := netlink.recv(65536)):
+                    size += len(reply)
+                    if not _parse_reply(connections, reply):
                         break
         except OSError:
             continue
-    return found
+    return connections
 
 
-def _add(found: list[_Connection], answer: bytes) -> bool:
+def _parse_reply(connections: list[_Connection], reply: bytes) -> bool:
     """Append the connections in a netlink reply to `connections`. Return whether more replies follow."""
     at = 0
-    while at + 16 <= len(answer):
-        size, kind = struct.unpack_from("=IH", answer, at)
+    while at + 16 <= len(reply):
+        size, kind = struct.unpack_from("=IH", reply, at)
         if kind != 20:  # The end of the dump, or an error.
             return False
-        size_of_address = 4 if answer[at + 16] == socket.AF_INET else 16
+        size_of_address = 4 if reply[at + 16] == socket.AF_INET else 16
         own, peer = [
-            answer[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + answer[port : port + 2]
+            reply[start : start + size_of_address].removeprefix(_IPV4_IN_IPV6) + reply[port : port + 2]
             for start, port in ((at + 24, at + 20), (at + 40, at + 22))
         ]
-        inode = struct.unpack_from("=I", answer, at + 16 + 68)[0]
+        inode = struct.unpack_from("=I", reply, at + 16 + 68)[0]
         sent = -1
-        place = at + 16 + 72
-        while place + 4 <= at + size:
-            length, name = struct.unpack_from("=HH", answer, place)
+        attribute_at = at + 16 + 72
+        while attribute_at + 4 <= at + size:
+            length, name = struct.unpack_from("=HH", reply, attribute_at)
             if name == 2 and length >= 4 + _INFO_BYTES:
-                acknowledged, received = struct.unpack_from("=QQ", answer, place + 4 + 120)
+                acknowledged, received = struct.unpack_from("=QQ", reply, attribute_at + 4 + 120)
                 # A new connection has sent nothing, whatever its timestamps say.
                 if acknowledged > 1 and received:
-                    sent = struct.unpack_from("=I", answer, place + 4 + 44)[0]
-            place += max(4, length + 3 & ~3)
-        found.append(_Connection(own, peer, inode, sent))
+                    sent = struct.unpack_from("=I", reply, attribute_at + 4 + 44)[0]
+            attribute_at += max(4, length + 3 & ~3)
+        connections.append(_Connection(own, peer, inode, sent))
         at += size + 3 & ~3
     return True

@@ -43,13 +43,13 @@ _AARCH64 = (
 )
 
 
-def _table(text: str) -> dict[int, str]:
-    words = text.split()
-    return {int(number): name for number, name in zip(words[::2], words[1::2], strict=True)}
+def _parse_call_table(text: str) -> dict[int, str]:
+    fields = text.split()
+    return {int(number): name for number, name in zip(fields[::2], fields[1::2], strict=True)}
 
 
 _TEXTS = {"x86_64": _X86_64, "aarch64": _AARCH64}
-_CALL_NAMES = _table(_TEXTS.get(os.uname().machine, ""))
+_CALL_NAMES = _parse_call_table(_TEXTS.get(os.uname().machine, ""))
 
 # Calls that take a path as their first argument, and calls that take it as their second, after a directory descriptor.
 PATH_FIRST = frozenset(
@@ -68,7 +68,7 @@ DESCRIPTOR = frozenset(
 POLLS = frozenset("poll ppoll select pselect6 epoll_wait epoll_pwait epoll_pwait2".split())
 
 
-PATIENCE_S = 0.2
+CALL_TIMEOUT_S = 0.2
 THREADS_MAX = 64
 CHILDREN_MAX = 500
 FUNCTIONS_MAX = 16  # Most frames of a kernel stack that are reported.
@@ -103,39 +103,39 @@ def now_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def text(path: str, most: int = 65536) -> str:
+def read_text(path: str, limit: int = 65536) -> str:
     """Return the text of a file, or "" if it cannot be read."""
     try:
         with open(path, "rb") as file:  # Buffered, because the kernel returns a table one page at a time.
-            return (file.read(most) or b"").decode(errors="replace")
+            return (file.read(limit) or b"").decode(errors="replace")
     except OSError:
         return ""
 
 
-def link(path: str) -> str:
+def read_link(path: str) -> str:
     try:
         return os.fsencode(os.readlink(path)).decode(errors="replace")
     except OSError:
         return ""
 
 
-def patiently(ask: Callable[[], T], otherwise: T) -> T:
+def call_with_timeout(function: Callable[[], T], default: T) -> T:
     """Call `function` in a separate thread and return its result, or `default` if it takes longer than
     `CALL_TIMEOUT_S`.
     """
-    answers: list[T] = []
-    thread = threading.Thread(target=lambda: answers.append(ask()), daemon=True)
+    results: list[T] = []
+    thread = threading.Thread(target=lambda: results.append(function()), daemon=True)
     thread.start()
-    thread.join(PATIENCE_S)
-    return answers[0] if answers else otherwise
+    thread.join(CALL_TIMEOUT_S)
+    return results[0] if results else default
 
 
 def stat(pid: int, task: int = 0) -> list[str]:
     """Return the fields of a task's `stat` file, starting with the state (field 3 in the kernel's documentation).
     Return [] if the task has exited.
     """
-    place = f"/proc/{pid}/task/{task}/stat" if task else f"/proc/{pid}/stat"
-    fields = text(place).rpartition(")")[2].split()
+    path = f"/proc/{pid}/task/{task}/stat" if task else f"/proc/{pid}/stat"
+    fields = read_text(path).rpartition(")")[2].split()
     return fields if len(fields) > 20 and fields[0] not in "ZX" else []
 
 
@@ -146,10 +146,10 @@ def reaped_ms(pid: int) -> int:
 
 
 def name(pid: int) -> str:
-    return text(f"/proc/{pid}/comm").strip()
+    return read_text(f"/proc/{pid}/comm").strip()
 
 
-def moment(pid: int) -> ThreadSample | None:
+def sample_process(pid: int) -> ThreadSample | None:
     """Sample the most informative thread of a process. Return None if the process has exited.
 
     That is a thread that waits for a disk, or else the main thread. If the main thread only waits for other threads and
@@ -158,92 +158,94 @@ def moment(pid: int) -> ThreadSample | None:
     fields = stat(pid)
     if not fields:
         return None
-    first = _of_task(pid, pid, fields[0])
-    if int(fields[17]) < 2 or first.state in "DTt":
-        return first
+    main_thread = _sample_thread(pid, pid, fields[0])
+    if int(fields[17]) < 2 or main_thread.state in "DTt":
+        return main_thread
     try:
-        tasks = [int(each) for each in os.listdir(f"/proc/{pid}/task")[:THREADS_MAX]]
+        tasks = [int(entry) for entry in os.listdir(f"/proc/{pid}/task")[:THREADS_MAX]]
     except OSError:
         return None
-    others = [_of_task(pid, task, found[0]) for task in tasks if task != pid and (found := stat(pid, task))]
-    for each in others:
-        if each.state == "D":
-            return each
-    active = [each for each in others if each.call not in ("futex", "?")]
-    if first.call == "futex" and len(active) == 1:
+    others = [
+        _sample_thread(pid, task, task_fields[0]) for task in tasks if task != pid and (task_fields := stat(pid, task))
+    ]
+    for thread in others:
+        if thread.state == "D":
+            return thread
+    active = [other for other in others if other.call not in ("futex", "?")]
+    if main_thread.call == "futex" and len(active) == 1:
         return active[0]._replace(threads=int(fields[17]))
-    return first._replace(threads=int(fields[17]), active_threads=len(active))
+    return main_thread._replace(threads=int(fields[17]), active_threads=len(active))
 
 
-def _of_task(pid: int, task: int, state: str) -> ThreadSample:
-    place = f"/proc/{pid}/task/{task}"
-    call = text(f"{place}/syscall").split()
-    times = text(f"{place}/schedstat").split()
+def _sample_thread(pid: int, task: int, state: str) -> ThreadSample:
+    directory = f"/proc/{pid}/task/{task}"
+    call = read_text(f"{directory}/syscall").split()
+    times = read_text(f"{directory}/schedstat").split()
     ran, waited = (int(times[0]), int(times[1])) if len(times) > 1 else (0, 0)
     if len(call) < 7 or call[0].startswith(
         "-"
     ):  # The task is "running", or waits outside a system call: for a memory page, or because it is stopped.
         return ThreadSample(task, state, "", (), ran, waited)
     return ThreadSample(
-        task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(each, 16) for each in call[1:7]), ran, waited
+        task, state, _CALL_NAMES.get(int(call[0]), "?"), tuple(int(argument, 16) for argument in call[1:7]), ran, waited
     )
 
 
 def stack(pid: int, task: int) -> list[str]:
     """Return the kernel functions in which a thread is waiting, innermost first."""
-    lines = text(f"/proc/{pid}/task/{task}/stack").splitlines()[:FUNCTIONS_MAX]
+    lines = read_text(f"/proc/{pid}/task/{task}/stack").splitlines()[:FUNCTIONS_MAX]
     return [line.partition("] ")[2].partition("+")[0] for line in lines]
 
 
 def children(pid: int) -> list[int]:
-    found: list[int] = []
+    pids: list[int] = []
     try:
         for task in os.listdir(f"/proc/{pid}/task")[:THREADS_MAX]:
-            found += map(int, text(f"/proc/{pid}/task/{task}/children").split())
+            pids += map(int, read_text(f"/proc/{pid}/task/{task}/children").split())
     except OSError:
         pass
-    return found[:CHILDREN_MAX]
+    return pids[:CHILDREN_MAX]
 
 
-def tree(first: list[int], most: int = CHILDREN_MAX) -> list[int]:
+def tree(roots: list[int], limit: int = CHILDREN_MAX) -> list[int]:
     """Return these processes and all their descendants, breadth first."""
-    found = list(dict.fromkeys(first))[:most]
-    for pid in found:
-        found += [each for each in children(pid) if each not in found][: most - len(found)]
-    return found
+    pids = list(dict.fromkeys(roots))[:limit]
+    for pid in pids:
+        pids += [child for child in children(pid) if child not in pids][: limit - len(pids)]
+    return pids
 
 
-def memory(pid: int, at: int, size: int) -> bytes:
+def read_memory(pid: int, address: int, size: int) -> bytes:
     """Read a range of a process's memory, or as much of the range as exists."""
 
     def read() -> bytes:
-        found = b""
+        data = b""
         try:
             with open(f"/proc/{pid}/mem", "rb", buffering=0) as file:
-                while len(found) < size:
-                    file.seek(at + len(found))
-                    piece = file.read(min(size - len(found), _PAGE - (at + len(found)) % _PAGE))
+                while len(data) < size:
+                    file.seek(address + len(data))
+                    piece = file.read(min(size - len(data), _PAGE - (address + len(data)) % _PAGE))
                     if not piece:
                         break
-                    found += piece
+                    data += piece
         except (OSError, OverflowError, ValueError):
             pass
-        return found
+        return data
 
-    return patiently(read, b"") if at else b""
-
-
-def path_at(pid: int, at: int) -> str:
-    found = memory(pid, at, 256)
-    if b"\0" not in found:
-        found = memory(pid, at, PATH_BYTES_MAX)
-    return found.partition(b"\0")[0].decode(errors="replace")
+    return call_with_timeout(read, b"") if address else b""
 
 
-def numbers(pid: int, at: int, count: int, size: int) -> list[int]:
+def read_path(pid: int, address: int) -> str:
+    data = read_memory(pid, address, 256)
+    if b"\0" not in data:
+        data = read_memory(pid, address, PATH_BYTES_MAX)
+    return data.partition(b"\0")[0].decode(errors="replace")
+
+
+def read_numbers(pid: int, address: int, count: int, size: int) -> list[int]:
     """Read an array of signed numbers from a process's memory."""
-    found = memory(pid, at, count * size)
+    data = read_memory(pid, address, count * size)
     return [
-        int.from_bytes(found[start : start + size], sys.byteorder, signed=True)
-        for start in range(0, len(found) - size + 1, size)
+        int.from_bytes(data[start : start + size], sys.byteorder, signed=True)
+        for start in range(0, len(data) - size + 1, size)
     ]

@@ -17,11 +17,11 @@ def listen(path: Path, mode: int = 0o600, backlog: int = 4) -> socket.socket:
     """
     path.unlink(missing_ok=True)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
-    former = os.umask(0o777 & ~mode)
+    previous_umask = os.umask(0o777 & ~mode)
     try:
         run_reserve.with_room(path, lambda: listener.bind(str(path)))
     finally:
-        os.umask(former)
+        os.umask(previous_umask)
     listener.listen(backlog)
     return listener
 

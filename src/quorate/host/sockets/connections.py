@@ -46,20 +46,20 @@ class TcpConnection(msgspec.Struct, frozen=True, kw_only=True):
 
 def connections(ports: Collection[int]) -> list[TcpConnection]:
     """Return the established TCP connections on these local ports. Raises OSError."""
-    found: list[TcpConnection] = []
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as diagnosis:
-        diagnosis.settimeout(2)
+    result: list[TcpConnection] = []
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as netlink:
+        netlink.settimeout(2)
         for number, family in enumerate((socket.AF_INET, socket.AF_INET6), 1):
             body = _REQUEST.pack(
                 family, socket.IPPROTO_TCP, 1 << (INET_DIAG_INFO - 1), 0, 1 << TCP_ESTABLISHED, bytes(48)
             )
             header = _HEADER.pack(_HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST | NLM_F_DUMP, number, 0)
-            diagnosis.send(header + body)
-            found += [each for each in _answers(diagnosis) if each.port in ports]
-    return found
+            netlink.send(header + body)
+            result += [connection for connection in _receive_connections(netlink) if connection.port in ports]
+    return result
 
 
-def user_at(end: tuple[str, int], other: tuple[str, int]) -> int | None:
+def socket_owner(end: tuple[str, int], other: tuple[str, int]) -> int | None:
     """Return the UID that owns the socket at `end` of a connection within this machine, or None if it is no longer
     open. Raises OSError.
     """
@@ -67,10 +67,10 @@ def user_at(end: tuple[str, int], other: tuple[str, int]) -> int | None:
     addresses = [socket.inet_pton(family, address).ljust(16, b"\0") for address, _ in (end, other)]
     identity = _IDENTITY.pack(end[1], other[1], *addresses, _ANY)
     body = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, 0, 0xFFFFFFFF, identity)
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as diagnosis:
-        diagnosis.settimeout(2)
-        diagnosis.send(_HEADER.pack(_HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 1, 0) + body)
-        data = diagnosis.recv(_BUFFER_BYTES)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, NETLINK_SOCK_DIAG) as netlink:
+        netlink.settimeout(2)
+        netlink.send(_HEADER.pack(_HEADER.size + len(body), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 1, 0) + body)
+        data = netlink.recv(_BUFFER_BYTES)
     _, kind, _, _, _ = _HEADER.unpack_from(data)
     if kind != SOCK_DIAG_BY_FAMILY:
         code = -struct.unpack_from("=i", data, _HEADER.size)[0] if kind == NLMSG_ERROR else errno.EPROTO
@@ -83,9 +83,9 @@ def user_at(end: tuple[str, int], other: tuple[str, int]) -> int | None:
     return user if inode and message[_STATE_AT] != TCP_LISTEN else None
 
 
-def _answers(diagnosis: socket.socket) -> Iterator[TcpConnection]:
+def _receive_connections(netlink: socket.socket) -> Iterator[TcpConnection]:
     while True:
-        data = diagnosis.recv(_BUFFER_BYTES)
+        data = netlink.recv(_BUFFER_BYTES)
         while len(data) >= _HEADER.size:
             length, kind, _, _, _ = _HEADER.unpack_from(data)
             if kind == NLMSG_DONE or length < _HEADER.size:
@@ -93,11 +93,11 @@ def _answers(diagnosis: socket.socket) -> Iterator[TcpConnection]:
             if kind == NLMSG_ERROR:
                 code = -struct.unpack_from("=i", data, _HEADER.size)[0]
                 raise OSError(code, "the kernel does not tell its connections")
-            yield _read(data[_HEADER.size : length])
+            yield _parse_connection(data[_HEADER.size : length])
             data = data[(length + 3) & ~3 :]
 
 
-def _read(message: bytes) -> TcpConnection:
+def _parse_connection(message: bytes) -> TcpConnection:
     family = message[0]
     port, peer_port = struct.unpack_from(">HH", message, 4)
     size = 4 if family == socket.AF_INET else 16

@@ -15,14 +15,14 @@ GROUP = "haclient"  # Members of this group may send requests to the cluster.
 _UCRED = struct.Struct("3i")
 _SO_PEERGROUPS = 59  # asm-generic/socket.h
 _GROUPS_MAX = 65_536  # NGROUPS_MAX, linux/limits.h
-_GROUPS_MOSTLY = 64
+_GROUPS_INITIAL = 64
 
 
 def peer_of(connection: socket.socket) -> tuple[int, int, int]:
     """Return the PID, UID and GID of the peer, which is the process that connected or listened."""
     raw = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _UCRED.size)
-    process, user, group = _UCRED.unpack(raw)
-    return process, user, group
+    pid, uid, gid = _UCRED.unpack(raw)
+    return pid, uid, gid
 
 
 def group_id(name: str) -> int | None:
@@ -42,16 +42,16 @@ def groups_of(connection: socket.socket) -> tuple[int, ...]:
 
     Python's `getsockopt` is limited to 1,024 bytes, which is 256 groups. Users from a directory service can have more.
     """
-    ask = ctypes.CDLL(None, use_errno=True).getsockopt
-    room = _GROUPS_MOSTLY
-    while room <= _GROUPS_MAX:
-        found = (ctypes.c_uint32 * room)()
-        size = ctypes.c_uint32(ctypes.sizeof(found))
-        if ask(connection.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS, found, ctypes.byref(size)) == 0:
-            return tuple(found[: size.value // 4])
+    getsockopt = ctypes.CDLL(None, use_errno=True).getsockopt
+    capacity = _GROUPS_INITIAL
+    while capacity <= _GROUPS_MAX:
+        gids = (ctypes.c_uint32 * capacity)()
+        size = ctypes.c_uint32(ctypes.sizeof(gids))
+        if getsockopt(connection.fileno(), socket.SOL_SOCKET, _SO_PEERGROUPS, gids, ctypes.byref(size)) == 0:
+            return tuple(gids[: size.value // 4])
         if ctypes.get_errno() != errno.ERANGE:
             return ()
-        room = max(2 * room, size.value // 4)  # The kernel reports the size that it needs.
+        capacity = max(2 * capacity, size.value // 4)  # The kernel reports the size that it needs.
     return ()
 
 
@@ -72,29 +72,29 @@ class LateGroup:
     def __init__(self, path: Path, id: int | None) -> None:
         self.id = id
         self._path = path
-        self._seen = _changed_at()
+        self._last_mtime = _group_file_mtime()
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Check whether the group exists by now. Call this periodically; it reads the group file only when the file has
         changed.
         """
-        if self.id is not None or (changed := _changed_at()) == self._seen:
+        if self.id is not None or (mtime := _group_file_mtime()) == self._last_mtime:
             return
-        self._seen, self.id = changed, _in_file()
+        self._last_mtime, self.id = mtime, _gid_from_file()
         if self.id is not None and os.geteuid() == 0:
             with contextlib.suppress(FileNotFoundError):  # The socket was removed when its process exited.
                 os.chown(self._path, -1, self.id)
                 os.chmod(self._path, 0o660)
 
 
-def _changed_at() -> int:
+def _group_file_mtime() -> int:
     try:
         return os.stat(GROUP_FILE).st_mtime_ns
     except OSError:
         return 0
 
 
-def _in_file() -> int | None:
+def _gid_from_file() -> int | None:
     try:
         rows = [line.split(":") for line in GROUP_FILE.read_text(errors="replace").splitlines()]
     except OSError:

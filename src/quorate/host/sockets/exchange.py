@@ -12,7 +12,7 @@ class NotRunning(Exception):
     """No process listens on a socket. The message names the socket and the system's reason."""
 
 
-def exchange(path: Path, question: bytes, *, longest: int, seconds: float) -> bytes | None:
+def exchange(path: Path, request: bytes, *, max_bytes: int, seconds: float) -> bytes | None:
     """Send a request and return the first frame of the reply, or None if the peer closed the connection without one.
 
     `max_bytes` limits the size of the frame, and `seconds` is the timeout of each step. Raises NotRunning, OSError
@@ -24,8 +24,8 @@ def exchange(path: Path, question: bytes, *, longest: int, seconds: float) -> by
         raise NotRunning(f"{path}: nobody answers ({error.strerror}); is the node running?") from None
     with connection:
         connection.settimeout(seconds)
-        connection.sendall(frames.frame(question))
+        connection.sendall(frames.frame(request))
         try:
-            return frames.receive(connection, longest)
+            return frames.receive(connection, max_bytes)
         except EOFError:
             return None

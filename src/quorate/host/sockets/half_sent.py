@@ -15,7 +15,7 @@ from typing import Generic, Protocol, TypeVar
 from quorate.base.frames import FrameReader
 from quorate.model.ids import SECOND
 
-PATIENCE_NS = 30 * SECOND
+REQUEST_TIMEOUT_NS = 30 * SECOND
 
 
 class Deadlines:
@@ -24,8 +24,8 @@ class Deadlines:
     Call `heard` once when a connection opens, and after each read. Each complete request restarts the timeout.
     """
 
-    def __init__(self, patience_ns: int = PATIENCE_NS) -> None:
-        self._patience_ns = patience_ns
+    def __init__(self, timeout_ns: int = REQUEST_TIMEOUT_NS) -> None:
+        self._timeout_ns = timeout_ns
         # The number of complete frames, and the time since which the next frame has been incomplete.
         self._waiting: dict[int, tuple[int, int]] = {}
 
@@ -40,13 +40,13 @@ class Deadlines:
         """Forget a connection that has closed."""
         self._waiting.pop(number, None)
 
-    def slept(self, now: int) -> None:
+    def on_pause(self, now: int) -> None:
         """Restart all timeouts, because this process was paused and the clients are not to blame for the delay."""
         self._waiting = {number: (complete, now) for number, (complete, _) in self._waiting.items()}
 
     def late(self, now: int) -> list[int]:
         """Return the numbers of the connections that have timed out and must be closed."""
-        return [number for number, (_, since) in self._waiting.items() if now - since > self._patience_ns]
+        return [number for number, (_, since) in self._waiting.items() if now - since > self._timeout_ns]
 
 
 class Sender(Protocol):
@@ -67,12 +67,12 @@ _Holder = TypeVar("_Holder", bound=Sender)
 def user_with_most(holders: Iterable[_Holder], newest: _Holder, amount: Callable[[_Holder], int]) -> int:
     """Return the UID whose connections hold the most. A tie goes against the user of `newest`, who is asking for more."""
     by_user: Counter[int] = Counter()
-    for each in holders:
-        by_user[each.uid] += amount(each)
+    for holder in holders:
+        by_user[holder.uid] += amount(holder)
     return max(by_user, key=lambda uid: (by_user[uid], uid == newest.uid))
 
 
-class Room(Generic[_Holder]):
+class MemoryBudget(Generic[_Holder]):
     """Limits the memory that the connections of a socket hold together.
 
     `trusted` and `others` are the limits in bytes for all trusted and for all untrusted connections. A connection that
@@ -88,13 +88,13 @@ class Room(Generic[_Holder]):
         self,
         trusted: int,
         others: int,
-        amount: Callable[[_Holder], int] = lambda each: each.held,
-        first: Callable[[_Holder], int] = lambda each: each.reader.held,
+        amount: Callable[[_Holder], int] = lambda sender: sender.held,
+        eviction_key: Callable[[_Holder], int] = lambda sender: sender.reader.held,
     ) -> None:
         self._trusted, self._others = trusted, others
-        self._amount, self._first = amount, first
+        self._amount, self._eviction_key = amount, eviction_key
 
-    def to_go(self, holders: Iterable[_Holder], newest: _Holder) -> _Holder | None:
+    def choose_eviction(self, holders: Iterable[_Holder], newest: _Holder) -> _Holder | None:
         """Return the connection to close now that `newest` has grown, or None if the limit is not exceeded.
 
         It is the connection with the largest partly sent request of the user who holds the most. If that user has no
@@ -103,12 +103,12 @@ class Room(Generic[_Holder]):
         """
         if self._amount(newest) <= self.SMALL:
             return None
-        alike = [each for each in holders if each.is_trusted == newest.is_trusted]
-        if sum(map(self._amount, alike)) <= (self._trusted if newest.is_trusted else self._others):
+        pool = [holder for holder in holders if holder.is_trusted == newest.is_trusted]
+        if sum(map(self._amount, pool)) <= (self._trusted if newest.is_trusted else self._others):
             return None
-        user = user_with_most(alike, newest, self._amount)
-        own = [each for each in alike if each.uid == user]
-        found = max(own, key=self._first)
-        if self._first(found):
-            return found
-        return newest if user == newest.uid else max(own, key=self._amount)
+        user = user_with_most(pool, newest, self._amount)
+        user_connections = [holder for holder in pool if holder.uid == user]
+        largest = max(user_connections, key=self._eviction_key)
+        if self._eviction_key(largest):
+            return largest
+        return newest if user == newest.uid else max(user_connections, key=self._amount)

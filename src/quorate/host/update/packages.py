@@ -32,8 +32,8 @@ from quorate.model.update import Package, Survey
 
 LOG_BYTES_MAX = 8 * 1024 * 1024  # Beyond this size the log is rotated; one old log is kept.
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024
-LINES_TOLD = 3
-_NOBODY_THERE = {
+ERROR_LINES_MAX = 3
+_UNATTENDED_ENV = {
     "LC_ALL": "C.UTF-8",
     "LANGUAGE": "C",
     "DEBIAN_FRONTEND": "noninteractive",
@@ -41,24 +41,26 @@ _NOBODY_THERE = {
     "UCF_FORCE_CONFFOLD": "1",
     "NEEDRESTART_SUSPEND": "1",
 }
-_COMPLAINTS = ("E: ", "Err:", "dpkg: error", "Error", "error:", "Problem")
+_ERROR_PREFIXES = ("E: ", "Err:", "dpkg: error", "Error", "error:", "Problem")
 
 
 class TaskFailed(Exception):
     """An update task failed. The message is one sentence, with the remedy if there is one."""
 
 
-class ProgramEnded(msgspec.Struct, frozen=True, kw_only=True):
+class ProgramResult(msgspec.Struct, frozen=True, kw_only=True):
     """The exit code and output of a program."""
 
     code: int
     output: str
 
     @property
-    def complaint(self) -> str:
+    def error_summary(self) -> str:
         """Return the lines of the output that most likely describe the error."""
         lines = [line.strip() for line in self.output.splitlines() if line.strip()]
-        return "; ".join([line for line in lines if line.startswith(_COMPLAINTS)][:LINES_TOLD] or lines[-LINES_TOLD:])
+        return "; ".join(
+            [line for line in lines if line.startswith(_ERROR_PREFIXES)][:ERROR_LINES_MAX] or lines[-ERROR_LINES_MAX:]
+        )
 
 
 class UpdatePrograms:
@@ -70,32 +72,32 @@ class UpdatePrograms:
     def __init__(self, log: Path, seconds: float, variables: dict[str, str] | None = None) -> None:
         self.log = log
         self._seconds = seconds
-        self._environment = {**python.without_variables(os.environ), **_NOBODY_THERE, **(variables or {})}
+        self._environment = {**python.without_python_variables(os.environ), **_UNATTENDED_ENV, **(variables or {})}
 
-    def must(
-        self, what: str, words: Sequence[str], *, good: Collection[int] = (0,), is_endless: bool = False
-    ) -> ProgramEnded:
+    def run_checked(
+        self, failure_text: str, argv: Sequence[str], *, success_codes: Collection[int] = (0,), no_timeout: bool = False
+    ) -> ProgramResult:
         """Run a program that must succeed. Raises TaskFailed, with a message that begins with `failure_text`, for any
         other exit code.
         """
-        ended = self.run(words, is_endless=is_endless)
-        if ended.code not in good:
-            said = f": {ended.complaint}" if ended.complaint else ""
-            raise TaskFailed(f"{what} ({Path(words[0]).name} ends with {ended.code}{said}); see {self.log}")
-        return ended
+        result = self.run(argv, no_timeout=no_timeout)
+        if result.code not in success_codes:
+            detail = f": {result.error_summary}" if result.error_summary else ""
+            raise TaskFailed(f"{failure_text} ({Path(argv[0]).name} ends with {result.code}{detail}); see {self.log}")
+        return result
 
-    def run(self, words: Sequence[str], *, is_endless: bool = False) -> ProgramEnded:
+    def run(self, argv: Sequence[str], *, no_timeout: bool = False) -> ProgramResult:
         """Run a program and return its result. Raises TaskFailed.
 
         With `no_timeout` it is never killed, because a killed package manager does more harm than one that hangs. The
         output goes to a file, because a daemon that a package starts would hold a pipe open.
         """
-        if words[0] != sys.executable:
-            _require_trusted(words)
+        if argv[0] != sys.executable:
+            _require_trusted(argv)
         try:
             with tempfile.TemporaryFile(dir=self.log.parent) as file:
                 process = subprocess.Popen(
-                    words,
+                    argv,
                     stdin=subprocess.DEVNULL,
                     stdout=file,
                     stderr=subprocess.STDOUT,
@@ -103,18 +105,18 @@ class UpdatePrograms:
                     cwd="/",
                     start_new_session=True,
                 )
-                code = self._awaited(process, None if is_endless else self._seconds)
+                code = self._wait_or_kill(process, None if no_timeout else self._seconds)
                 file.seek(max(0, file.tell() - OUTPUT_BYTES_MAX))
                 output = file.read().decode(errors="replace")
         except OSError as error:
-            raise TaskFailed(f"{words[0]} cannot be run: {error.strerror}") from None
-        self._keep(f"{timestamp()} {shlex.join(words)}\n{output}{timestamp()} exit code {code}\n")
+            raise TaskFailed(f"{argv[0]} cannot be run: {error.strerror}") from None
+        self._append_to_log(f"{timestamp()} {shlex.join(argv)}\n{output}{timestamp()} exit code {code}\n")
         if code is None:
-            raise TaskFailed(f"{Path(words[0]).name} has not ended within {self._seconds:g} s; see {self.log}")
-        return ProgramEnded(code=code, output=output)
+            raise TaskFailed(f"{Path(argv[0]).name} has not ended within {self._seconds:g} s; see {self.log}")
+        return ProgramResult(code=code, output=output)
 
     @staticmethod
-    def _awaited(process: subprocess.Popen[bytes], seconds: float | None) -> int | None:
+    def _wait_or_kill(process: subprocess.Popen[bytes], seconds: float | None) -> int | None:
         """Return the exit code of a process, or kill its process group after `seconds` and return None."""
         try:
             return process.wait(seconds)
@@ -123,7 +125,7 @@ class UpdatePrograms:
             process.wait()
             return None
 
-    def _keep(self, text: str) -> None:
+    def _append_to_log(self, text: str) -> None:
         """Append text to the log. Raises TaskFailed, because nothing should be installed if there is no space even for
         this.
         """
@@ -145,7 +147,7 @@ _NO_LIST = "the new packages cannot be listed"
 _NO_DATABASE = "the package database is locked or broken"
 
 
-class Manager(Protocol):
+class PackageManager(Protocol):
     """The operations that the updater needs of a package manager."""
 
     def survey(self) -> Survey: ...
@@ -159,14 +161,14 @@ class Manager(Protocol):
     def wants_reboot(self) -> bool: ...
 
 
-def manager_of(programs: UpdatePrograms, own: Sequence[str] = ()) -> Manager:
+def detect_package_manager(programs: UpdatePrograms, custom_argv: Sequence[str] = ()) -> PackageManager:
     """Return the package manager of this machine, or the user's program if `custom_argv` is given.
 
     A distribution may also ship the package managers of others, for building images, so the order of the checks
     matters.
     """
-    if own:
-        return Own(programs, own)
+    if custom_argv:
+        return CustomProgram(programs, custom_argv)
     if shutil.which("apt-get") and shutil.which("dpkg") and programs.run(["dpkg", "--status", "dpkg"]).code == 0:
         return Apt(programs)
     if shutil.which("zypper"):
@@ -183,7 +185,7 @@ def _survey(manager: str, packages: Sequence[Package], kept_back: Sequence[str] 
 _INSTALLS = lazy_pattern(r"(?m)^Inst (\S+) (?:\[(\S+)\] )?\((\S+) ")
 _KEPT_BACK = lazy_pattern(r"have been kept back:\n((?: .*\n)+)")
 _CHANGED_FILE = lazy_pattern(r"(?m)^Configuration file '(.+)'$")
-_OLD_FILES = ("--force-confdef", "--force-confold")
+_KEEP_CONFFILES = ("--force-confdef", "--force-confold")
 
 
 class Apt:
@@ -196,49 +198,60 @@ class Apt:
         A dry run succeeds even if the lock is held or an installation was interrupted, and `update` succeeds even if no
         source answers. So each of these conditions is checked separately.
         """
-        must = self._programs.must
+        run_checked = self._programs.run_checked
         if self._programs.run(["dpkg", "--audit"]).output.strip():
             raise TaskFailed(
                 "an earlier installation is not complete; `dpkg --audit` names it, and `dpkg --configure -a` completes it"
             )
-        must(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={FIRST_LOCK_SECONDS}", "check"])
-        must(_NO_SOURCE, ["apt-get", "-q", "--error-on=any", "update"])
-        told = must(_NO_LIST, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
-        packages = [Package(name, version, former) for name, former, version in _INSTALLS.findall(told)]
-        kept = _KEPT_BACK.search(told)
-        return _survey("apt", packages, kept[1].split() if kept else ())
+        run_checked(_NO_DATABASE, ["apt-get", "-q", "-o", f"DPkg::Lock::Timeout={FIRST_LOCK_SECONDS}", "check"])
+        run_checked(_NO_SOURCE, ["apt-get", "-q", "--error-on=any", "update"])
+        output = run_checked(_NO_LIST, ["apt-get", "-q", "--simulate", "--with-new-pkgs", "upgrade"]).output
+        packages = [Package(name, version, former) for name, former, version in _INSTALLS.findall(output)]
+        kept_back = _KEPT_BACK.search(output)
+        return _survey("apt", packages, kept_back[1].split() if kept_back else ())
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
-            self._programs.must(_NOT_FETCHED, self._install(packages, "--download-only"))
+            self._programs.run_checked(_NOT_FETCHED, self._install_argv(packages, "--download-only"))
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        told = ""
+        output = ""
         if (
             self._programs.run(["dpkg", "--audit"]).output.strip()
             or self._programs.run(["apt-get", "-q", "check"]).code
         ):
-            told = self._programs.run(
-                ["dpkg", *_OLD_FILES, "--configure", "-a"], is_endless=True
+            output = self._programs.run(
+                ["dpkg", *_KEEP_CONFFILES, "--configure", "-a"], no_timeout=True
             ).output  # If this fails, apt reports what is left.
         if packages:
-            told += self._programs.must(_NOT_INSTALLED, self._install(packages), is_endless=True).output
-        changed = dict.fromkeys(_CHANGED_FILE.findall(told))
+            output += self._programs.run_checked(_NOT_INSTALLED, self._install_argv(packages), no_timeout=True).output
+        changed = dict.fromkeys(_CHANGED_FILE.findall(output))
         return tuple(f"{path} is kept as it was; the package's is {path}.dpkg-dist" for path in changed)
 
     @staticmethod
-    def _install(packages: Sequence[Package], *more: str) -> list[str]:
+    def _install_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:
         """Return the command that installs packages. New packages are pulled in as dependencies, so that apt may remove
         them again.
         """
         options = [
             f"DPkg::Lock::Timeout={LOCK_SECONDS}",
             "Dpkg::Use-Pty=0",
-            *(f"Dpkg::Options::={each}" for each in _OLD_FILES),
+            *(f"Dpkg::Options::={flag}" for flag in _KEEP_CONFFILES),
         ]
-        named = [f"{each.name}={each.version}" for each in packages if each.former]
-        given = [word for each in options for word in ("-o", each)]
-        return ["apt-get", "-q", "--yes", "--no-remove", "--only-upgrade", *given, *more, "install", "--", *named]
+        specs = [f"{package.name}={package.version}" for package in packages if package.former]
+        option_args = [argument for option in options for argument in ("-o", option)]
+        return [
+            "apt-get",
+            "-q",
+            "--yes",
+            "--no-remove",
+            "--only-upgrade",
+            *option_args,
+            *extra_args,
+            "install",
+            "--",
+            *specs,
+        ]
 
     def wants_reboot(self) -> bool:
         return False  # Debian packages request a reboot by writing a file.
@@ -252,53 +265,57 @@ class Dnf:
         self._programs = programs
 
     def survey(self) -> Survey:
-        must = self._programs.must
-        must(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
-        must(_NO_SOURCE, ["dnf", "-y", "--refresh", "--setopt=*.skip_if_unavailable=false", "makecache"])
-        form = "new %{name}.%{arch} %{epoch}:%{version}-%{release}\n"
-        told = must(
-            _NO_LIST, ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", form]
+        run_checked = self._programs.run_checked
+        run_checked(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
+        run_checked(_NO_SOURCE, ["dnf", "-y", "--refresh", "--setopt=*.skip_if_unavailable=false", "makecache"])
+        query_format = "new %{name}.%{arch} %{epoch}:%{version}-%{release}\n"
+        output = run_checked(
+            _NO_LIST, ["dnf", "-q", "-y", "repoquery", "--upgrades", "--latest-limit=1", "--queryformat", query_format]
         ).output
         return _survey(
-            "dnf", [Package(name, version) for name, version in _DNF_LINE.findall(told) if not name.endswith(".src")]
+            "dnf", [Package(name, version) for name, version in _DNF_LINE.findall(output) if not name.endswith(".src")]
         )
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
-            self._programs.must(_NOT_FETCHED, ["dnf", "-y", "upgrade", "--downloadonly", *self._named(packages)])
+            self._programs.run_checked(
+                _NOT_FETCHED, ["dnf", "-y", "upgrade", "--downloadonly", *self._package_specs(packages)]
+            )
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         """Install the packages. dnf exits with 0 even if a package's script fails after its files are in place."""
         if not packages:
             return ()
-        told = self._programs.must(
-            _NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._named(packages)], is_endless=True
+        output = self._programs.run_checked(
+            _NOT_INSTALLED, ["dnf", "-y", "upgrade", *self._package_specs(packages)], no_timeout=True
         ).output
-        if failed := next((line.strip() for line in told.splitlines() if "scriptlet failed" in line), ""):
+        if failed := next((line.strip() for line in output.splitlines() if "scriptlet failed" in line), ""):
             raise TaskFailed(f"{_NOT_INSTALLED} ({failed}); see {self._programs.log}")
-        return _kept_by_rpm(told)
+        return _rpmnew_notes(output)
 
     @staticmethod
-    def _named(packages: Sequence[Package]) -> list[str]:
+    def _package_specs(packages: Sequence[Package]) -> list[str]:
         return [
-            f"{name}-{each.version}.{machine}" for each in packages for name, _, machine in (each.name.rpartition("."),)
+            f"{name}-{package.version}.{machine}"
+            for package in packages
+            for name, _, machine in (package.name.rpartition("."),)
         ]
 
     def wants_reboot(self) -> bool:
         """Return whether dnf asks for a reboot. The output is checked too, because dnf also exits with 1 if the plug-in
         is missing.
         """
-        ended = self._programs.run(["dnf", "needs-restarting", "-r"])
-        return ended.code == 1 and "Reboot is required" in ended.output
+        result = self._programs.run(["dnf", "needs-restarting", "-r"])
+        return result.code == 1 and "Reboot is required" in result.output
 
 
 _RPM_NEW = lazy_pattern(r"warning: (\S+) created as (\S+\.rpmnew)")
 
 
-def _kept_by_rpm(told: str) -> tuple[str, ...]:
+def _rpmnew_notes(output: str) -> tuple[str, ...]:
     """Return a note for each changed configuration file that rpm kept."""
     return tuple(
-        f"{path} is kept as it was; the package's is {new}" for path, new in dict.fromkeys(_RPM_NEW.findall(told))
+        f"{path} is kept as it was; the package's is {new}" for path, new in dict.fromkeys(_RPM_NEW.findall(output))
     )
 
 
@@ -317,71 +334,76 @@ class Zypper:
         self._programs = programs
 
     def survey(self) -> Survey:
-        must = self._programs.must
-        must(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
-        must(f"{_NO_SOURCE}, or zypper is locked", [*_ZYPPER, "refresh"])
-        told = must(_NO_LIST, [*_ZYPPER, "--xmlout", "--no-refresh", "list-updates"]).output
-        found = [dict(_ZYPPER_VALUE.findall(each)) for each in _ZYPPER_UPDATE.findall(told)]
+        run_checked = self._programs.run_checked
+        run_checked(_NO_DATABASE, ["rpm", "--query", "--all", "--quiet"])
+        run_checked(f"{_NO_SOURCE}, or zypper is locked", [*_ZYPPER, "refresh"])
+        output = run_checked(_NO_LIST, [*_ZYPPER, "--xmlout", "--no-refresh", "list-updates"]).output
+        updates = [dict(_ZYPPER_VALUE.findall(attributes)) for attributes in _ZYPPER_UPDATE.findall(output)]
         packages = [
-            Package(f"{each['name']}.{each['arch']}", each["edition"], each.get("edition-old", "")) for each in found
+            Package(f"{update['name']}.{update['arch']}", update["edition"], update.get("edition-old", ""))
+            for update in updates
         ]
         return _survey("zypper", packages)
 
     def fetch(self, packages: Sequence[Package]) -> None:
         if packages:
-            self._programs.must(_NOT_FETCHED, self._install(packages, "--download-only"))
+            self._programs.run_checked(_NOT_FETCHED, self._install_argv(packages, "--download-only"))
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
         if not packages:
             return ()
-        words = self._install(packages)
-        ended = self._programs.must(_NOT_INSTALLED, words, good=(0, _ZYPPER_REBOOT, _ZYPPER_AGAIN), is_endless=True)
-        told = ended.output
-        if ended.code == _ZYPPER_AGAIN:  # zypper has updated itself and must run again.
-            told += self._programs.must(_NOT_INSTALLED, words, good=(0, _ZYPPER_REBOOT), is_endless=True).output
-        return _kept_by_rpm(told)
+        argv = self._install_argv(packages)
+        result = self._programs.run_checked(
+            _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT, _ZYPPER_AGAIN), no_timeout=True
+        )
+        output = result.output
+        if result.code == _ZYPPER_AGAIN:  # zypper has updated itself and must run again.
+            output += self._programs.run_checked(
+                _NOT_INSTALLED, argv, success_codes=(0, _ZYPPER_REBOOT), no_timeout=True
+            ).output
+        return _rpmnew_notes(output)
 
     @staticmethod
-    def _install(packages: Sequence[Package], *more: str) -> list[str]:
-        named = [f"{each.name}={each.version}" for each in packages]
-        return [*_ZYPPER, "--no-refresh", "install", "--no-force-resolution", *more, "--", *named]
+    def _install_argv(packages: Sequence[Package], *extra_args: str) -> list[str]:
+        specs = [f"{package.name}={package.version}" for package in packages]
+        return [*_ZYPPER, "--no-refresh", "install", "--no-force-resolution", *extra_args, "--", *specs]
 
     def wants_reboot(self) -> bool:
         return self._programs.run([*_ZYPPER, "needs-rebooting"]).code == _ZYPPER_REBOOT
 
 
-class Own:
+class CustomProgram:
     """The user's own program in place of a package manager. It is run only to install, because a script may not support
     a dry run.
     """
 
-    def __init__(self, programs: UpdatePrograms, words: Sequence[str]) -> None:
-        self._programs, self._words = programs, words
+    def __init__(self, programs: UpdatePrograms, argv: Sequence[str]) -> None:
+        self._programs, self._argv = programs, argv
 
     def survey(self) -> Survey:
-        require_program(self._words)
-        return _survey(self._words[0], ())
+        require_program(self._argv)
+        return _survey(self._argv[0], ())
 
     def fetch(self, packages: Sequence[Package]) -> None:
-        require_program(self._words)
+        require_program(self._argv)
 
     def install(self, packages: Sequence[Package]) -> tuple[str, ...]:
-        self._programs.must("the program has failed", self._words, is_endless=True)
+        self._programs.run_checked("the program has failed", self._argv, no_timeout=True)
         return ()
 
     def wants_reboot(self) -> bool:
         return False
 
 
-def require_program(words: Sequence[str]) -> None:
+def require_program(argv: Sequence[str]) -> None:
     """Check that root can run the user's command, before the node leaves the cluster. Raises TaskFailed."""
-    if shutil.which(words[0]) is None:
-        raise TaskFailed(f"{words[0]} is missing, or is not executable; copy it to every node")
-    _require_trusted(words)
+    if shutil.which(argv[0]) is None:
+        raise TaskFailed(f"{argv[0]} is missing, or is not executable; copy it to every node")
+    _require_trusted(argv)
 
 
-def _require_trusted(words: Sequence[str]) -> None:
+def _require_trusted(argv: Sequence[str]) -> None:
     try:
-        require_trusted(words[0], command_paths(words))
+        require_trusted(argv[0], command_paths(argv))
     except NotChecked as refusal:
         raise TaskFailed(f"{refusal}; copy it to a place that only root can write") from None

@@ -31,26 +31,26 @@ _KERNEL = lazy_pattern(r"linux-image-.*|kernel(-core|-default|-uek)?\.\w+")
 _OLD_KERNEL = lazy_pattern(r"(?m)^NEEDRESTART-KSTA: [23]$")
 
 
-def is_asked_for() -> bool:
+def is_requested() -> bool:
     return any((ROOT / name).exists() for name in FILES)
 
 
-def needed(programs: UpdatePrograms) -> str:
+def needed_reason(programs: UpdatePrograms) -> str:
     """Return why a reboot is needed, or "" if none is. Raises TaskFailed."""
     if kernel := newer_kernel():
         return f"the kernel {kernel} is installed, and {running_kernel()} runs"
-    if is_asked_for():
+    if is_requested():
         return "a package has asked for it"
     if shutil.which("needrestart") and _OLD_KERNEL.search(programs.run(["needrestart", "-b", "-k"]).output):
         return "needrestart has found a newer kernel"
     return ""
 
 
-def expected(packages: Sequence[Package]) -> str:
+def expected_reason(packages: Sequence[Package]) -> str:
     """Return why installing these packages will need a reboot, or "". Other packages may still request one during their
     installation.
     """
-    return "a new kernel" if any(_KERNEL.fullmatch(each.name) for each in packages) else ""
+    return "a new kernel" if any(_KERNEL.fullmatch(package.name) for package in packages) else ""
 
 
 def running_kernel() -> str:
@@ -61,15 +61,15 @@ def newer_kernel() -> str:
     """Return the newest installed kernel of the running kernel's flavour, or "" if that one is already running."""
     running = running_kernel()
     installed = [path.name.removeprefix("vmlinuz-") for path in (ROOT / "boot").glob("vmlinuz-*")]
-    newest = max((name for name in installed if _flavour(name) == _flavour(running)), key=_numbers, default=running)
-    return newest if _numbers(newest) > _numbers(running) else ""
+    newest = max((name for name in installed if _flavour(name) == _flavour(running)), key=_version_key, default=running)
+    return newest if _version_key(newest) > _version_key(running) else ""
 
 
 def _flavour(release: str) -> list[str]:
     return re.findall(r"[a-z]+", release)
 
 
-def _numbers(release: str) -> tuple[list[int], ...]:
+def _version_key(release: str) -> tuple[list[int], ...]:
     """Return the numbers of a kernel release as a sort key.
 
     They are grouped at the letters, because a later build may have more numbers before the letters, as in
@@ -85,11 +85,11 @@ def _numbers(release: str) -> tuple[list[int], ...]:
 
 
 SYSTEMD = Path("/run/systemd/system")
-AGAIN_SECONDS = 60.0
+RETRY_SECONDS = 60.0
 ANSWER_SECONDS = 20.0
 _LOGIND, _PATH, _MANAGER = "org.freedesktop.login1", "/org/freedesktop/login1", "org.freedesktop.login1.Manager"
 _SIGNAL = f"type='signal',sender='{_LOGIND}',interface='{_MANAGER}',member='PrepareForShutdown'"
-_FOR_GOOD = ("poweroff", "halt")
+_POWER_OFF_KINDS = ("poweroff", "halt")
 
 
 class Inhibitor:
@@ -97,9 +97,9 @@ class Inhibitor:
     per reason.
     """
 
-    def __init__(self, tell: Callable[[str], None]) -> None:
-        self._tell = tell
-        self._told = ""
+    def __init__(self, report: Callable[[str], None]) -> None:
+        self._report = report
+        self._last_error = ""
         self._descriptor: int | None = None
         self._guard = threading.Lock()
         self.is_waiting = False  # A reboot is being delayed until `release` is called.
@@ -121,12 +121,12 @@ class Inhibitor:
             try:
                 await self._hold()
             except (OSError, EOFError, TimeoutError, DBusFastError) as error:
-                if (text := str(error) or type(error).__name__) != self._told:
-                    self._told = text
-                    self._tell(text)
+                if (text := str(error) or type(error).__name__) != self._last_error:
+                    self._last_error = text
+                    self._report(text)
             if not self.is_waiting:
                 self.release()
-            await asyncio.sleep(AGAIN_SECONDS)
+            await asyncio.sleep(RETRY_SECONDS)
 
     async def _hold(self) -> None:
         """Hold the lock until the bus disconnects. logind signals a failed shutdown with False; the lock is then taken
@@ -138,46 +138,48 @@ class Inhibitor:
         bus = await asyncio.wait_for(
             MessageBus(bus_type=BusType.SYSTEM, negotiate_unix_fd=True).connect(), ANSWER_SECONDS
         )
-        news: asyncio.Queue[bool | None] = asyncio.Queue()
+        shutdown_signals: asyncio.Queue[bool | None] = asyncio.Queue()
         bus.add_message_handler(
-            lambda message: news.put_nowait(message.body[0]) if message.member == "PrepareForShutdown" else None
+            lambda message: (
+                shutdown_signals.put_nowait(message.body[0]) if message.member == "PrepareForShutdown" else None
+            )
         )
-        ended = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
-        ended.add_done_callback(lambda _: news.put_nowait(None))
+        disconnection = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
+        disconnection.add_done_callback(lambda _: shutdown_signals.put_nowait(None))
         try:
             await _call(
                 bus, "org.freedesktop.DBus", "/org/freedesktop/DBus", "org.freedesktop.DBus", "AddMatch", _SIGNAL
             )
-            is_ending: bool | None = False
-            while is_ending is not None:
-                if not is_ending:
-                    await self._take(bus)
-                elif await _is_to_wait(bus):
+            is_shutting_down: bool | None = False
+            while is_shutting_down is not None:
+                if not is_shutting_down:
+                    await self._acquire(bus)
+                elif await _should_delay(bus):
                     self.is_waiting = self._descriptor is not None
                 else:
                     self.release()
-                is_ending = await news.get()
-            await ended
+                is_shutting_down = await shutdown_signals.get()
+            await disconnection
         finally:
             bus.disconnect()
 
-    async def _take(self, bus: MessageBus) -> None:
+    async def _acquire(self, bus: MessageBus) -> None:
         self.release()
         why = "A reboot after an update waits for its turn in the cluster"
-        answer = await _call(bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", why, "delay")
-        os.set_inheritable(answer.unix_fds[0], False)
-        self._descriptor = answer.unix_fds[0]
+        reply = await _call(bus, _LOGIND, _PATH, _MANAGER, "Inhibit", "shutdown", "quorate", why, "delay")
+        os.set_inheritable(reply.unix_fds[0], False)
+        self._descriptor = reply.unix_fds[0]
 
 
-async def _is_to_wait(bus: MessageBus) -> bool:
+async def _should_delay(bus: MessageBus) -> bool:
     """Return whether the shutdown that is starting has to wait. Before version 251, logind names only a shutdown that
     was scheduled.
     """
-    if not is_asked_for():
+    if not is_requested():
         return False
-    answer = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")
-    kind: str = answer.body[0].value[0]
-    return bool(kind) and kind not in _FOR_GOOD
+    reply = await _call(bus, _LOGIND, _PATH, "org.freedesktop.DBus.Properties", "Get", _MANAGER, "ScheduledShutdown")
+    kind: str = reply.body[0].value[0]
+    return bool(kind) and kind not in _POWER_OFF_KINDS
 
 
 async def _call(bus: MessageBus, destination: str, path: str, interface: str, member: str, *texts: str) -> Any:
@@ -192,7 +194,7 @@ async def _call(bus: MessageBus, destination: str, path: str, interface: str, me
         signature="s" * len(texts),
         body=[*texts],
     )
-    answer = await asyncio.wait_for(bus.call(message), ANSWER_SECONDS)
-    if answer is None or answer.message_type is not MessageType.METHOD_RETURN:
-        raise OSError(f"{member}: {' '.join(map(str, answer.body)) if answer is not None else 'no answer'}")
-    return answer
+    reply = await asyncio.wait_for(bus.call(message), ANSWER_SECONDS)
+    if reply is None or reply.message_type is not MessageType.METHOD_RETURN:
+        raise OSError(f"{member}: {' '.join(map(str, reply.body)) if reply is not None else 'no answer'}")
+    return reply

@@ -26,7 +26,7 @@ import msgspec
 
 from quorate import _build
 from quorate.base import atomic_file, directories
-from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
+from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
 from quorate.host import builds, clock, places
 from quorate.host.keys import read_private
 from quorate.host.log import Log
@@ -39,18 +39,18 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_json
-from quorate.model.update import AT_REST, WORD, Survey, UpdateStep
+from quorate.model.update import PAUSED_STEPS, RESULT_ATTRIBUTE, Survey, UpdateStep
 
 from . import reboots
-from .packages import TaskFailed, UpdatePrograms, manager_of, require_program
+from .packages import TaskFailed, UpdatePrograms, detect_package_manager, require_program
 from .reboots import Inhibitor
 
 # The tasks of `core/update/updater`, implemented for a real machine.
 
 
 MIB = 1024 * 1024
-ROOM = {"/": 256 * MIB, "/usr": 256 * MIB, "/var": 256 * MIB}  # Bytes that must be free after the download.
-ROOM_FOR_A_KERNEL = {"/boot": 128 * MIB}
+FREE_SPACE = {"/": 256 * MIB, "/usr": 256 * MIB, "/var": 256 * MIB}  # Bytes that must be free after the download.
+FREE_SPACE_FOR_KERNEL = {"/boot": 128 * MIB}
 REBOOT_SECONDS = 600  # How long to wait for systemd to stop this program in a reboot.
 
 
@@ -71,35 +71,38 @@ class Tasks:
         """Execute a task. This can take long, so call it in a thread."""
         try:
             return (
-                self._done(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables)) or TaskResult()
+                self._execute(task, job, UpdatePrograms(self._log, job.options.timeout_s, self._variables))
+                or TaskResult()
             )
-        except TaskFailed as trouble:
-            return TaskResult(problem=str(trouble))
+        except TaskFailed as failure:
+            return TaskResult(problem=str(failure))
         except OSError as error:
             return TaskResult(problem=f"{error.filename or 'the machine'}: {error.strerror}")
 
-    def _done(self, task: Task, job: UpdateJob, programs: UpdatePrograms) -> TaskResult | None:
+    def _execute(self, task: Task, job: UpdateJob, programs: UpdatePrograms) -> TaskResult | None:
         options, packages = job.options, job.survey.packages if job.survey is not None else ()
         match task:
             case Task.SURVEY:
                 return TaskResult(survey=self._survey(job, programs))
             case Task.FETCH:
-                manager_of(programs, options.program).fetch(packages)
-                require_room(has_kernel=bool(reboots.expected(packages)))
+                detect_package_manager(programs, options.program).fetch(packages)
+                require_free_space(has_kernel=bool(reboots.expected_reason(packages)))
             case Task.CLEAR | Task.CHECK:
-                ended = programs.run(python.command("update", "look", task.value, self._node))
-                if ended.code:
-                    raise TaskFailed(ended.complaint.removeprefix("quorate: "))
+                result = programs.run(python.command("update", "look", task.value, self._node))
+                if result.code:
+                    raise TaskFailed(result.error_summary.removeprefix("quorate: "))
             case Task.LEAVE:
-                programs.must("the node cannot leave the cluster", ["systemctl", "stop", self._unit])
+                programs.run_checked("the node cannot leave the cluster", ["systemctl", "stop", self._unit])
             case Task.INSTALL:
-                manager = manager_of(programs, options.program)
+                manager = detect_package_manager(programs, options.program)
                 notes = manager.install(packages)
-                why = reboots.needed(programs) or ("the package manager asks for it" if manager.wants_reboot() else "")
+                why = reboots.needed_reason(programs) or (
+                    "the package manager asks for it" if manager.wants_reboot() else ""
+                )
                 return TaskResult(notes=notes, reboot=why, kernel=reboots.newer_kernel())
             case Task.REBOOT:
                 self._before_reboot()
-                programs.must("the machine does not reboot", ["systemctl", "reboot"])
+                programs.run_checked("the machine does not reboot", ["systemctl", "reboot"])
                 time.sleep(REBOOT_SECONDS)
                 raise TaskFailed(
                     f"the machine has not rebooted within {REBOOT_SECONDS} s; `systemctl list-jobs` says what it waits for"
@@ -110,9 +113,9 @@ class Tasks:
                         f"it has booted the kernel {reboots.running_kernel()}, not {job.kernel}; look at its boot loader"
                     )
             case Task.JOIN:
-                programs.must("the node cannot join the cluster", ["systemctl", "start", self._unit])
+                programs.run_checked("the node cannot join the cluster", ["systemctl", "start", self._unit])
             case Task.VERIFY:
-                programs.must("the check has failed", options.check)
+                programs.run_checked("the check has failed", options.check)
             case _:
                 assert_never(task)
         return None
@@ -127,31 +130,31 @@ class Tasks:
             )
         if options.check:
             require_program(options.check)
-        manager = manager_of(programs, options.program)
+        manager = detect_package_manager(programs, options.program)
         survey = manager.survey()
-        require_room(has_kernel=bool(reboots.expected(survey.packages)))
-        why = reboots.expected(survey.packages) or reboots.needed(programs)
+        require_free_space(has_kernel=bool(reboots.expected_reason(survey.packages)))
+        why = reboots.expected_reason(survey.packages) or reboots.needed_reason(programs)
         return msgspec.structs.replace(
             survey, reboot=why or ("the package manager asks for it" if manager.wants_reboot() else "")
         )
 
 
-def require_room(*, has_kernel: bool) -> None:
+def require_free_space(*, has_kernel: bool) -> None:
     """Check that the file systems have enough free space for an update. Raises TaskFailed."""
-    for place, needed in {**ROOM, **(ROOM_FOR_A_KERNEL if has_kernel else {})}.items():
-        if Path(place).is_dir() and (free := shutil.disk_usage(place).free) < needed:
+    for directory, needed in {**FREE_SPACE, **(FREE_SPACE_FOR_KERNEL if has_kernel else {})}.items():
+        if Path(directory).is_dir() and (free := shutil.disk_usage(directory).free) < needed:
             raise TaskFailed(
-                f"{place} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space"
+                f"{directory} has only {free // MIB} MiB free, and an update needs {needed // MIB}; free some space"
             )
 
 
 REMOTE_KEY, REMOTE_RUN, REMOTE_STATE = "/etc/quorate/remotekey", "/run/quorate", "/var/lib/quorate"
-LOOK_SECONDS, IDLE_LOOK_SECONDS = 0.5, 3.0
+POLL_SECONDS, IDLE_POLL_SECONDS = 0.5, 3.0
 ANSWER_SECONDS = 20.0
-ALONE_NS = 60 * SECOND  # How long a reboot waits for a cluster that cannot grant it a turn.
+NO_CLUSTER_WAIT_NS = 60 * SECOND  # How long a reboot waits for a cluster that cannot grant it a turn.
 
 
-class Home(msgspec.Struct, frozen=True, kw_only=True):
+class LocalNode(msgspec.Struct, frozen=True, kw_only=True):
     """The name, systemd unit and directories of the node on which this updater runs."""
 
     node: str
@@ -167,23 +170,25 @@ class UpdaterService:
     on disk.
     """
 
-    def __init__(self, home: Home, log: Log) -> None:
-        self._home, self._log = home, log
-        self._file = home.state / "job.json"
-        self._kept = self._read()
-        self._updater = Updater(home.node, clock.boot_id(), self._kept)
+    def __init__(self, local_node: LocalNode, log: Log) -> None:
+        self._local_node, self._log = local_node, log
+        self._file = local_node.state / "job.json"
+        self._saved_job = self._load_job()
+        self._updater = Updater(local_node.node, clock.boot_id(), self._saved_job)
         self._inhibitor = Inhibitor(lambda why: log.write("warning", "updater-no-lock", {"cause": why}))
         variables = {
-            "QUORATE_RUN": str(home.run),
-            **({"QUORATE_CONFIG": str(home.source)} if home.unit == "quorate" else {}),
+            "QUORATE_RUN": str(local_node.run),
+            **({"QUORATE_CONFIG": str(local_node.source)} if local_node.unit == "quorate" else {}),
         }
-        self._tasks = Tasks(home.node, home.unit, home.state / "output.log", variables, self._inhibitor.release)
-        self._news: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
+        self._tasks = Tasks(
+            local_node.node, local_node.unit, local_node.state / "output.log", variables, self._inhibitor.release
+        )
+        self._results: queue.SimpleQueue[TaskResult | None] = queue.SimpleQueue()
         self._task: Task | None = None  # The task in flight.
-        self._is_ending = False
-        self._has_told = True  # An earlier run may have set the node attribute.
-        self._stood_at = clock.now()
-        self._files = self._marks()
+        self._is_stopping = False
+        self._may_have_attribute = True  # An earlier run may have set the node attribute.
+        self._cluster_ready_at = clock.now()
+        self._files = self._file_ctimes()
 
     def serve(self) -> bool:
         """Serve until asked to stop. An installation is never interrupted.
@@ -191,68 +196,68 @@ class UpdaterService:
         Return True if the updater must restart because its program or its settings have changed.
         """
         for number in (signal.SIGTERM, signal.SIGINT):
-            signal.signal(number, self._asked_to_end)
+            signal.signal(number, self._on_stop_signal)
         self._inhibitor.begin()
-        while not self._is_ending or self._task is Task.INSTALL:
+        while not self._is_stopping or self._task is Task.INSTALL:
             status = self._ask(protocol.StatusQuery(serial=1, cib=False))
-            told = status if isinstance(status, protocol.StatusReply) else None
-            seen = (
+            reply = status if isinstance(status, protocol.StatusReply) else None
+            cluster = (
                 None
-                if told is None or told.updates is None
-                else ClusterWord(updates=told.updates, stands=told.update_stands)
+                if reply is None or reply.updates is None
+                else ClusterUpdateState(updates=reply.updates, stands=reply.update_stands)
             )
-            self._let_reboot(seen, told)
-            if self._task is None and not self._is_ending:
-                self._begin(self._updater.due(seen))
-            if seen is not None:
-                self._tell(seen)
-            if self._task is None and not self._inhibitor.is_waiting and self._marks() != self._files:
+            self._update_reboot_lock(cluster, reply)
+            if self._task is None and not self._is_stopping:
+                self._start_task(self._updater.next_task(cluster))
+            if cluster is not None:
+                self._publish_report(cluster)
+            if self._task is None and not self._inhibitor.is_waiting and self._file_ctimes() != self._files:
                 return True
-            self._wait(seen)
+            self._wait(cluster)
         return False
 
-    def _asked_to_end(self, number: int, frame: object) -> None:
-        self._is_ending = True
-        self._news.put(None)
+    def _on_stop_signal(self, number: int, frame: object) -> None:
+        self._is_stopping = True
+        self._results.put(None)
 
-    def _wait(self, seen: ClusterWord | None) -> None:
+    def _wait(self, cluster: ClusterUpdateState | None) -> None:
         """Wait for one poll interval, or until the running task finishes, and process its result."""
-        run = seen.updates.run if seen is not None else None
-        rests = run is None or run.step in AT_REST or (run.step is UpdateStep.WAITING and not run.has_begun)
-        is_idle = rests and not self._inhibitor.is_waiting
+        run = cluster.updates.run if cluster is not None else None
+        is_at_rest = run is None or run.step in PAUSED_STEPS or (run.step is UpdateStep.WAITING and not run.has_begun)
+        is_idle = is_at_rest and not self._inhibitor.is_waiting
         try:
-            result = self._news.get(timeout=IDLE_LOOK_SECONDS if is_idle else LOOK_SECONDS)
+            result = self._results.get(timeout=IDLE_POLL_SECONDS if is_idle else POLL_SECONDS)
         except queue.Empty:
             return
-        if result is not None and self._task is not None and (not self._is_ending or self._task is Task.INSTALL):
+        if result is not None and self._task is not None and (not self._is_stopping or self._task is Task.INSTALL):
             if result.problem:
                 self._log.write("error", "updater-failed", {"task": self._task.value, "problem": result.problem})
-            self._updater.done(self._task, result)
+            self._updater.on_task_done(self._task, result)
             self._task = None
-            self._keep()
+            self._save_job()
 
-    def _begin(self, task: Task | None) -> None:
+    def _start_task(self, task: Task | None) -> None:
         """Save the job and start the task, if there is one. If the job cannot be saved, only rejoining the cluster is
         allowed to start.
         """
-        problem = self._keep()
+        problem = self._save_job()
         if task is None:
             return
         self._task = task
         if problem and task is not Task.JOIN:
-            self._news.put(TaskResult(problem=problem))
+            self._results.put(TaskResult(problem=problem))
             return
         self._log.write("notice", "updater-task", {"task": task.value})
-        threading.Thread(target=self._work, args=(task, self._updater.job), daemon=True).start()
+        threading.Thread(target=self._run_task, args=(task, self._updater.job), daemon=True).start()
 
-    def _work(self, task: Task, job: UpdateJob) -> None:
+    def _run_task(self, task: Task, job: UpdateJob) -> None:
         try:
-            self._news.put(self._tasks.do(task, job))
+            self._results.put(self._tasks.do(task, job))
         # A bug in quorate. The node must still rejoin, and the update run must learn of the failure.
         except Exception as error:
-            self._news.put(TaskResult(problem=f"an error in quorate: {error!r}"))
+            self._results.put(TaskResult(problem=f"an error in quorate: {error!r}"))
 
-    def _read(self) -> UpdateJob:
+    def _load_job(self) -> UpdateJob:
         try:
             return decode_json(self._file.read_bytes(), UpdateJob)
         except FileNotFoundError:
@@ -261,90 +266,98 @@ class UpdaterService:
             self._log.write("warning", "updater-forgets", {"file": str(self._file), "error": str(error)})
             return UpdateJob()
 
-    def _keep(self) -> str:
+    def _save_job(self) -> str:
         """Save the job if it has changed. Return the error message, or "" on success."""
         job = self._updater.job
-        if job != self._kept and job.key:
+        if job != self._saved_job and job.key:
             try:
                 atomic_file.write(self._file, msgspec.json.encode(job), 0o600)
             except OSError as error:
                 return f"{self._file} cannot be written: {error.strerror}; free some space"
-            self._kept = job
+            self._saved_job = job
         return ""
 
-    def _marks(self) -> tuple[int, ...]:
+    def _file_ctimes(self) -> tuple[int, ...]:
         """Return the change times of this program and of its configuration.
 
         A file that is briefly missing while a package replaces it counts as unchanged.
         """
         try:
             installed = Path(_build.installed_directory(), "__init__.py")
-            return tuple(path.stat().st_ctime_ns for path in (installed, self._home.source))
+            return tuple(path.stat().st_ctime_ns for path in (installed, self._local_node.source))
         except OSError:
             return getattr(self, "_files", ())
 
-    def _let_reboot(self, seen: ClusterWord | None, status: protocol.StatusReply | None) -> None:
+    def _update_reboot_lock(self, cluster: ClusterUpdateState | None, status: protocol.StatusReply | None) -> None:
         """Release a delayed reboot if it is this node's turn, if the node is not in the cluster, or if the cluster
         cannot grant a turn for too long.
         """
         now, is_waiting = clock.now(), self._inhibitor.is_waiting
-        if not is_waiting or self._task is Task.INSTALL or (seen is not None and seen.stands):
-            self._stood_at = now
+        if not is_waiting or self._task is Task.INSTALL or (cluster is not None and cluster.stands):
+            self._cluster_ready_at = now
         if is_waiting and not self._updater.wants_reboot:
             self._log.write("notice", "reboot-waits", {})
         is_outside = (
-            status is None and not self._home.run.joinpath("manager.sock").exists() and self._task is not Task.INSTALL
+            status is None
+            and not self._local_node.run.joinpath("manager.sock").exists()
+            and self._task is not Task.INSTALL
         )
-        if is_waiting and (self._updater.may_reboot(seen) or is_outside or now > self._stood_at + ALONE_NS):
+        if is_waiting and (
+            self._updater.may_reboot(cluster) or is_outside or now > self._cluster_ready_at + NO_CLUSTER_WAIT_NS
+        ):
             self._log.write("notice", "reboot-goes-on", {})
             self._inhibitor.release()
         self._updater.wants_reboot = self._inhibitor.is_waiting
 
-    def _tell(self, seen: ClusterWord) -> None:
+    def _publish_report(self, cluster: ClusterUpdateState) -> None:
         """Set the updater's node attribute whenever the cluster lacks the current value. A node loses its attributes
         when it leaves.
         """
-        word, node = self._updater.word(seen), self._home.node
-        if word is None and not self._has_told:
+        report, node = self._updater.order_result(cluster), self._local_node.node
+        if report is None and not self._may_have_attribute:
             return
-        text = None if word is None else word.text
-        known = self._ask(protocol.AttributeQuery(serial=1, name=WORD, node=node))
-        if known is None:
+        text = None if report is None else report.text
+        reply = self._ask(protocol.AttributeQuery(serial=1, name=RESULT_ATTRIBUTE, node=node))
+        if reply is None:
             return
-        if next((each.value for each in getattr(known, "values", ())), None) == text:
-            self._has_told = word is not None
+        if next((attribute.value for attribute in getattr(reply, "values", ())), None) == text:
+            self._may_have_attribute = report is not None
             return
-        self._has_told = True
+        self._may_have_attribute = True
         request = f"updater-{os.urandom(8).hex()}"
-        self._ask(protocol.AttributeSet(serial=1, request=request, name=WORD, value=text, node=node, private=True))
+        self._ask(
+            protocol.AttributeSet(serial=1, request=request, name=RESULT_ATTRIBUTE, value=text, node=node, private=True)
+        )
 
     def _ask(self, request: protocol.Request) -> protocol.Answer | None:
         """Send a request to the manager. Return None while the cluster is not running here, as in the middle of every
         update.
         """
         try:
-            return ask(self._home.run / "manager.sock", request, ANSWER_SECONDS)
+            return ask(self._local_node.run / "manager.sock", request, ANSWER_SECONDS)
         except (NotRunning, OSError, msgspec.MsgspecError):
             return None
 
 
-def _home(config: str | None, key: str) -> Home:
+def _find_local_node(config: str | None, key: str) -> LocalNode:
     """Find this machine's name, unit and directories, as a cluster node or as a remote node. Raises PlaceError, SettingsError,
     AuthKeyError."""
     source = places.config_path(config)
     if not source.exists() and Path(key).exists():
         node = remote_key.parse(read_private(Path(key), say("keys.make-this-remote")), key).node
         run = Path(os.environ.get("QUORATE_RUN") or REMOTE_RUN)
-        return Home(node=node, unit="quorate-remote", run=run, state=Path(REMOTE_STATE, "update"), source=Path(key))
-    chosen = places.load_settings(source)
-    where = places.places(chosen)
-    return Home(
-        node=chosen.node,
+        return LocalNode(
+            node=node, unit="quorate-remote", run=run, state=Path(REMOTE_STATE, "update"), source=Path(key)
+        )
+    node_settings = places.load_settings(source)
+    paths = places.places(node_settings)
+    return LocalNode(
+        node=node_settings.node,
         unit="quorate",
-        run=where.run,
-        state=where.state / "update",
+        run=paths.run,
+        state=paths.state / "update",
         source=source,
-        log_file=chosen.log_file,
+        log_file=node_settings.log_file,
     )
 
 
@@ -352,7 +365,7 @@ def run_updater(config: str | None, key: str) -> int:
     """Run this node's updater and return its exit code. After an upgrade, it replaces itself with the installed version."""
     os.umask(places.UMASK)
     try:
-        home = _home(config, key)
+        home = _find_local_node(config, key)
     except (places.PlaceError, settings.SettingsError, AuthKeyError) as error:
         click.echo(f"error: {error}", err=True)
         return 78

@@ -47,8 +47,8 @@ class Borrowing:
 
     def __init__(self, system: System, volume: Volume, node: str) -> None:
         self._system, self._volume, self._node = system, volume, node
-        self._found = ""
-        self._patterns: dict[
+        self._target_name = ""
+        self._templates: dict[
             str, tuple[str, str]
         ] = {}  # For each owner, the path and text of a node record, with NAME in place of the target name.
 
@@ -58,21 +58,21 @@ class Borrowing:
         """
         portal = self._portal(owner)
         address, _, port = portal.rpartition(":")
-        self._found = ""
-        told = self._system.targets(
+        self._target_name = ""
+        offered = self._system.targets(
             address.strip("[]"), int(port), self._volume.borrower_of(self._node), PROBE_SECONDS, FIND_SECONDS
         )
-        if told is None:
+        if offered is None:
             raise StepFailed(f"{owner} does not answer at {portal}, or lends nothing")
-        begin = self._volume.lending_of(owner)
+        prefix = self._volume.lending_of(owner)
         names = sorted(
-            name for name in told if name.startswith(begin) and name.removeprefix(begin).isalnum()
+            name for name in offered if name.startswith(prefix) and name.removeprefix(prefix).isalnum()
         )  # The name is used as a file name.
         if not names:
             raise StepFailed(f"{owner} does not lend {self._volume.name}")
-        self._found = names[-1]
+        self._target_name = names[-1]
 
-    def _introduce(self) -> None:
+    def _set_initiator_name(self) -> None:
         """Set this controller's initiator name. The lender admits only initiators that it knows by name."""
         record = ("iscsiadm", "-m", "iface", "-I", INTERFACE)
         try:
@@ -86,30 +86,30 @@ class Borrowing:
     def prepare(self) -> None:
         """Create the record templates for a later login to any other controller. Raises StepFailed."""
         for owner in self._volume.nodes:
-            if owner != self._node and owner not in self._patterns:
+            if owner != self._node and owner not in self._templates:
                 name = self._volume.lending_of(owner, "pattern")
                 self._make_record(owner, name)
-                self._system.run(*self._record(owner, name), "-o", "delete")
+                self._system.run(*self._record_argv(owner, name), "-o", "delete")
 
-    def _record(self, owner: str, name: str) -> tuple[str, ...]:
+    def _record_argv(self, owner: str, name: str) -> tuple[str, ...]:
         return ("iscsiadm", "-m", "node", "-T", name, "-p", self._portal(owner), "-I", INTERFACE)
 
     def _make_record(self, owner: str, name: str) -> None:
-        self._introduce()
-        settings = [word for key, value in SETTINGS.items() for word in ("-n", key, "-v", str(value))]
-        for what in (("-o", "new"), ("-o", "update", *settings)):
-            self._system.run(*self._record(owner, name), *what)
-        self._note_pattern(owner, name)
+        self._set_initiator_name()
+        settings = [argument for key, value in SETTINGS.items() for argument in ("-n", key, "-v", str(value))]
+        for operation in (("-o", "new"), ("-o", "update", *settings)):
+            self._system.run(*self._record_argv(owner, name), *operation)
+        self._save_template(owner, name)
 
     def log_in(self, owner: str) -> None:
-        if not self._found:
+        if not self._target_name:
             self.find(owner)
         if not self._write_record(owner):
-            self._make_record(owner, self._found)
+            self._make_record(owner, self._target_name)
         try:
-            self._system.run(*self._record(owner, self._found), "--login")
+            self._system.run(*self._record_argv(owner, self._target_name), "--login")
         except StepFailed:
-            self._patterns.pop(owner, None)  # The template may be faulty.
+            self._templates.pop(owner, None)  # The template may be faulty.
             raise
 
     def attach(self) -> str:
@@ -129,18 +129,18 @@ class Borrowing:
             time.sleep(0.02)
         return disk
 
-    def _note_pattern(self, owner: str, name: str) -> None:
+    def _save_template(self, owner: str, name: str) -> None:
         address, _, port = self._portal(owner).rpartition(":")
-        for folder in RECORDS:
-            text = self._system.read(f"{folder}/{name}/{address.strip('[]')},{port}")
+        for directory in RECORDS:
+            text = self._system.read(f"{directory}/{name}/{address.strip('[]')},{port}")
             if f"node.name = {name}\n" in text:
-                self._patterns[owner] = f"{folder}/NAME/{address.strip('[]')},{port}", text.replace(name, "NAME")
+                self._templates[owner] = f"{directory}/NAME/{address.strip('[]')},{port}", text.replace(name, "NAME")
 
     def _write_record(self, owner: str) -> bool:
         """Write the node record for a login from its template. Return False if there is no template."""
-        if owner not in self._patterns:
+        if owner not in self._templates:
             return False
-        path, text = (each.replace("NAME", self._found) for each in self._patterns[owner])
+        path, text = (template.replace("NAME", self._target_name) for template in self._templates[owner])
         self._system.make(path.rpartition("/")[0])
         self._system.write(path, f"{text}\n")
         return True
@@ -151,7 +151,7 @@ class Borrowing:
             record = ("iscsiadm", "-m", "node", "-T", name, "-I", INTERFACE)
             self._system.run(*record, "--logout")
             self._system.run(*record, "-o", "delete")
-        self._found = ""
+        self._target_name = ""
 
     def session(self) -> tuple[str, bool]:
         """Return the node from which the volume is borrowed ("" for none), and whether the session is up."""
@@ -166,9 +166,11 @@ class Borrowing:
 
     def _sessions(self) -> dict[str, str]:
         """Return the sessions that borrow this volume, each with its target name."""
-        begin = tuple(self._volume.lending_of(node) for node in self._volume.nodes if node != self._node)
-        found = {each: self._system.read(f"{SESSIONS}/{each}/targetname") for each in self._system.list(SESSIONS)}
-        return {session: name for session, name in found.items() if begin and name.startswith(begin)}
+        prefixes = tuple(self._volume.lending_of(node) for node in self._volume.nodes if node != self._node)
+        target_names = {
+            entry: self._system.read(f"{SESSIONS}/{entry}/targetname") for entry in self._system.list(SESSIONS)
+        }
+        return {session: name for session, name in target_names.items() if prefixes and name.startswith(prefixes)}
 
     def _disk_of(self, session: str) -> str:
         device = f"{SESSIONS}/{session}/device"

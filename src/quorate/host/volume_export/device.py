@@ -16,37 +16,37 @@ from quorate.core.volume_export.interface import Table
 
 from .system import StepFailed, System
 
-SECTORS_AT_FIRST = 2_048  # The size until a volume has been seen. No client is admitted before that.
+INITIAL_SECTORS = 2_048  # The size until a volume has been seen. No client is admitted before that.
 SECTOR_BYTES = 512
-_APART = (
+_NO_SCAN_RULE = (
     'SUBSYSTEM=="block", KERNEL=="dm-*", ENV{DM_NAME}=="front-*", ENV{DM_UDEV_DISABLE_DISK_RULES_FLAG}="1", '
     'ENV{DM_UDEV_DISABLE_OTHER_RULES_FLAG}="1", OPTIONS+="nowatch"\n'
 )
 # The device mapper's own rules start dmsetup twice for each event that has a cookie, while clients wait. Nothing waits
 # for such an event of an export, nor for one of a volume that makeRAID changes (its cookie, 4390912, consists only of
 # flags). The rules leave a read-only disk alone.
-_QUIET = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
+_NO_COOKIE_RULE = 'SUBSYSTEM=="block", KERNEL=="dm-*", {}, ENV{{DM_COOKIE}}="", ENV{{DISK_RO}}="1"\n'
 # The first file sorts before the device mapper's own rules. The others sort after those and before the rules that read
 # devices, which are numbered 10 and 13 by LVM, and 55 and 60 in Debian.
 RULES = {
-    "/run/udev/rules.d/09-quorate-front.rules": _QUIET.format('ATTR{dm/name}=="front-*"')
-    + _QUIET.format('ENV{DM_COOKIE}=="4390912"'),
-    "/run/udev/rules.d/12-quorate-front.rules": _APART,
-    "/run/udev/rules.d/56-quorate-front.rules": _APART,
+    "/run/udev/rules.d/09-quorate-front.rules": _NO_COOKIE_RULE.format('ATTR{dm/name}=="front-*"')
+    + _NO_COOKIE_RULE.format('ENV{DM_COOKIE}=="4390912"'),
+    "/run/udev/rules.d/12-quorate-front.rules": _NO_SCAN_RULE,
+    "/run/udev/rules.d/56-quorate-front.rules": _NO_SCAN_RULE,
 }
 _PATH = re.compile(r" (\d+:\d+) ([AF]) ")
-_ALONE = ("--noudevrules", "--noudevsync")
+_NO_UDEV = ("--noudevrules", "--noudevsync")
 
 
 def kernel_name(system: System, name: str) -> str:
     """Return the kernel name (dm-N) of a device-mapper device, or "" if it does not exist."""
-    for each in system.list("/sys/block"):
-        if each.startswith("dm-") and system.read(f"/sys/block/{each}/dm/name") == name:
-            return each
+    for block in system.list("/sys/block"):
+        if block.startswith("dm-") and system.read(f"/sys/block/{block}/dm/name") == name:
+            return block
     return ""
 
 
-def table_of(target: str | None, sectors: int, *, waits: bool) -> str:
+def format_table(target: str | None, sectors: int, *, waits: bool) -> str:
     """Return the table of an export in dmsetup's syntax.
 
     `target` is the backing device, or None for none. With `waits`, I/O is queued while there is no path.
@@ -80,7 +80,9 @@ class Device:
                 self._system.make(file.rpartition("/")[0])
                 self._system.write(file, rules)
             self._system.run("udevadm", "control", "--reload")
-        self._system.run("dmsetup", "create", *_ALONE, self._name, data=table_of(None, SECTORS_AT_FIRST, waits=False))
+        self._system.run(
+            "dmsetup", "create", *_NO_UDEV, self._name, data=format_table(None, INITIAL_SECTORS, waits=False)
+        )
         self._system.run("dmsetup", "mknodes", self._name)
 
     def recover(self) -> None:
@@ -95,43 +97,43 @@ class Device:
 
     def remove(self) -> None:
         if self.exists():
-            self._system.run("dmsetup", "remove", *_ALONE, self._name)
+            self._system.run("dmsetup", "remove", *_NO_UDEV, self._name)
 
-    def put(self, table: Table, remote: str, may_go_on: Callable[[], bool]) -> bool:
+    def switch_table(self, table: Table, remote: str, may_proceed: Callable[[], bool]) -> bool:
         """Switch to another table, and return whether it was done.
 
         `remote` is the disk that the peer lends (sdX). `may_proceed` is called last, just before the queued I/O is
         released.
         """
         name, mapper = self._name, self._system.mapper
-        text = self._text(table, remote)
+        text = self._table_text(table, remote)
         mapper("suspend", name)
-        is_loaded = is_wanted = False
+        is_loaded = is_approved = False
         try:
             mapper("load", name, text)
             is_loaded = True
-            is_wanted = may_go_on()
+            is_approved = may_proceed()
         finally:
-            if is_loaded and not is_wanted:
+            if is_loaded and not is_approved:
                 mapper("clear", name)
             mapper("resume", name)
-        return is_wanted
+        return is_approved
 
-    def _text(self, table: Table, remote: str) -> str:
+    def _table_text(self, table: Table, remote: str) -> str:
         if table is Table.REAL:
-            own = kernel_name(self._system, self._volume)
-            if not own:
+            local = kernel_name(self._system, self._volume)
+            if not local:
                 raise StepFailed(f"the volume {self._volume} is not active on this node")
-            self._check_sectors(own)
-            return table_of(f"/dev/mapper/{self._volume}", self._sectors(own), waits=True)
+            self._check_sectors(local)
+            return format_table(f"/dev/mapper/{self._volume}", self._sectors(local), waits=True)
         if table is Table.REMOTE:
             if not remote:
                 raise StepFailed("the other controller lends no disk")
             # The kernel queried the size and cache mode when it found the disk, perhaps before the peer's export had
             # its volume. With a wrong answer, data that clients flush would stay in the disks' cache.
-            self.look_again(remote)
-            return table_of(f"/dev/{remote}", self._sectors(remote), waits=True)
-        return table_of(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)
+            self.rescan(remote)
+            return format_table(f"/dev/{remote}", self._sectors(remote), waits=True)
+        return format_table(None, self._sectors(kernel_name(self._system, self._name)), waits=table is Table.WAIT)
 
     def _check_sectors(self, block: str) -> None:
         """Refuse a volume with a different sector size.
@@ -151,16 +153,16 @@ class Device:
             raise StepFailed(f"the size of {block} is not known")
         return int(text)
 
-    def look_again(self, remote: str) -> None:
+    def rescan(self, remote: str) -> None:
         self._system.write(f"/sys/class/block/{remote}/device/rescan", "1")
 
     def is_sized(self, table: Table, remote: str) -> bool:
         """Return whether the export has the size of its backing volume. Without one, return whether it has ever been
         given a volume's size.
         """
-        own = self._sectors(kernel_name(self._system, self._name))
-        behind = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote}.get(table)
-        return own == self._sectors(behind) if behind else own != SECTORS_AT_FIRST
+        export_sectors = self._sectors(kernel_name(self._system, self._name))
+        backing = {Table.REAL: kernel_name(self._system, self._volume), Table.REMOTE: remote}.get(table)
+        return export_sectors == self._sectors(backing) if backing else export_sectors != INITIAL_SECTORS
 
     def state(self) -> tuple[Table, bool]:
         """Return the current table, and whether its path works."""
@@ -169,18 +171,20 @@ class Device:
         if match is None:
             return (Table.WAIT if "queue_if_no_path" in text else Table.FAIL), True
         is_real = self._system.read(f"/sys/dev/block/{match[1]}/dm/name") == self._volume
-        return (Table.REAL if is_real else Table.REMOTE), _flows(self._system.mapper("status", self._name)) is not False
+        return (Table.REAL if is_real else Table.REMOTE), _is_path_active(
+            self._system.mapper("status", self._name)
+        ) is not False
 
 
-def flowing(system: System) -> dict[str, bool]:
+def path_states(system: System) -> dict[str, bool]:
     """Return, by device name, whether the path of each export works. Exports without a path are omitted."""
-    blocks = [each for each in system.list("/sys/block") if each.startswith("dm-")]
-    names = [name for each in blocks if (name := system.read(f"/sys/block/{each}/dm/name")).startswith("front-")]
-    found = {name: _flows(system.mapper("status", name)) for name in names}
-    return {name: flows for name, flows in found.items() if flows is not None}
+    blocks = [entry for entry in system.list("/sys/block") if entry.startswith("dm-")]
+    names = [name for block in blocks if (name := system.read(f"/sys/block/{block}/dm/name")).startswith("front-")]
+    states = {name: _is_path_active(system.mapper("status", name)) for name in names}
+    return {name: flows for name, flows in states.items() if flows is not None}
 
 
-def _flows(status: str) -> bool | None:
+def _is_path_active(status: str) -> bool | None:
     """Return whether a path is active according to a device's status line, or None if there is no path."""
     states = [state for _, state in _PATH.findall(f"{status} ")]
     return "A" in states if states else None

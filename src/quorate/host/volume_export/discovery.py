@@ -36,68 +36,70 @@ def targets(address: str, port: int, initiator: str, reach_seconds: float, secon
     """
     with socket.create_connection((address, port), reach_seconds) as connection:
         connection.settimeout(seconds)
-        talk = _Talk(connection)
-        talk.log_in(initiator)
-        return [word.partition("=")[2] for word in talk.ask("SendTargets=All") if word.startswith("TargetName=")]
+        session = _DiscoverySession(connection)
+        session.log_in(initiator)
+        return [
+            pair.partition("=")[2] for pair in session.send_text("SendTargets=All") if pair.startswith("TargetName=")
+        ]
 
 
-class _Talk:
+class _DiscoverySession:
     """An iSCSI discovery session on an open connection."""
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
         # A random session ID (ISID), and no session handle (TSIH) yet.
         self._session = struct.pack(">B5sH", 0x80, os.urandom(3) + bytes(2), 0)
-        self._next_answer = 0
+        self._expected_stat_sn = 0
 
     def log_in(self, initiator: str) -> None:
-        words = [f"InitiatorName={initiator}", "SessionType=Discovery", "AuthMethod=None"]
-        stage, wanted = SECURITY, OPERATIONAL
+        pairs = [f"InitiatorName={initiator}", "SessionType=Discovery", "AuthMethod=None"]
+        stage, next_stage = SECURITY, OPERATIONAL
         for _ in range(ROUNDS_MAX):
-            flags = NEXT_STAGE | stage << 2 | wanted
-            header, _ = self._exchange(LOGIN | IMMEDIATE, flags, self._session, 0, words, LOGIN_ANSWER)
-            words = []
+            flags = NEXT_STAGE | stage << 2 | next_stage
+            header, _ = self._exchange(LOGIN | IMMEDIATE, flags, self._session, 0, pairs, LOGIN_ANSWER)
+            pairs = []
             if not header[1] & NEXT_STAGE:
                 continue  # The target has more to negotiate in this stage.
             if header[1] & 3 == FULL:
                 return
-            stage, wanted, words = (
+            stage, next_stage, pairs = (
                 OPERATIONAL,
                 FULL,
                 ["HeaderDigest=None", "DataDigest=None", f"MaxRecvDataSegmentLength={RECEIVE_BYTES}"],
             )
         raise NoAnswer("the login does not end")
 
-    def ask(self, question: str) -> list[str]:
+    def send_text(self, query: str) -> list[str]:
         """Send a text request, and return the key=value pairs of the response."""
-        words, tag, found = [question], NO_TAG, b""
+        pairs, tag, response = [query], NO_TAG, b""
         for _ in range(ROUNDS_MAX):
-            header, data = self._exchange(TEXT | IMMEDIATE, LAST, bytes(8), tag, words, TEXT_ANSWER)
-            found += data
+            header, data = self._exchange(TEXT | IMMEDIATE, LAST, bytes(8), tag, pairs, TEXT_ANSWER)
+            response += data
             if header[1] & LAST:
-                return [word.decode(errors="replace") for word in found.split(b"\0") if word]
-            words, tag = [], header[6]
+                return [pair.decode(errors="replace") for pair in response.split(b"\0") if pair]
+            pairs, tag = [], header[6]
         raise NoAnswer("the list of targets does not end")
 
     def _exchange(
-        self, code: int, flags: int, own: bytes, tag: int, words: list[str], wanted: int
+        self, code: int, flags: int, opcode_fields: bytes, tag: int, pairs: list[str], expected_code: int
     ) -> tuple[tuple[int, int, int, int, bytes, int, int, int], bytes]:
         """Send one PDU, and return the header fields and the data of the response. Raises NoAnswer."""
-        data = "".join(f"{word}\0" for word in words).encode()
+        data = "".join(f"{pair}\0" for pair in pairs).encode()
         self._connection.sendall(
-            _HEADER.pack(code, flags, len(data), own, 1, tag, 1, self._next_answer) + _padded(data)
+            _HEADER.pack(code, flags, len(data), opcode_fields, 1, tag, 1, self._expected_stat_sn) + _pad(data)
         )
         answer = self._read(48)
         header = _ANSWER.unpack_from(answer)
         length = header[3] & 0xFFFFFF
         if (
-            header[0] & 0x3F != wanted
+            header[0] & 0x3F != expected_code
             or header[3] >> 24
             or length > DATA_BYTES_MAX
-            or (wanted == LOGIN_ANSWER and any(answer[36:38]))
+            or (expected_code == LOGIN_ANSWER and any(answer[36:38]))
         ):
             raise NoAnswer(f"answer {header[0]:#x}, status {answer[36:38].hex()}")
-        self._next_answer = header[7] + 1
+        self._expected_stat_sn = header[7] + 1
         return header, self._read(length + -length % 4)[:length]
 
     def _read(self, count: int) -> bytes:
@@ -110,5 +112,5 @@ class _Talk:
         return data
 
 
-def _padded(data: bytes) -> bytes:
+def _pad(data: bytes) -> bytes:
     return data + bytes(-len(data) % 4)

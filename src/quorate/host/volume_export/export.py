@@ -73,7 +73,7 @@ class Export:
                 system.write(f"{group}/tg_pt_gp_id", str(number))
                 system.write(f"{group}/alua_access_type", IMPLICIT)
         self._make_target(self._target, self._volume.portals[self._node], _OPEN_TO_ALL)
-        self._admit()
+        self._apply_access()
 
     def _make_target(self, target: str, portals: Sequence[str], attributes: Mapping[str, str]) -> None:
         system, lun = self._system, f"{target}/tpgt_1/lun/lun_0"
@@ -92,14 +92,14 @@ class Export:
             for node in self._volume.nodes:
                 system.remove(f"{core}/alua/{node}")
             system.remove(core)
-        if system.exists(HBA) and not [each for each in system.list(HBA) if system.exists(f"{HBA}/{each}/control")]:
+        if system.exists(HBA) and not [entry for entry in system.list(HBA) if system.exists(f"{HBA}/{entry}/control")]:
             system.remove(HBA)
 
     def _remove_target(self, target: str) -> None:
         system, group = self._system, f"{target}/tpgt_1"
         if system.exists(group):
-            for known in system.list(f"{group}/acls"):
-                self._forget(group, known)
+            for client in system.list(f"{group}/acls"):
+                self._remove_acl(group, client)
             lun = f"{group}/lun/lun_0"
             if system.exists(lun):
                 system.unlink(f"{lun}/{self._volume.name}")
@@ -115,49 +115,51 @@ class Export:
         """
         self._access = access
         if self._system.exists(f"{self._target}/tpgt_1"):
-            self._admit()
+            self._apply_access()
 
-    def _admit(self) -> None:
+    def _apply_access(self) -> None:
         """Configure the kernel with the initiators that may log in.
 
         With a client list, the kernel admits only initiators that have an ACL; without one, it generates an ACL for any
         initiator. ACLs for the allowed clients are added before the others are locked out.
         """
         system, access, group = self._system, self._access, f"{self._target}/tpgt_1"
-        self._ask_for(group, access)
+        self._set_chap(group, access)
         for client in access.clients:
-            self._make_known(group, client)
-            self._ask_for(f"{group}/acls/{client}", access)
+            self._add_acl(group, client)
+            self._set_chap(f"{group}/acls/{client}", access)
         system.write(f"{group}/attrib/authentication", str(int(bool(access.user))))
         for name in ("generate_node_acls", "demo_mode_discovery"):
             system.write(f"{group}/attrib/{name}", str(int(not access.clients)))
         if not access.clients:
             for client in system.list(f"{group}/acls"):
-                self._ask_for(f"{group}/acls/{client}", access)
+                self._set_chap(f"{group}/acls/{client}", access)
             return
-        strangers = [each for each in system.read(f"{group}/dynamic_sessions").replace("\0", "\n").splitlines() if each]
-        for client in {*system.list(f"{group}/acls"), *filter(is_name, strangers)} - {*access.clients}:
-            self._make_known(group, client)  # Only an initiator that has an ACL can be disconnected.
-            self._forget(group, client)
-        if not all(map(is_name, strangers)) and self.is_open():
+        dynamic_clients = [
+            line for line in system.read(f"{group}/dynamic_sessions").replace("\0", "\n").splitlines() if line
+        ]
+        for client in {*system.list(f"{group}/acls"), *filter(is_name, dynamic_clients)} - {*access.clients}:
+            self._add_acl(group, client)  # Only an initiator that has an ACL can be disconnected.
+            self._remove_acl(group, client)
+        if not all(map(is_name, dynamic_clients)) and self.is_open():
             # All clients log in again, which locks out any whose name is not valid as a file name.
             self.close()
             self.open()
 
-    def _ask_for(self, place: str, access: Access) -> None:
+    def _set_chap(self, directory: str, access: Access) -> None:
         for name, value in (("userid", access.user), ("password", access.password)):
-            self._system.write_secret(f"{place}/auth/{name}", value or NOTHING)
+            self._system.write_secret(f"{directory}/auth/{name}", value or NOTHING)
 
-    def _make_known(self, group: str, client: str) -> None:
+    def _add_acl(self, group: str, client: str) -> None:
         mapped = f"{group}/acls/{client}/lun_0"
         self._system.make(mapped)
         self._system.link(f"{mapped}/{self._volume.name}", f"{group}/lun/lun_0")
 
-    def _forget(self, group: str, client: str) -> None:
-        system, known = self._system, f"{group}/acls/{client}"
-        system.unlink(f"{known}/lun_0/{self._volume.name}")
-        system.remove(f"{known}/lun_0")
-        system.remove(known)
+    def _remove_acl(self, group: str, client: str) -> None:
+        system, acl = self._system, f"{group}/acls/{client}"
+        system.unlink(f"{acl}/lun_0/{self._volume.name}")
+        system.remove(f"{acl}/lun_0")
+        system.remove(acl)
 
     def is_open(self) -> bool:
         """Return whether clients can log in. The kernel reports a closing target as enabled until its last request has
@@ -198,8 +200,8 @@ class Export:
 
     def lendings(self) -> list[str]:
         """Return the names of the targets through which this node lends the volume."""
-        begin = self._volume.lending_of(self._node)
-        return [each for each in self._system.list(f"{ROOT}/iscsi") if each.startswith(begin)]
+        prefix = self._volume.lending_of(self._node)
+        return [name for name in self._system.list(f"{ROOT}/iscsi") if name.startswith(prefix)]
 
     def lend(self) -> None:
         """Lend the volume to the other controllers only. The target is hidden from the clients' discovery."""
@@ -208,24 +210,24 @@ class Export:
         self._make_target(group.removesuffix("/tpgt_1"), [volume.inner[self._node]], _HIDDEN)
         for node in volume.nodes:
             if node != self._node:
-                self._make_known(group, volume.borrower_of(node))
+                self._add_acl(group, volume.borrower_of(node))
         system.write(f"{group}/enable", "1")
 
     def take_back(self) -> None:
         """Stop lending the volume, and remove the lending targets. Raises StepFailed."""
-        for each in self.lendings():
-            target = f"{ROOT}/iscsi/{each}"
+        for name in self.lendings():
+            target = f"{ROOT}/iscsi/{name}"
             disabling = self._disable(target)
             disabling.join(DRAIN_SECONDS)
             if disabling.is_alive():
                 raise StepFailed("requests of the other controller do not end")
             self._remove_target(target)
 
-    def best(self) -> str:
+    def optimized_node(self) -> str:
         """Return the node with the ALUA active/optimized path, or "" if none has been set yet."""
         states = {node: self._system.read(f"{self._core}/alua/{node}/alua_access_state") for node in self._volume.nodes}
-        best = [node for node, state in states.items() if state == OPTIMIZED]
-        return best[0] if len(best) == 1 else ""
+        optimized = [node for node, state in states.items() if state == OPTIMIZED]
+        return optimized[0] if len(optimized) == 1 else ""
 
     def prefer(self, best: str) -> None:
         """Mark the path through the node `best` as ALUA active/optimized, and all others as non-optimized."""

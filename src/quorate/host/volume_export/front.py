@@ -16,12 +16,12 @@ import msgspec
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.clients import Clients
 from quorate.core.volume_export.interface import Facts, State
-from quorate.core.volume_export.machine import Front
+from quorate.core.volume_export.machine import VolumeExport
 from quorate.host import clock
 from quorate.host.sockets.connections import TcpConnection, connections
 from quorate.model.ids import MILLISECOND, SECOND
 
-from .device import flowing
+from .device import path_states
 from .operations import Kernel
 from .requests import CLIENT_PORT, Access, Reply, Volume
 from .system import StepFailed, System
@@ -33,7 +33,7 @@ from .system import StepFailed, System
 BORROWER_NS = 1500 * MILLISECOND  # A controller that borrows the volume sends something every second.
 
 
-class Sight:
+class KernelProbe:
     """Reads the state of the exports' paths and TCP connections from the kernel."""
 
     def __init__(self, system: System) -> None:
@@ -41,14 +41,14 @@ class Sight:
 
     def paths(self) -> Mapping[str, bool]:
         """Return whether the path of each export works. Raises StepFailed."""
-        return flowing(self._system)
+        return path_states(self._system)
 
     def connections(self, ports: frozenset[int]) -> Sequence[TcpConnection]:
         """Return the TCP connections to these ports. Raises OSError."""
         return connections(ports)
 
 
-class Callers:
+class ConnectionMonitor:
     """Tracks the connections to the targets of one export.
 
     All exports of a node share its ports, so a client that disconnects from one counts as lost for all. Then a hold (a
@@ -57,24 +57,28 @@ class Callers:
     Both the holder's poll and the export's step thread call this class.
     """
 
-    def __init__(self, sight: Sight, volume: Volume, node: str) -> None:
-        self._sight = sight
+    def __init__(self, probe: KernelProbe, volume: Volume, node: str) -> None:
+        self._probe = probe
         silence = volume.client_silence_ms * MILLISECOND
         self._borrower_silence = max(silence // 2, BORROWER_NS)
         self._clients = Clients(silence)
         self._lock = threading.Lock()
-        self._outer = frozenset(port_of(portal, CLIENT_PORT) for portal in volume.portals.get(node, ()))
-        self._inner = port_of(volume.inner.get(node, ""), 0)
+        self._client_ports = frozenset(port_of(portal, CLIENT_PORT) for portal in volume.portals.get(node, ()))
+        self._peer_port = port_of(volume.inner.get(node, ""), 0)
 
-    def look(self, now: int, *, flows: bool) -> tuple[bool, bool]:
+    def poll(self, now: int, *, flows: bool) -> tuple[bool, bool]:
         """Return whether a client was lost, and whether the controller that borrows the volume is silent. Raises
         OSError.
         """
-        found = self._sight.connections(self._outer | {self._inner})
-        clients = {f"{each.port} {each.peer}": each.silent_ns for each in found if each.port in self._outer}
-        borrowers = [each.silent_ns for each in found if each.port == self._inner]
+        established = self._probe.connections(self._client_ports | {self._peer_port})
+        clients = {
+            f"{connection.port} {connection.peer}": connection.silent_ns
+            for connection in established
+            if connection.port in self._client_ports
+        }
+        borrowers = [connection.silent_ns for connection in established if connection.port == self._peer_port]
         with self._lock:
-            client_lost = self._clients.look(clients, now, flows=flows)
+            client_lost = self._clients.poll(clients, now, flows=flows)
         return client_lost, bool(borrowers) and min(borrowers) >= self._borrower_silence
 
     def forget(self) -> None:
@@ -93,21 +97,25 @@ _PRIORITIES = {"error": syslog.LOG_ERR, "warning": syslog.LOG_WARNING}
 Post = Callable[[Callable[[], None]], None]
 
 
-class KeptFront:
+class ExportDriver:
     """Drives the state machine of one export.
 
     Everything except the steps runs in the holder's main thread, and `post` schedules a call there. The attribute
     `access` says which initiators may log in; it is None if the kernel has not accepted the setting.
     """
 
-    def __init__(self, volume: Volume, node: str, kernel: Kernel, callers: Callers, post: Post, access: Access) -> None:
-        self.volume, self._kernel, self.callers, self._post = volume, kernel, callers, post
-        peers = [each for each in volume.nodes if each != node]
+    def __init__(
+        self, volume: Volume, node: str, kernel: Kernel, callers: ConnectionMonitor, post: Post, access: Access
+    ) -> None:
+        self.volume, self._kernel, self.monitor, self._post = volume, kernel, callers, post
+        peers = [peer for peer in volume.nodes if peer != node]
         kernel.recover()
         kernel.admit(access)
         self.access: Access | None = access
         self._facts = kernel.facts()
-        self._machine = Front(node, peers, self._facts, clock.now(), hold_limit_ns=volume.hold_limit_ms * MILLISECOND)
+        self._machine = VolumeExport(
+            node, peers, self._facts, clock.now(), hold_limit_ns=volume.hold_limit_ms * MILLISECOND
+        )
         self._timers: dict[str, int] = {}
         self._replies: dict[int, Callable[[Reply], None]] = {}
         self._number = 0
@@ -128,28 +136,30 @@ class KeptFront:
     def state(self) -> str:
         return self._machine.state.value if self._machine.facts.exists else "stopped"
 
-    def ask(self, event: interface.Asked, reply: Callable[[Reply], None]) -> None:
+    def submit(self, event: interface.AgentRequest, reply: Callable[[Reply], None]) -> None:
         """Pass an agent's action to the state machine. `reply` is called with the answer."""
         self._number += 1
         self._replies[self._number] = reply
-        self._tell(msgspec.structs.replace(event, number=self._number))
+        self._dispatch(msgspec.structs.replace(event, number=self._number))
 
-    def looked(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
+    def on_poll_result(self, changes: int, flows: bool | None, client_lost: bool, borrower_silent: bool) -> None:
         """Handle the result of a kernel poll. `changes` is the value that the counter had when the poll began."""
-        seen = flows if changes == self.changes and self._machine.step is None else None
+        path_works = flows if changes == self.changes and self._machine.step is None else None
         # An array that is starting or stopping does not respond for as long as its slowest disk takes.
         copies = self._kernel.copies() if self._machine.state is State.REAL else None
-        self._tell(
-            interface.Looked(flows=seen, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies)
+        self._dispatch(
+            interface.PollResult(
+                flows=path_works, client_lost=client_lost, borrower_silent=borrower_silent, copies=copies
+            )
         )
 
-    def _measure(self) -> None:
+    def _check_size(self) -> None:
         """Check whether the volume was resized. This runs in a thread, because it may query the other controller. Other
         checks detect failures.
         """
         with contextlib.suppress(StepFailed):
             if self._kernel.is_resized():
-                self._post(lambda: self._tell(interface.Resized()))
+                self._post(lambda: self._dispatch(interface.Resized()))
         self._is_measuring = False
 
     def admit(self, access: Access) -> None:
@@ -173,18 +183,18 @@ class KeptFront:
         """Fire the timers that are due. Called once a second, and when a timer is due."""
         if now >= self._measures_at and self.flows and not self._is_measuring and self._machine.step is None:
             self._measures_at, self._is_measuring = now + MEASURE_NS, True
-            threading.Thread(target=self._measure, daemon=True, name=f"{self.volume.name} size").start()
+            threading.Thread(target=self._check_size, daemon=True, name=f"{self.volume.name} size").start()
         due = [name for name, at in self._timers.items() if at <= now]
         for name in due:
             del self._timers[name]
         for name in due or ["tick"]:
-            self._tell(interface.TimerFired(name=name))
+            self._dispatch(interface.TimerFired(name=name))
 
     @property
     def next_timer(self) -> int | None:
         return min(self._timers.values(), default=None)
 
-    def _tell(self, event: interface.Event) -> None:
+    def _dispatch(self, event: interface.Event) -> None:
         """Pass an event to the state machine, and execute its effects."""
         for effect in self._machine.handle(event, clock.now()):
             match effect:
@@ -196,13 +206,13 @@ class KeptFront:
                     syslog.syslog(_PRIORITIES.get(severity, syslog.LOG_NOTICE), f"{self.volume.name}: {text}")
                 case _:
                     self.changes += 1
-                    threading.Thread(target=self._take, args=(effect,), daemon=True, name=self.volume.name).start()
+                    threading.Thread(target=self._run_step, args=(effect,), daemon=True, name=self.volume.name).start()
 
-    def _take(self, step: interface.Step) -> None:
+    def _run_step(self, step: interface.Step) -> None:
         """Execute a step; this runs in its own thread. Clients may be waiting for the step, so its duration is logged."""
         why, is_done, facts, began = "", True, None, clock.now()
         try:
-            is_done = self._kernel.carry_out(step, self._has_lost_client)
+            is_done = self._kernel.execute(step, self._has_lost_client)
         except StepFailed as failure:
             why = str(failure)
         # A bug in quorate. The state machine must still learn that its step has ended.
@@ -212,26 +222,26 @@ class KeptFront:
             facts = self._kernel.facts()
         except StepFailed as failure:
             why = why or str(failure)
-        took = (clock.now() - began) // MILLISECOND
+        elapsed_ms = (clock.now() - began) // MILLISECOND
         # Find is repeated until the other controller lends the volume.
         if not isinstance(step, interface.Find):
-            syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_name(step)} took {took} ms")
-        self._post(lambda: self._taken(facts, why, client_lost=not is_done))
+            syslog.syslog(syslog.LOG_INFO, f"{self.volume.name}: {_format_step(step)} took {elapsed_ms} ms")
+        self._post(lambda: self._on_step_done(facts, why, client_lost=not is_done))
 
-    def _taken(self, facts: Facts | None, why: str, *, client_lost: bool) -> None:
+    def _on_step_done(self, facts: Facts | None, why: str, *, client_lost: bool) -> None:
         self.changes += 1
         self._facts = facts or self._facts
         if self._facts.is_closed:
-            self.callers.forget()
-        self._tell(interface.Done(facts=self._facts, why=why, client_lost=client_lost))
+            self.monitor.forget()
+        self._dispatch(interface.Done(facts=self._facts, why=why, client_lost=client_lost))
 
     def _has_lost_client(self) -> bool:
         try:
-            return self.callers.look(clock.now(), flows=False)[0]
+            return self.monitor.poll(clock.now(), flows=False)[0]
         except OSError:
             return True  # If in doubt, assume a lost client, so that no stale I/O is released.
 
 
-def _name(step: interface.Step) -> str:
+def _format_step(step: interface.Step) -> str:
     table = f" {step.table.value}" if isinstance(step, interface.Put) else ""
     return f"{type(step).__name__}{table}"

@@ -43,7 +43,7 @@ from quorate.model.settings import (
     parser,  # noqa: F401
 )
 
-from .front import Callers, KeptFront, Sight
+from .front import ConnectionMonitor, ExportDriver, KernelProbe
 from .operations import Kernel, Operations
 from .requests import (
     CLIENT_PORT,
@@ -64,26 +64,33 @@ AGENTS_MAX = VOLUME_EXPORT.limits[CONNECTIONS].root
 REQUEST_SECONDS = 15
 IDLE_NS = 3 * SECOND  # How long the process stays after the last export has stopped.
 FIRST_NS = 60 * SECOND  # How long it waits for the first request; the agent that started it may be slow.
-LOOK_NS = SECOND
-KernelOf = Callable[[Volume, str], Kernel]
-Completed = Callable[[Volume, str], Volume]
+POLL_NS = SECOND
+KernelFactory = Callable[[Volume, str], Kernel]
+VolumeCompleter = Callable[[Volume, str], Volume]
 
 
-class Keeper:
+class ExportHolder:
     """Holds the volume exports of a node.
 
     `directory` is a private directory for the socket and the exports' files. `complete_volume` fills in the parameters
     that the agent leaves to the cluster's settings.
     """
 
-    def __init__(self, directory: Path, kernel_of: KernelOf, sight: Sight, completed: Completed) -> None:
-        self._directory, self._kernel_of, self._sight, self._completed = directory, kernel_of, sight, completed
-        self._fronts: dict[str, KeptFront] = {}
+    def __init__(
+        self, directory: Path, make_kernel: KernelFactory, probe: KernelProbe, complete_volume: VolumeCompleter
+    ) -> None:
+        self._directory, self._make_kernel, self._probe, self._complete_volume = (
+            directory,
+            make_kernel,
+            probe,
+            complete_volume,
+        )
+        self._exports: dict[str, ExportDriver] = {}
         self._inbox: queue.Queue[Callable[[], None]] = queue.Queue()
         self._agents = threading.Semaphore(AGENTS_MAX)
-        self._ends_at = 0  # When to exit if there is no export.
+        self._exit_at = 0  # When to exit if there is no export.
         self._waiting = 0  # The number of agents that are waiting for a reply.
-        self._is_looking = False
+        self._is_polling = False
 
     def open(self) -> socket.socket:
         """Open the listening socket, and adopt the exports that an earlier holder has left."""
@@ -92,31 +99,31 @@ class Keeper:
         for file in sorted(self._directory.glob("*.front")):
             try:
                 request = decode(file.read_bytes())
-                self._front_of(request)
+                self._export_for(request)
             except (OSError, msgspec.MsgspecError, StepFailed):
                 continue  # The agent will repeat the request, and then gets the error.
         return listener
 
     def run(self, listener: socket.socket) -> None:
         threading.Thread(target=self._accept, args=(listener,), daemon=True, name="accept").start()
-        next_look = clock.now()
-        self._ends_at = max(self._ends_at, next_look + FIRST_NS)
-        while self._fronts or self._waiting or clock.now() < self._ends_at:
+        next_poll = clock.now()
+        self._exit_at = max(self._exit_at, next_poll + FIRST_NS)
+        while self._exports or self._waiting or clock.now() < self._exit_at:
             now = clock.now()
-            if now >= next_look:
-                next_look = now + LOOK_NS
-                self._look()
-            timers = [at for front in self._fronts.values() if (at := front.next_timer) is not None]
-            wait = max(0, min([next_look, *timers]) - now) / SECOND
+            if now >= next_poll:
+                next_poll = now + POLL_NS
+                self._start_poll()
+            timers = [at for export in self._exports.values() if (at := export.next_timer) is not None]
+            wait = max(0, min([next_poll, *timers]) - now) / SECOND
             try:
                 self._inbox.get(timeout=wait)()
             except queue.Empty:
                 pass
             now = clock.now()
-            for front in list(self._fronts.values()):
-                if (at := front.next_timer) is not None and at <= now:
-                    front.tick(now)
-            self._forget_gone()
+            for export in list(self._exports.values()):
+                if (at := export.next_timer) is not None and at <= now:
+                    export.tick(now)
+            self._remove_stopped()
         (self._directory / "socket").unlink(missing_ok=True)
         listener.close()
 
@@ -141,26 +148,26 @@ class Keeper:
                 answers: queue.Queue[Reply] = queue.Queue()
                 with connection.makefile("rb") as file:
                     line = file.readline(LINE_BYTES_MAX)
-                self._inbox.put(lambda: self._answer(line, answers.put))
+                self._inbox.put(lambda: self._on_request(line, answers.put))
                 try:
                     connection.sendall(encode(answers.get()))
                 finally:
-                    self._inbox.put(self._answered)
+                    self._inbox.put(self._on_reply_sent)
         except OSError:
             pass  # The agent no longer waits for the reply.
         finally:
             self._agents.release()
 
-    def _answer(self, line: bytes, reply: Callable[[Reply], None]) -> None:
+    def _on_request(self, line: bytes, reply: Callable[[Reply], None]) -> None:
         self._waiting += 1
         try:
             request = decode(line)
-            if request.is_known and request.volume.name not in self._fronts:
+            if request.is_known and request.volume.name not in self._exports:
                 reply(Reply(code=UNKNOWN))
                 return
             if request.access is not None:
-                reply = _admitting(reply)
-            front = self._front_of(request)
+                reply = _confirm_access(reply)
+            export = self._export_for(request)
         except msgspec.MsgspecError as error:
             reply(Reply(code=ExitCode.INVALID_PARAM, reason=f"the keeper does not understand its agent: {error}"))
             return
@@ -170,79 +177,89 @@ class Keeper:
         notice = notice_in(request.environment) if request.action == "notify" else None
         owner = owner_in(request.environment, request.node)
         successor = successor_in(request.environment)
-        front.ask(
-            interface.Asked(number=0, action=request.action, owner=owner, successor=successor, notice=notice), reply
+        export.submit(
+            interface.AgentRequest(number=0, action=request.action, owner=owner, successor=successor, notice=notice),
+            reply,
         )
 
-    def _answered(self) -> None:
+    def _on_reply_sent(self) -> None:
         self._waiting -= 1
-        self._ends_at = clock.now() + IDLE_NS
+        self._exit_at = clock.now() + IDLE_NS
 
-    def _front_of(self, request: Request) -> KeptFront:
+    def _export_for(self, request: Request) -> ExportDriver:
         """Return the export that a request names, creating it if it is new. Raises StepFailed.
 
         An export keeps the parameters that it was started with, except for the initiators that may log in.
         """
         name = request.volume.name
-        if name in self._fronts:
-            if request.access is not None and request.access != self._fronts[name].access:
-                self._fronts[name].admit(request.access)
-                self._keep(request)
+        if name in self._exports:
+            if request.access is not None and request.access != self._exports[name].access:
+                self._exports[name].admit(request.access)
+                self._save_request(request)
         else:
-            volume = self._completed(request.volume, request.node)
-            if (astray := next((each for each in volume.file_names if not is_name(each)), None)) is not None:
-                raise StepFailed(f"{astray!r} is no name that the kernel could give to a volume, a node or a target")
-            callers, kernel = Callers(self._sight, volume, request.node), self._kernel_of(volume, request.node)
+            volume = self._complete_volume(request.volume, request.node)
+            if (
+                invalid_name := next((file_name for file_name in volume.file_names if not is_name(file_name)), None)
+            ) is not None:
+                raise StepFailed(
+                    f"{invalid_name!r} is no name that the kernel could give to a volume, a node or a target"
+                )
+            monitor, kernel = (
+                ConnectionMonitor(self._probe, volume, request.node),
+                self._make_kernel(volume, request.node),
+            )
             access = request.access or Access()
-            self._fronts[name] = KeptFront(volume, request.node, kernel, callers, self._inbox.put, access)
-            self._keep(request)
-        return self._fronts[name]
+            self._exports[name] = ExportDriver(volume, request.node, kernel, monitor, self._inbox.put, access)
+            self._save_request(request)
+        return self._exports[name]
 
-    def _keep(self, request: Request) -> None:
+    def _save_request(self, request: Request) -> None:
         """Write an export's file, from which a later holder process restores it."""
-        kept = msgspec.structs.replace(request, action="monitor", environment={})
-        run_reserve.write(self._directory / f"{request.volume.name}.front", encode(kept), 0o600, recycles=True)
+        record = msgspec.structs.replace(request, action="monitor", environment={})
+        run_reserve.write(self._directory / f"{request.volume.name}.front", encode(record), 0o600, recycles=True)
 
-    def _forget_gone(self) -> None:
-        for name in [name for name, front in self._fronts.items() if front.is_gone]:
-            del self._fronts[name]
+    def _remove_stopped(self) -> None:
+        for name in [name for name, export in self._exports.items() if export.is_gone]:
+            del self._exports[name]
             (self._directory / f"{name}.front").unlink(missing_ok=True)
 
-    def _look(self) -> None:
+    def _start_poll(self) -> None:
         """Start a poll of the kernel, in a thread because a call may hang. Each export gets a tick every second
         regardless.
         """
         now = clock.now()
-        for front in self._fronts.values():
-            front.tick(now)
-        if self._fronts and not self._is_looking:
-            self._is_looking = True
-            begun = {name: (front.changes, front.flows) for name, front in self._fronts.items()}
-            threading.Thread(target=self._see, args=(begun, dict(self._fronts)), daemon=True, name="look").start()
+        for export in self._exports.values():
+            export.tick(now)
+        if self._exports and not self._is_polling:
+            self._is_polling = True
+            states_before = {name: (export.changes, export.flows) for name, export in self._exports.items()}
+            threading.Thread(
+                target=self._poll, args=(states_before, dict(self._exports)), daemon=True, name="look"
+            ).start()
 
-    def _see(self, begun: Mapping[str, tuple[int, bool]], fronts: Mapping[str, KeptFront]) -> None:
+    def _poll(self, states_before: Mapping[str, tuple[int, bool]], exports: Mapping[str, ExportDriver]) -> None:
         try:
-            paths = self._sight.paths()
+            paths = self._probe.paths()
         except StepFailed:
             paths = None
-        for name, front in fronts.items():
-            changes, did_flow = begun[name]
-            flows = None if paths is None else paths.get(front.volume.device, True)
+        for name, export in exports.items():
+            changes, did_flow = states_before[name]
+            flows = None if paths is None else paths.get(export.volume.device, True)
             try:
-                client_lost, borrower_silent = front.callers.look(clock.now(), flows=did_flow and flows is True)
+                client_lost, borrower_silent = export.monitor.poll(clock.now(), flows=did_flow and flows is True)
             except OSError:
                 # If in doubt, assume a lost client, so that no stale I/O is released.
                 client_lost, borrower_silent = True, False
             self._inbox.put(
-                lambda each=(front, changes, flows, client_lost, borrower_silent): each[0].looked(*each[1:])  # type: ignore[misc]
+                lambda result=(export, changes, flows, client_lost, borrower_silent): result[0].looked(*result[1:])  # type: ignore[misc]
             )
-        self._inbox.put(self._looked)
+        self._inbox.put(self._on_poll_done)
 
-    def _looked(self) -> None:
-        self._is_looking = False
+    def _on_poll_done(self) -> None:
+        self._is_polling = False
 
 
-def _admitting(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
+def _confirm_access(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
     """Wrap `reply` so that the answer confirms that the request's `access` was understood."""
     return lambda answer: reply(msgspec.structs.replace(answer, admits=True))
 
@@ -253,7 +270,7 @@ def _admitting(reply: Callable[[Reply], None]) -> Callable[[Reply], None]:
 
 
 RUN_DEFAULT = "/run/quorate"
-AGAIN_SECONDS = 1
+RESTART_SECONDS = 1
 _OOM_SCORE = -900
 
 
@@ -270,30 +287,32 @@ def start_keeper(foreground: bool) -> int:
     except BlockingIOError:
         return 0  # A holder is already running or starting.
     if foreground:
-        _keep(directory)
+        _run_holder(directory)
         return 0
     reader, writer = os.pipe()
     if os.fork() == 0:
         os.close(reader)
-        _guard(directory, writer)
+        _run_guardian(directory, writer)
     os.close(writer)
     if os.read(reader, 1) != b"1":
         raise click.ClickException("the keeper of the fronts has ended at once; the system's log says why")
     return 0
 
 
-def _keep(directory: Path, writer: int | None = None) -> None:
+def _run_holder(directory: Path, writer: int | None = None) -> None:
     """Run the holder. Once it listens, write a byte to the pipe `writer`, if there is one."""
     system = System()
-    keeper = Keeper(directory, lambda volume, node: Operations(system, volume, node), Sight(system), completed)
-    listener = keeper.open()
+    holder = ExportHolder(
+        directory, lambda volume, node: Operations(system, volume, node), KernelProbe(system), with_default_addresses
+    )
+    listener = holder.open()
     if writer is not None:
         os.write(writer, b"1")
         os.close(writer)
-    keeper.run(listener)
+    holder.run(listener)
 
 
-def _guard(directory: Path, writer: int) -> None:
+def _run_guardian(directory: Path, writer: int) -> None:
     """Run the guardian in the forked process. This never returns."""
     try:
         os.setsid()
@@ -309,29 +328,29 @@ def _guard(directory: Path, writer: int) -> None:
         if warning := builds.pin():
             syslog.syslog(syslog.LOG_WARNING, warning)
         set_oom_score(_OOM_SCORE)
-        told: int | None = writer
+        ready_pipe: int | None = writer
         while True:
             child = os.fork()
             if child == 0:
-                _work(directory, told)
-            if told is not None:
-                os.close(told)
-                told = None
+                _holder_main(directory, ready_pipe)
+            if ready_pipe is not None:
+                os.close(ready_pipe)
+                ready_pipe = None
             _, status = os.waitpid(child, 0)
             if status == 0:
                 break
             syslog.syslog(
                 syslog.LOG_ERR, f"the keeper ended ({os.waitstatus_to_exitcode(status)}); it is started again"
             )
-            time.sleep(AGAIN_SECONDS)
+            time.sleep(RESTART_SECONDS)
     finally:
         os._exit(0)
 
 
-def _work(directory: Path, writer: int | None) -> None:
+def _holder_main(directory: Path, writer: int | None) -> None:
     code = 1
     try:
-        _keep(directory, writer)
+        _run_holder(directory, writer)
         code = 0
     except Exception as error:
         syslog.syslog(syslog.LOG_ERR, f"an error of the program itself: {type(error).__name__}: {error}")
@@ -339,7 +358,7 @@ def _work(directory: Path, writer: int | None) -> None:
         os._exit(code)
 
 
-def completed(volume: Volume, node: str) -> Volume:
+def with_default_addresses(volume: Volume, node: str) -> Volume:
     """Return the volume with defaults for the addresses that the agent was not given. Raises StepFailed.
 
     The controllers reach each other over the first heartbeat network, and clients may use any address.
@@ -364,7 +383,7 @@ def _heartbeat_addresses() -> dict[str, str]:
         raise StepFailed(
             f"the addresses between the controllers are not known: give them with inner= ({error})"
         ) from None
-    link = next((each for each in settings.links if isinstance(each, NetworkLink)), None)
+    link = next((candidate for candidate in settings.links if isinstance(candidate, NetworkLink)), None)
     if link is None:
         raise StepFailed("the cluster has no heartbeat network: give the addresses between the controllers with inner=")
     return {

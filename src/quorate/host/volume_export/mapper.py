@@ -24,19 +24,19 @@ _REQUEST = 0xC000FD00 | _HEADER.size << 16
 DEV_SUSPEND, TABLE_LOAD, TABLE_CLEAR, TABLE_STATUS = 6, 9, 10, 12
 SUSPEND, STATUS_TABLE, SKIP_LOCKFS, NOFLUSH = 1 << 1, 1 << 4, 1 << 10, 1 << 11
 # The flags that `--noudevrules` passes to udev, in the upper half of the event number.
-_LEFT_ALONE = (0x01 | 0x02 | 0x40) << 16
+_NO_UDEV_RULES = (0x01 | 0x02 | 0x40) << 16
 # With a larger buffer, Python holds the GIL during the call. A suspend waits for the disks, so all exports would stall.
 _BUFFER_BYTES = 1024
 
 
 def suspend(name: str) -> None:
     """Suspend a device. I/O that cannot complete is requeued. Raises OSError."""
-    _ask(DEV_SUSPEND, name, SUSPEND | NOFLUSH | SKIP_LOCKFS)
+    _ioctl(DEV_SUSPEND, name, SUSPEND | NOFLUSH | SKIP_LOCKFS)
 
 
 def resume(name: str) -> None:
     """Resume a device, with the table that was loaded, if any."""
-    _ask(DEV_SUSPEND, name, event=_LEFT_ALONE)
+    _ioctl(DEV_SUSPEND, name, event=_NO_UDEV_RULES)
 
 
 def load(name: str, table: str) -> None:
@@ -44,7 +44,7 @@ def load(name: str, table: str) -> None:
     start, length, kind, arguments = table.strip().split(" ", 3)
     text = arguments.encode() + b"\0"
     size = (_TARGET.size + len(text) + 7) & ~7
-    _ask(
+    _ioctl(
         TABLE_LOAD,
         name,
         targets=1,
@@ -54,18 +54,18 @@ def load(name: str, table: str) -> None:
 
 def clear(name: str) -> None:
     """Drop the table that is loaded but not yet active."""
-    _ask(TABLE_CLEAR, name)
+    _ioctl(TABLE_CLEAR, name)
 
 
 def table(name: str) -> str:
-    return _ask(TABLE_STATUS, name, STATUS_TABLE | NOFLUSH)
+    return _ioctl(TABLE_STATUS, name, STATUS_TABLE | NOFLUSH)
 
 
 def status(name: str) -> str:
-    return _ask(TABLE_STATUS, name, NOFLUSH)
+    return _ioctl(TABLE_STATUS, name, NOFLUSH)
 
 
-def _ask(command: int, name: str, flags: int = 0, *, event: int = 0, targets: int = 0, data: bytes = b"") -> str:
+def _ioctl(command: int, name: str, flags: int = 0, *, event: int = 0, targets: int = 0, data: bytes = b"") -> str:
     """Make one ioctl call. Return the first target as dmsetup shows it, or "" if the kernel reports none."""
     size = max(_HEADER.size + len(data), _BUFFER_BYTES)
     buffer = bytearray(size)
@@ -76,13 +76,13 @@ def _ask(command: int, name: str, flags: int = 0, *, event: int = 0, targets: in
         fcntl.ioctl(control, _REQUEST | command, buffer, True)
     finally:
         os.close(control)
-    return _target_in(buffer) if command == TABLE_STATUS else ""
+    return _format_first_target(buffer) if command == TABLE_STATUS else ""
 
 
-def _target_in(buffer: bytearray) -> str:
-    _, _, _, _, begin, targets, *_ = _HEADER.unpack_from(buffer)
+def _format_first_target(buffer: bytearray) -> str:
+    _, _, _, _, data_start, targets, *_ = _HEADER.unpack_from(buffer)
     if not targets:
         return ""
-    start, length, _, _, kind = _TARGET.unpack_from(buffer, begin)
-    text = bytes(buffer[begin + _TARGET.size :]).partition(b"\0")[0]
+    start, length, _, _, kind = _TARGET.unpack_from(buffer, data_start)
+    text = bytes(buffer[data_start + _TARGET.size :]).partition(b"\0")[0]
     return f"{start} {length} {kernel.decode_name(kind.rstrip(bytes(1)))} {kernel.decode_name(text)}"

@@ -31,7 +31,7 @@ class Kernel(Protocol):
 
     def facts(self) -> Facts: ...
 
-    def carry_out(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool: ...
+    def execute(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool: ...
 
     def copies(self) -> int | None: ...
 
@@ -66,7 +66,7 @@ class Operations:
             lends=bool(self._export.lendings()),
             session=session,
             session_works=works,
-            best=self._export.best(),
+            best=self._export.optimized_node(),
             write_back=table is Table.REAL and self._journal.is_write_back(),
             is_sized=self._device.is_sized(table, self._borrowing.disk()),
         )
@@ -81,18 +81,18 @@ class Operations:
             return False
         remote = self._borrowing.disk()
         if table is Table.REMOTE:
-            self._device.look_again(remote)
+            self._device.rescan(remote)
         return not self._device.is_sized(table, remote)
 
     def admit(self, access: Access) -> None:
         """Set which initiators may log in; the target need not exist yet. Raises StepFailed."""
         self._export.admit(access)
 
-    def carry_out(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool:
+    def execute(self, step: interface.Step, has_lost_client: Callable[[], bool]) -> bool:
         match step:
             case interface.Put(table=table, checked=checked):
                 remote = self._borrowing.attach() if table is Table.REMOTE else ""
-                return self._device.put(table, remote, lambda: not (checked and has_lost_client()))
+                return self._device.switch_table(table, remote, lambda: not (checked and has_lost_client()))
             case interface.Create():
                 self._export.load()
                 try:
@@ -173,11 +173,13 @@ class Journal:
         """
         if not self._mode():
             return None
-        mirrors = [each for each in self._system.list(f"/sys/block/{self._block()}/slaves") if each.startswith("drbd")]
+        mirrors = [
+            member for member in self._system.list(f"/sys/block/{self._block()}/slaves") if member.startswith("drbd")
+        ]
         if not mirrors or self._system.read(f"/sys/block/{self._block()}/md/degraded") not in ("", "0"):
             return 1
-        told = self._system.read(DRBD)
-        if not told.startswith("version: 8"):
+        drbd_status = self._system.read(DRBD)
+        if not drbd_status.startswith("version: 8"):
             return None
-        states = re.search(rf"^\s*{mirrors[0][4:]}: .*\bds:(\S+)", told, re.MULTILINE)
+        states = re.search(rf"^\s*{mirrors[0][4:]}: .*\bds:(\S+)", drbd_status, re.MULTILINE)
         return states[1].split("/").count("UpToDate") if states else 0

@@ -69,7 +69,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     @property
     def file_names(self) -> tuple[str, ...]:
         """Return the names that become file names in the kernel's file systems for this volume."""
-        portals = (portal for each in self.portals.values() for portal in each)
+        portals = (portal for node_portals in self.portals.values() for portal in node_portals)
         return (self.name, *self.nodes, *map(self.target_of, self.portals), *portals, *self.inner.values())
 
     @property

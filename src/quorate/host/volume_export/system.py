@@ -31,7 +31,7 @@ class System:
         """Run a command, and return its output. Raises StepFailed."""
         environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
         try:
-            done = subprocess.run(
+            result = subprocess.run(
                 command,
                 input=data,
                 capture_output=True,
@@ -45,16 +45,16 @@ class System:
             raise StepFailed(f"{command[0]} is not installed: install the package that holds it") from None
         except subprocess.TimeoutExpired:
             raise StepFailed(f"`{' '.join(command[:3])}` has not ended in {seconds:.0f} s") from None
-        if done.returncode:
-            said = " ".join((done.stderr or done.stdout).split())[-OUTPUT_CHARS_MAX:]
-            raise StepFailed(f"`{' '.join(command)}` ended with {done.returncode}: {said or 'no message'}")
-        return done.stdout
+        if result.returncode:
+            message = " ".join((result.stderr or result.stdout).split())[-OUTPUT_CHARS_MAX:]
+            raise StepFailed(f"`{' '.join(command)}` ended with {result.returncode}: {message or 'no message'}")
+        return result.stdout
 
     def mapper(self, action: str, name: str, table: str = "") -> str:
         """Call `suspend`, `resume`, `load`, `clear`, `table` or `status` of a device-mapper device. Raises StepFailed."""
-        given = (name, table) if action == "load" else (name,)
+        arguments = (name, table) if action == "load" else (name,)
         try:
-            return getattr(mapper, action)(*given) or ""
+            return getattr(mapper, action)(*arguments) or ""
         except OSError as error:
             raise StepFailed(f"device-mapper refuses `{action}` of {name}: {error.strerror}") from None
 

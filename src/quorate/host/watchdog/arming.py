@@ -19,8 +19,8 @@ from quorate.model.watchdog_driver import expiries_to_reset
 
 from .device import Watchdog, WatchdogError, hand_over, open_watchdog
 
-_OPEN_AGAIN_NS = 5 * SECOND
-_STRIKES_NS = SECOND  # How long after its timeout a watchdog may take to reset the node.
+_REOPEN_NS = 5 * SECOND
+_RESET_GRACE_NS = SECOND  # How long after its timeout a watchdog may take to reset the node.
 
 
 class ArmedWatchdog:
@@ -34,7 +34,7 @@ class ArmedWatchdog:
         self._stamp = stamp
         self._log = log
         self._watchdog: Watchdog | None = None
-        self._asked_ms = 0  # The timeout that was last requested from the device.
+        self._requested_ms = 0  # The timeout that was last requested from the device.
         self._open_at = 0
         self._fed_at = 0
         self.problem = ""  # Why the watchdog is not armed or cannot be fed.
@@ -60,7 +60,7 @@ class ArmedWatchdog:
             * MILLISECOND
         )
 
-    def take(self, watchdog: Watchdog, fed_at: int) -> None:
+    def adopt(self, watchdog: Watchdog, fed_at: int) -> None:
         """Adopt an armed watchdog that an earlier feeder has handed over."""
         self._watchdog, self._fed_at = watchdog, fed_at
         self._stamp.stamp(clock.now(), ARMED)
@@ -70,7 +70,7 @@ class ArmedWatchdog:
 
     def missed_ms(self, now: int) -> int:
         """Return `reset_ms` if the watchdog should have reset this node by now and has not, else 0."""
-        return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _STRIKES_NS else 0
+        return self.reset_ms if now - self._fed_at > self.reset_ms * MILLISECOND + _RESET_GRACE_NS else 0
 
     def adjust(self, promise: Promise, fresh_ms: int, now: int) -> None:
         """Arm the watchdog if it is not armed yet, and give it the timeout that fits the promise."""
@@ -78,24 +78,24 @@ class ArmedWatchdog:
         if watchdog is None:
             return
         timeout_ms = watchdog_timeout_ms(promise, fresh_ms, self._longest_ms, expiries_to_reset(watchdog.name))
-        if timeout_ms == self._asked_ms:
+        if timeout_ms == self._requested_ms:
             return
-        self._asked_ms, former_ms = timeout_ms, watchdog.timeout_ms
-        if timeout_ms == former_ms:
+        self._requested_ms, previous_ms = timeout_ms, watchdog.timeout_ms
+        if timeout_ms == previous_ms:
             return
         try:
             watchdog.set_timeout(timeout_ms)
         except OSError as error:
             self._on_error(error, now)
             return
-        if watchdog.timeout_ms != former_ms:
+        if watchdog.timeout_ms != previous_ms:
             self._fed_at = now
             self._report_armed(watchdog)
         if watchdog.timeout_ms > timeout_ms + 999:
             fields = {"device": watchdog.name, "wanted_ms": str(timeout_ms), "timeout_ms": str(watchdog.timeout_ms)}
             self._log.write("warning", "watchdog-slower", fields)
 
-    def turn(self, now: int, *, feeds: bool) -> None:
+    def tick(self, now: int, *, feeds: bool) -> None:
         """Update the liveness timestamp, and feed the watchdog if `feeds` is true."""
         if self._watchdog is None:
             return
@@ -129,10 +129,10 @@ class ArmedWatchdog:
         try:
             watchdog = self._watchdog = open_watchdog(self._device, self._longest_ms)
         except WatchdogError as error:
-            self._open_at = now + _OPEN_AGAIN_NS
+            self._open_at = now + _REOPEN_NS
             self._report_problem("error", str(error))
             return None
-        self.problem, self._asked_ms, self._fed_at = "", 0, now
+        self.problem, self._requested_ms, self._fed_at = "", 0, now
         self._report_armed(watchdog)
         if watchdog.stays:
             self._log.write("warning", "watchdog-stays", {"device": watchdog.name, "why": watchdog.stays})
@@ -143,7 +143,7 @@ class ArmedWatchdog:
         if isinstance(
             error, ConnectionError
         ):  # A simulated watchdog has gone away. A kernel watchdog stays armed, and is fed again.
-            self._watchdog, self._open_at = None, now + _OPEN_AGAIN_NS
+            self._watchdog, self._open_at = None, now + _REOPEN_NS
             self._stamp.stamp(now, 0)
 
     def _report_armed(self, watchdog: Watchdog) -> None:

@@ -33,7 +33,7 @@ import msgspec
 from quorate.base import softdog
 from quorate.host import ioctl, sockets
 from quorate.host.sockets.admission import is_allowed
-from quorate.host.spare import GO, shown_ready
+from quorate.host.spare import GO, show_as_ready
 from quorate.model import watchdog_driver
 from quorate.model.access.table import WATCHDOG
 from quorate.model.untrusted import decode_json
@@ -81,9 +81,9 @@ class KernelWatchdog:
     """A kernel watchdog device, which is armed as soon as it is open."""
 
     def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.DriverLimits) -> None:
-        if problem := watchdog_driver.problem_of_time(driver, timeout_ms):
+        if problem := watchdog_driver.timeout_problem(driver, timeout_ms):
             raise WatchdogError(f"{path}{driver.shown}: {in_words(problem)}")
-        self.stays = in_words(watchdog_driver.problem_of_stopping(driver, timeout_ms))
+        self.stays = in_words(watchdog_driver.nowayout_problem(driver, timeout_ms))
         try:
             self._descriptor = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
         except OSError as error:
@@ -107,31 +107,33 @@ class KernelWatchdog:
         _, _, name = _IDENTITY.unpack(fcntl.ioctl(self._descriptor, _GETSUPPORT, bytes(_IDENTITY.size)))
         self.name = name.rstrip(b"\0").decode(errors="replace") or str(self._path)
         if self.name == watchdog_driver.SOFTDOG and softdog.ignores_expiry():
-            raise WatchdogError(f"{self._path}: {in_words(watchdog_driver.problem_of_noboot())}")
-        wanted = watchdog_driver.seconds(timeout_ms)
+            raise WatchdogError(f"{self._path}: {in_words(watchdog_driver.noboot_problem())}")
+        requested_s = watchdog_driver.seconds(timeout_ms)
         try:
-            (given,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", wanted)))
+            (actual_s,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", requested_s)))
         except OSError as error:
             raise WatchdogError(
-                f"{self._path} ({self.name}): cannot wait {wanted} s ({error.strerror}); write a time that its driver can under "
+                f"{self._path} ({self.name}): cannot wait {requested_s} s ({error.strerror}); write a time that its driver can under "
                 "[watchdog] on all nodes (timeout_ms), or use softdog"
             ) from None
-        self.timeout_ms = given * 1000
-        if problem := watchdog_driver.problem_of_time(watchdog_driver.DriverLimits(least_s=given), timeout_ms):
+        self.timeout_ms = actual_s * 1000
+        if problem := watchdog_driver.timeout_problem(watchdog_driver.DriverLimits(least_s=actual_s), timeout_ms):
             raise WatchdogError(f"{self._path}: {in_words(problem)}")
 
     def set_timeout(self, timeout_ms: int) -> None:
         """Set the shortest timeout of at least `timeout_ms` that the driver accepts. If it accepts none, the current
         one stays.
         """
-        for wanted in range(watchdog_driver.seconds(timeout_ms), max(timeout_ms, self.timeout_ms) // 1000 + 1):
+        for requested_s in range(watchdog_driver.seconds(timeout_ms), max(timeout_ms, self.timeout_ms) // 1000 + 1):
             try:
-                (given,) = struct.unpack("i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", wanted)))
+                (actual_s,) = struct.unpack(
+                    "i", fcntl.ioctl(self._descriptor, _SETTIMEOUT, struct.pack("i", requested_s))
+                )
             except OSError as error:
                 if error.errno != errno.EINVAL:
                     raise
             else:
-                self.timeout_ms = given * 1000
+                self.timeout_ms = actual_s * 1000
                 return
 
     def feed(self) -> None:
@@ -147,11 +149,11 @@ class KernelWatchdog:
         return self._descriptor
 
     @classmethod
-    def taken(cls, descriptor: int, said: Handed) -> KernelWatchdog:
-        made = cls.__new__(cls)
-        made._descriptor = descriptor
-        made.name, made.timeout_ms, made.stays = said.name, said.timeout_ms, said.stays
-        return made
+    def from_handover(cls, descriptor: int, handover: Handed) -> KernelWatchdog:
+        watchdog = cls.__new__(cls)
+        watchdog._descriptor = descriptor
+        watchdog.name, watchdog.timeout_ms, watchdog.stays = handover.name, handover.timeout_ms, handover.stays
+        return watchdog
 
 
 class SimulatedWatchdog:
@@ -189,29 +191,29 @@ class SimulatedWatchdog:
         return self._socket.fileno()
 
     @classmethod
-    def taken(cls, descriptor: int, said: Handed) -> SimulatedWatchdog:
-        made = cls.__new__(cls)
-        made._socket = socket.socket(fileno=descriptor)
-        made._socket.settimeout(_CONNECT_SECONDS)
-        made.name, made.timeout_ms, made.stays = said.name, said.timeout_ms, said.stays
-        return made
+    def from_handover(cls, descriptor: int, handover: Handed) -> SimulatedWatchdog:
+        watchdog = cls.__new__(cls)
+        watchdog._socket = socket.socket(fileno=descriptor)
+        watchdog._socket.settimeout(_CONNECT_SECONDS)
+        watchdog.name, watchdog.timeout_ms, watchdog.stays = handover.name, handover.timeout_ms, handover.stays
+        return watchdog
 
 
-def _driver(number: int) -> watchdog_driver.DriverLimits:
+def _driver_limits(number: int) -> watchdog_driver.DriverLimits:
     """Return the limits that sysfs reports for the driver of the device with this number."""
-    directory = Path(watchdog_driver.directory(os.major(number), os.minor(number)))
+    directory = Path(watchdog_driver.sysfs_directory(os.major(number), os.minor(number)))
     files = {}
     for name in watchdog_driver.FILES:
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
             files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
-    return watchdog_driver.driver(files)
+    return watchdog_driver.parse_limits(files)
 
 
 def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
     """Open a watchdog, which arms it. Raises WatchdogError."""
     try:
-        found = os.stat(path)
-        kind = found.st_mode
+        status = os.stat(path)
+        kind = status.st_mode
     except OSError as error:
         raise WatchdogError(
             f"{path}: {error.strerror}; load the watchdog's driver (modprobe softdog), or correct `device`"
@@ -222,7 +224,7 @@ def open_watchdog(path: Path, timeout_ms: int) -> Watchdog:
         raise WatchdogError(
             f"{path}: is no watchdog; `device` under [watchdog] names a character device as /dev/watchdog"
         )
-    return KernelWatchdog(path, timeout_ms, _driver(found.st_rdev))
+    return KernelWatchdog(path, timeout_ms, _driver_limits(status.st_rdev))
 
 
 # Handover from one feeder to the next. The open descriptor is passed over a socket, so the watchdog is never closed.
@@ -235,9 +237,9 @@ HAND_OVER = signal.SIGUSR2  # Tells a feeder that its successor is listening.
 _NAME = "watchdog.next"
 # Together with the time since the last feeding, this is shorter than any watchdog timeout.
 _ANSWER_SECONDS = 0.5
-_LOOK_SECONDS = 0.02
+_POLL_SECONDS = 0.02
 _BYTES_MAX = 4096
-_TAKEN, _NONE = b"+", b"-"
+_ACK, _NONE = b"+", b"-"
 
 
 def hand_over(run: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
@@ -251,9 +253,9 @@ def hand_over(run: Path, watchdog: Watchdog | None, fed_at: int) -> bool:
                 connection.sendall(_NONE)
             else:
                 is_simulated = isinstance(watchdog, SimulatedWatchdog)
-                said = Handed(is_simulated, watchdog.name, watchdog.timeout_ms, watchdog.stays, fed_at)
-                socket.send_fds(connection, [msgspec.json.encode(said)], [watchdog.fileno()])
-            return connection.recv(1) == _TAKEN
+                handover = Handed(is_simulated, watchdog.name, watchdog.timeout_ms, watchdog.stays, fed_at)
+                socket.send_fds(connection, [msgspec.json.encode(handover)], [watchdog.fileno()])
+            return connection.recv(1) == _ACK
     except OSError:
         return False
 
@@ -266,27 +268,27 @@ def take_over(run: Path) -> tuple[Watchdog, int] | None:
     signal.pthread_sigmask(signal.SIG_BLOCK, {GO})
     path = run / _NAME
     try:
-        with sockets.listen(path) as listener, shown_ready():
+        with sockets.listen(path) as listener, show_as_ready():
             while signal.sigtimedwait({GO}, 0) is None:
-                if select.select([listener], [], [], _LOOK_SECONDS)[0]:
+                if select.select([listener], [], [], _POLL_SECONDS)[0]:
                     connection, _ = listener.accept()
                     if is_allowed(WATCHDOG, connection, Handed.__name__):
-                        return _received(connection)
+                        return _receive_watchdog(connection)
                     connection.close()
     finally:
         path.unlink(missing_ok=True)
     return None
 
 
-def _received(connection: socket.socket) -> tuple[Watchdog, int] | None:
+def _receive_watchdog(connection: socket.socket) -> tuple[Watchdog, int] | None:
     with connection:
         connection.settimeout(_ANSWER_SECONDS)
         data, descriptors, _, _ = socket.recv_fds(connection, _BYTES_MAX, 1)
-        taken = None
+        result = None
         if descriptors:
             os.set_inheritable(descriptors[0], False)
-            said = decode_json(data, Handed)
-            kind = SimulatedWatchdog if said.is_simulated else KernelWatchdog
-            taken = kind.taken(descriptors[0], said), said.fed_at
-        connection.sendall(_TAKEN)
-        return taken
+            handover = decode_json(data, Handed)
+            watchdog_class = SimulatedWatchdog if handover.is_simulated else KernelWatchdog
+            result = watchdog_class.from_handover(descriptors[0], handover), handover.fed_at
+        connection.sendall(_ACK)
+        return result

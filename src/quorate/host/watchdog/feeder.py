@@ -50,7 +50,7 @@ _SUCCESSION_NS = 30 * SECOND  # Terms that a feeder enforced this recently still
 _PRIORITY = realtime.PRIORITY + 1
 
 
-class Watched(msgspec.Struct):
+class WatchedProcess(msgspec.Struct):
     """A process whose liveness timestamp the feeder watches."""
 
     name: str
@@ -58,11 +58,11 @@ class Watched(msgspec.Struct):
     stale_ns: int  # The process counts as hung if its timestamp is older than this.
     stamped_at: int = 0
 
-    def lives(self, now: int) -> bool:
+    def is_alive(self, now: int) -> bool:
         """Return whether the timestamp is fresh. A process that has never written one is not alive."""
-        read = self.stamp.read()
-        if read is not None:
-            self.stamped_at = read[1]
+        entry = self.stamp.read()
+        if entry is not None:
+            self.stamped_at = entry[1]
         return bool(self.stamped_at) and now - self.stamped_at <= self.stale_ns
 
 
@@ -70,29 +70,35 @@ class Feeder:
     """Keeps the node's promise. Call `tick(now)`, and again after `pause_ns(now)`. `close` disarms the watchdog."""
 
     def __init__(
-        self, device: Path | None, timeout_ms: int, watched: list[Watched], where: places.Places, log: Log, now: int
+        self,
+        device: Path | None,
+        timeout_ms: int,
+        watched: list[WatchedProcess],
+        paths: places.Places,
+        log: Log,
+        now: int,
     ) -> None:
         table(LANGUAGES[0], "watchdog")  # Load the messages now, because no file can be read when a disk hangs.
-        self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(where.run), 0), log)
+        self._watchdog = ArmedWatchdog(device, timeout_ms, StampWriter(watchdog_stamp_of(paths.run), 0), log)
         self._watched = watched
         self._log = log
-        self._terms = RecordReader(where.feeder_terms, FeederTerms)
-        self._renewals = RecordReader(where.renewals, Renewals)
-        self._states = RecordReader(where.feeder_state, FeederState)
-        self._state = RecordWriter(where.feeder_state)
-        self._manager = StampReader(where.stamp)
+        self._terms = RecordReader(paths.feeder_terms, FeederTerms)
+        self._renewals = RecordReader(paths.renewals, Renewals)
+        self._states = RecordReader(paths.feeder_state, FeederState)
+        self._state = RecordWriter(paths.feeder_state)
+        self._manager = StampReader(paths.stamp)
         self._started_at = now
-        former = self._states.read()
-        self._has_terms = former is not None and 0 < former.checked_at > now - _SUCCESSION_NS
-        self._enforcer = Enforcer(former if self._has_terms else None)
+        previous_state = self._states.read()
+        self._has_terms = previous_state is not None and 0 < previous_state.checked_at > now - _SUCCESSION_NS
+        self._enforcer = Enforcer(previous_state if self._has_terms else None)
         self._is_late = False
         self._silent = ""  # The names of the disk processes that were last logged as silent.
         self._silent_since = 0
         self.is_orphaned = False
 
-    def take(self, watchdog: Watchdog, fed_at: int) -> None:
+    def adopt(self, watchdog: Watchdog, fed_at: int) -> None:
         """Adopt a watchdog that an earlier feeder armed, and last fed at `fed_at`."""
-        self._watchdog.take(watchdog, fed_at)
+        self._watchdog.adopt(watchdog, fed_at)
 
     def hand_over(self, run: Path) -> bool:
         """Hand the watchdog to the next feeder. Return True if that succeeded, so that this process has nothing left to
@@ -111,21 +117,23 @@ class Feeder:
         is_urgent = self._silent_since or not self._has_terms
         return min(self._enforcer.pause_ns(now), URGENT_CHECK_NS if is_urgent else self._watchdog.feed_every_ns)
 
-    def turn(self, now: int) -> bool:
+    def tick(self, now: int) -> bool:
         """Feed the watchdog if the node may keep running. Return whether the node must self-fence now."""
         if missed_ms := self._watchdog.missed_ms(now):
-            return self._report_end("watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)})
+            return self._report_self_fence(
+                "watchdog-missed", {"device": self._watchdog.name, "timeout_ms": str(missed_ms)}
+            )
         enforcer, is_healthy = self._enforcer, self._are_disks_healthy(now)
         if (terms := self._current_terms()) is not None:
             self._enforce(terms, is_healthy, now)
         verdict, age_ms = enforcer.verdict(now), (now - enforcer.renewed_at) // MILLISECOND
         if verdict is Verdict.SELF_FENCE:
-            return self._report_end(
+            return self._report_self_fence(
                 "keep-lapsed", {"age_ms": str(age_ms), "off_ms": str(enforcer.report.enforced.off_ms)}
             )
         if self.is_orphaned:
             return False
-        self._watchdog.turn(now, feeds=verdict is Verdict.FEED and is_healthy)
+        self._watchdog.tick(now, feeds=verdict is Verdict.FEED and is_healthy)
         if terms is not None:
             self._state.write(enforcer.state(now, os.getpid()))
         self._report_lateness(age_ms, now)
@@ -166,7 +174,7 @@ class Feeder:
         self._enforcer.enforce(promise, self._watchdog.reset_ms, self._watchdog.problem, is_pending=is_pending)
 
     def _are_disks_healthy(self, now: int) -> bool:
-        silent = ", ".join(process.name for process in self._watched if not process.lives(now))
+        silent = ", ".join(process.name for process in self._watched if not process.is_alive(now))
         self._silent_since = (self._silent_since or now) if silent else 0
         if self.is_armed and silent != self._silent and (not silent or now - self._silent_since >= _WAKING_NS):
             self._silent = silent
@@ -197,42 +205,47 @@ class Feeder:
         elif was_late and not self._is_late:
             at_once(functools.partial(self._log.write, "notice", "renewal-back", {}))
 
-    def _report_end(self, code: str, fields: dict[str, str]) -> bool:
+    def _report_self_fence(self, code: str, fields: dict[str, str]) -> bool:
         at_once(functools.partial(self._log.write, "critical", code, fields))
         return True
 
 
-def watched_of(chosen: settings.Settings, where: places.Places) -> list[Watched]:
+def watched_processes(node_config: settings.Settings, paths: places.Places) -> list[WatchedProcess]:
     stale_ns = disk_timing.STALE_MS * MILLISECOND
-    disks = [arbiter.name for arbiter in chosen.arbiters if arbiter.kind == "disk" and chosen.watchdog.device]
-    return [Watched(f"the disk process of {name}", StampReader(stamp_of(where.run, name)), stale_ns) for name in disks]
+    disks = [arbiter.name for arbiter in node_config.arbiters if arbiter.kind == "disk" and node_config.watchdog.device]
+    return [
+        WatchedProcess(f"the disk process of {name}", StampReader(stamp_of(paths.run, name)), stale_ns)
+        for name in disks
+    ]
 
 
-def run(chosen: settings.Settings, waits: bool = False) -> int:
+def run(node_config: settings.Settings, waits: bool = False) -> int:
     """Run the feeder. With `waits`, first wait for the running feeder to hand over its watchdog."""
-    where = places.places(chosen)
-    log = Log(chosen.node, "watchdog", chosen.log_file)
+    paths = places.places(node_config)
+    log = Log(node_config.node, "watchdog", node_config.log_file)
     received: set[int] = set()
     for number in (signal.SIGTERM, HAND_OVER):
         signal.signal(number, lambda number, _: received.add(number))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGHUP, lambda *_: log.reopen())
-    for refused in realtime.become_realtime(_PRIORITY):
-        log.write("warning", "realtime-refused", {"what": refused})
-    taken = take_over(where.run) if waits else None
-    device = Path(chosen.watchdog.device) if chosen.watchdog.device else None
-    feeder = Feeder(device, chosen.watchdog.timeout_ms, watched_of(chosen, where), where, log, clock.now())
-    if taken is not None:
-        feeder.take(*taken)
+    for refusal in realtime.become_realtime(_PRIORITY):
+        log.write("warning", "realtime-refused", {"what": refusal})
+    handover = take_over(paths.run) if waits else None
+    device = Path(node_config.watchdog.device) if node_config.watchdog.device else None
+    feeder = Feeder(
+        device, node_config.watchdog.timeout_ms, watched_processes(node_config, paths), paths, log, clock.now()
+    )
+    if handover is not None:
+        feeder.adopt(*handover)
     signal.signal(ORPHANED, lambda number, _: received.add(number))
     while signal.SIGTERM not in received or ORPHANED in received:
         if HAND_OVER in received:
             received.remove(HAND_OVER)
-            if feeder.hand_over(where.run):
+            if feeder.hand_over(paths.run):
                 return 0
         feeder.is_orphaned = ORPHANED in received
-        if feeder.turn(clock.now()):
-            end_node("reboot", chosen.self_fence_command, log)
+        if feeder.tick(clock.now()):
+            end_node("reboot", node_config.self_fence_command, log)
             signal.sigtimedwait([], _RESET_NS / SECOND)
         if feeder.is_orphaned and not feeder.is_needed(clock.now()):
             return 0
@@ -247,9 +260,9 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="quorate-watchdog", description="The process that feeds a node's watchdog.")
     parser.add_argument("--config", help="quorate.toml of the node")
     parser.add_argument(WAIT, action="store_true", help="take the watchdog over from the process that feeds it")
-    chosen = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     try:
-        return run(node_settings(places.config_path(chosen.config)), chosen.wait)
+        return run(node_settings(places.config_path(options.config)), options.wait)
     except (places.PlaceError, settings.SettingsError) as error:
         print(error, file=sys.stderr)
         return EXIT_CONFIGURATION

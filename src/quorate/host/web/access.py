@@ -38,10 +38,10 @@ def network_of(address: str) -> str:
     An IPv6 address is reduced to its /64 network, because a machine can use any number of addresses in it.
     """
     try:
-        found = ipaddress.IPv6Address(address.partition("%")[0])
+        ipv6 = ipaddress.IPv6Address(address.partition("%")[0])
     except ValueError:
         return address
-    return str(found.ipv4_mapped or ipaddress.IPv6Address(int(found) >> 64 << 64))
+    return str(ipv6.ipv4_mapped or ipaddress.IPv6Address(int(ipv6) >> 64 << 64))
 
 
 class _Bucket(msgspec.Struct):
@@ -49,7 +49,7 @@ class _Bucket(msgspec.Struct):
     at: int
 
 
-class Rates:
+class RateLimiter:
     """A token bucket for each key. Beyond `BUCKETS_MAX` keys, the least recently used bucket is dropped."""
 
     def __init__(self) -> None:

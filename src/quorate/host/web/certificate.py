@@ -45,35 +45,35 @@ def make(
     `names` are the host names and addresses of a server; a certificate authority has none. If `signed_by` is None, the
     certificate is self-signed. Raises `ValueError`.
     """
-    secret = ec.generate_private_key(ec.SECP256R1())
-    public = secret.public_key()
-    title = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject[:64])])
-    begin = datetime.datetime.fromtimestamp(now - _DAY, tz=datetime.UTC)  # The clocks of clients may be behind.
+    private_key = ec.generate_private_key(ec.SECP256R1())
+    public_key = private_key.public_key()
+    subject_name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, subject[:64])])
+    not_before = datetime.datetime.fromtimestamp(now - _DAY, tz=datetime.UTC)  # The clocks of clients may be behind.
     authority = None if signed_by is None else x509.load_pem_x509_certificate(signed_by.certificate.encode())
-    signer = secret if signed_by is None else load_pem_private_key(signed_by.key.encode(), None)
+    signer = private_key if signed_by is None else load_pem_private_key(signed_by.key.encode(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
     builder = (
         x509.CertificateBuilder()
-        .subject_name(title)
-        .issuer_name(title if authority is None else authority.subject)
-        .public_key(public)
+        .subject_name(subject_name)
+        .issuer_name(subject_name if authority is None else authority.subject)
+        .public_key(public_key)
         .serial_number(x509.random_serial_number())
-        .not_valid_before(begin)
-        .not_valid_after(begin + datetime.timedelta(days=days))
+        .not_valid_before(not_before)
+        .not_valid_after(not_before + datetime.timedelta(days=days))
         .add_extension(x509.BasicConstraints(ca=signs_others, path_length=0 if signs_others else None), critical=True)
         .add_extension(_usage(signs_others), critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public), critical=False)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
         .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False)
     )
     if names:
         builder = builder.add_extension(
-            x509.SubjectAlternativeName([general_name(each) for each in names]), critical=False
+            x509.SubjectAlternativeName([general_name(name) for name in names]), critical=False
         )
         builder = builder.add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
-    made = builder.sign(signer, hashes.SHA256())
+    certificate = builder.sign(signer, hashes.SHA256())
     return KeyPair(
-        certificate=made.public_bytes(Encoding.PEM).decode(),
-        key=secret.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode(),
+        certificate=certificate.public_bytes(Encoding.PEM).decode(),
+        key=private_key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode(),
     )
 
 
@@ -96,13 +96,13 @@ def is_due(certificate: str, now: int, *, left_days: int, names: Sequence[str] =
     another authority.
     """
     try:
-        found = x509.load_pem_x509_certificate(certificate.encode())
-        if names and set(found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value) != set(
+        parsed = x509.load_pem_x509_certificate(certificate.encode())
+        if names and set(parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value) != set(
             map(general_name, names)
         ):
             return True
         if authority:
-            found.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.encode()))
+            parsed.verify_directly_issued_by(x509.load_pem_x509_certificate(authority.encode()))
     except Exception:  # Whatever the error, this is not a valid certificate of ours.
         return True
-    return now > found.not_valid_after_utc.timestamp() - left_days * _DAY
+    return now > parsed.not_valid_after_utc.timestamp() - left_days * _DAY

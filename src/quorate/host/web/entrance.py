@@ -21,12 +21,12 @@ from quorate.model.ids import SECOND
 from .access import network_of
 
 SILENT_NS = 10 * SECOND  # How long an anonymous client may stay silent, including the TLS handshake.
-STRANGERS_PART = 4  # Anonymous clients get at least one in this many connection slots.
-AT_ONCE = 8  # How many connections are accepted before the existing ones are read again.
+ANONYMOUS_SHARE = 4  # Anonymous clients get at least one in this many connection slots.
+ACCEPT_BATCH = 8  # How many connections are accepted before the existing ones are read again.
 _KNOWN_AS = "known-as"  # A key in the ASGI state of a request.
 
 
-class _Guest(msgspec.Struct, eq=False):
+class _Connection(msgspec.Struct, eq=False):
     """An accepted connection."""
 
     connection: socket.socket
@@ -34,15 +34,17 @@ class _Guest(msgspec.Struct, eq=False):
     network: str
     since: int
     client: str = ""  # The client's identity, once it has authenticated.
-    is_heard: bool = False
-    is_asking: bool = False  # The head of a request has arrived, and the response has not been sent completely.
+    has_sent_request: bool = False
+    has_pending_request: bool = (
+        False  # The head of a request has arrived, and the response has not been sent completely.
+    )
 
-    def end(self) -> None:
+    def shut_down(self) -> None:
         with contextlib.suppress(OSError):
             self.connection.shutdown(socket.SHUT_RDWR)
 
 
-class Entrance(socket.socket):
+class LimitedListener(socket.socket):
     """A listening socket that admits at most `connections_max` connections, and at most `each_max` anonymous ones from
     one address.
 
@@ -57,10 +59,10 @@ class Entrance(socket.socket):
     connections_max = 0
     each_max = 0
 
-    def __init__(self, *given: int) -> None:
-        super().__init__(*given)
-        self._guests: dict[Any, _Guest] = {}  # By the peer's address and port, oldest first.
-        self._let_in_now = 0
+    def __init__(self, *args: int) -> None:
+        super().__init__(*args)
+        self._connections: dict[Any, _Connection] = {}  # By the peer's address and port, oldest first.
+        self._accepted_in_batch = 0
 
     def accept(self) -> tuple[socket.socket, Any]:
         """Accept a connection, and close another if a limit is reached.
@@ -68,96 +70,98 @@ class Entrance(socket.socket):
         An event loop accepts until the backlog is empty, and reads nothing meanwhile. So after each batch this reports
         an empty backlog.
         """
-        if self._let_in_now >= AT_ONCE and not self.getblocking():
-            self._let_in_now = 0
+        if self._accepted_in_batch >= ACCEPT_BATCH and not self.getblocking():
+            self._accepted_in_batch = 0
             raise BlockingIOError
         connection, address = super().accept()
-        self._let_in_now += 1
-        place = address[:2]
-        self._guests.pop(place, None)
-        guests = self._present()
-        strangers = Counter(guest.network for guest in guests if not guest.client)
-        known = Counter(guest.client for guest in guests if guest.client)
+        self._accepted_in_batch += 1
+        peer = address[:2]
+        self._connections.pop(peer, None)
+        entries = self._open_connections()
+        anonymous_counts = Counter(entry.network for entry in entries if not entry.client)
+        client_counts = Counter(entry.client for entry in entries if entry.client)
         if (
-            len(neighbours := [guest for guest in guests if guest.host == address[0] and not guest.client])
+            len(from_same_host := [entry for entry in entries if entry.host == address[0] and not entry.client])
             >= self.each_max
         ):
-            self._end_stranger(neighbours)
-        elif len(guests) >= self.connections_max:
-            if known and strangers.total() < max(1, self.connections_max // STRANGERS_PART):
-                busiest = known.most_common(1)[0][0]
-                self._end(next(guest for guest in guests if guest.client == busiest))
+            self._evict_anonymous(from_same_host)
+        elif len(entries) >= self.connections_max:
+            if client_counts and anonymous_counts.total() < max(1, self.connections_max // ANONYMOUS_SHARE):
+                busiest = client_counts.most_common(1)[0][0]
+                self._evict(next(entry for entry in entries if entry.client == busiest))
             else:
-                crowd = strangers.most_common(1)[0][0]
-                self._end_stranger([guest for guest in guests if guest.network == crowd and not guest.client])
-        self._guests[place] = _Guest(connection, address[0], network_of(address[0]), clock.now())
+                busiest_network = anonymous_counts.most_common(1)[0][0]
+                self._evict_anonymous(
+                    [entry for entry in entries if entry.network == busiest_network and not entry.client]
+                )
+        self._connections[peer] = _Connection(connection, address[0], network_of(address[0]), clock.now())
         return connection, address
 
-    def heard(self, address: object) -> None:
+    def on_request_head(self, address: object) -> None:
         """Record that the complete head of a request has arrived from this address."""
-        if (guest := self._guests.get(address)) is not None:
-            guest.is_heard = guest.is_asking = True
+        if (entry := self._connections.get(address)) is not None:
+            entry.has_sent_request = entry.has_pending_request = True
 
-    def answered(self, address: object) -> None:
+    def on_response_sent(self, address: object) -> None:
         """Record that all requests from this address have been answered."""
-        if (guest := self._guests.get(address)) is not None:
-            guest.is_asking = False
+        if (entry := self._connections.get(address)) is not None:
+            entry.has_pending_request = False
 
-    def know(self, address: object, client: str) -> None:
+    def set_client(self, address: object, client: str) -> None:
         """Record that the connection from this address has authenticated as `client`."""
-        if (guest := self._guests.get(address)) is not None:
-            guest.client = client
+        if (entry := self._connections.get(address)) is not None:
+            entry.client = client
 
-    def tend(self) -> None:
+    def close_silent(self) -> None:
         """Close the connections that have sent no request within `SILENT_NS`."""
-        latest = clock.now() - SILENT_NS
-        for address, guest in list(self._guests.items()):
-            if not guest.is_heard and guest.since < latest:
-                guest.end()
-                del self._guests[address]
+        cutoff = clock.now() - SILENT_NS
+        for address, entry in list(self._connections.items()):
+            if not entry.has_sent_request and entry.since < cutoff:
+                entry.shut_down()
+                del self._connections[address]
 
-    def _present(self) -> list[_Guest]:
-        self._guests = {
-            address: guest for address, guest in self._guests.items() if guest.connection.fileno() >= 0
+    def _open_connections(self) -> list[_Connection]:
+        self._connections = {
+            address: entry for address, entry in self._connections.items() if entry.connection.fileno() >= 0
         }  # The others have been closed.
-        return list(self._guests.values())
+        return list(self._connections.values())
 
-    def _end_stranger(self, crowd: list[_Guest]) -> None:
-        idle = [guest for guest in crowd if not guest.is_asking]
-        asking = [guest for guest in crowd if guest.is_asking]
-        self._end((idle if len(idle) >= len(asking) else asking)[0])
+    def _evict_anonymous(self, candidates: list[_Connection]) -> None:
+        idle = [entry for entry in candidates if not entry.has_pending_request]
+        busy = [entry for entry in candidates if entry.has_pending_request]
+        self._evict((idle if len(idle) >= len(busy) else busy)[0])
 
-    def _end(self, ended: _Guest) -> None:
-        ended.end()
-        self._guests = {address: guest for address, guest in self._guests.items() if guest is not ended}
+    def _evict(self, evicted: _Connection) -> None:
+        evicted.shut_down()
+        self._connections = {address: entry for address, entry in self._connections.items() if entry is not evicted}
 
 
-def bind(address: str, port: int, connections_max: int = 0, each_max: int = 0) -> Entrance:
+def bind(address: str, port: int, connections_max: int = 0, per_address_max: int = 0) -> LimitedListener:
     """Return a `LimitedListener` on a new socket, with the limits described in `let_in`. Raises `OSError`."""
-    return let_in(bound(address, port), connections_max, each_max)
+    return let_in(bound(address, port), connections_max, per_address_max)
 
 
-def let_in(listening: socket.socket, connections_max: int, each_max: int = 0) -> Entrance:
+def let_in(listening: socket.socket, connections_max: int, per_address_max: int = 0) -> LimitedListener:
     """Wrap a socket that is already listening. `per_address_max` limits the anonymous connections of one address; 0
     means `connections_max`.
     """
-    entrance = Entrance(listening.family, listening.type, listening.proto, listening.detach())
-    entrance.connections_max = connections_max
-    entrance.each_max = each_max or connections_max
-    return entrance
+    listener = LimitedListener(listening.family, listening.type, listening.proto, listening.detach())
+    listener.connections_max = connections_max
+    listener.each_max = per_address_max or connections_max
+    return listener
 
 
-def offer(state: MutableMapping[str, Any], entrances: list[Entrance], address: object) -> None:
+def attach_listeners(state: MutableMapping[str, Any], listeners: list[LimitedListener], address: object) -> None:
     """Store a callback to the listeners in the state of a request, for `mark_authenticated` to use."""
 
     def known_as(client: str) -> None:
-        for entrance in entrances:
-            entrance.know(address, client)
+        for listener in listeners:
+            listener.set_client(address, client)
 
     state[_KNOWN_AS] = known_as
 
 
-def greet(scope: MutableMapping[str, Any], client: str) -> None:
+def mark_authenticated(scope: MutableMapping[str, Any], client: str) -> None:
     """Mark the connection of this request as belonging to an authenticated client, so that anonymous clients no longer
     displace it.
     """

@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.routing import Match, Route
 
 
-def allowed(request: Request) -> str:
+def allow_header(request: Request) -> str:
     """Return the `Allow` header for all routes of the request's URL. The framework itself considers only the first
     route with another method.
     """

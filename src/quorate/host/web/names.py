@@ -8,34 +8,34 @@ import os
 from quorate.model.settings import SerialLink, Settings
 
 
-def names_of(chosen: Settings) -> tuple[str, ...]:
+def names_of(settings: Settings) -> tuple[str, ...]:
     """Return the console's names and addresses in lower case. Links use the first one."""
-    own = [
-        link.addresses[chosen.node]
-        for link in chosen.links
-        if not isinstance(link, SerialLink) and chosen.node in link.addresses
+    link_addresses = [
+        link.addresses[settings.node]
+        for link in settings.links
+        if not isinstance(link, SerialLink) and settings.node in link.addresses
     ]
-    found = [
-        *chosen.console.names,
-        *_listening(chosen),
-        *own,
-        chosen.node,
+    candidates = [
+        *settings.console.names,
+        *_listen_addresses(settings),
+        *link_addresses,
+        settings.node,
         os.uname().nodename,
         "localhost",
         "127.0.0.1",
         "::1",
     ]
-    return tuple(dict.fromkeys(name.lower() for name in found if name.isascii() and "_" not in name))
+    return tuple(dict.fromkeys(name.lower() for name in candidates if name.isascii() and "_" not in name))
 
 
-def _listening(chosen: Settings) -> list[str]:
-    if chosen.console.listen is None or ipaddress.ip_address(chosen.console.listen[0]).is_unspecified:
+def _listen_addresses(settings: Settings) -> list[str]:
+    if settings.console.listen is None or ipaddress.ip_address(settings.console.listen[0]).is_unspecified:
         return []
-    return [chosen.console.listen[0]]
+    return [settings.console.listen[0]]
 
 
-def address_of(chosen: Settings, name: str) -> str:
+def address_of(settings: Settings, name: str) -> str:
     """Return the base URL of the console under one of its names."""
-    assert chosen.console.listen is not None
-    scheme = "http" if chosen.console.is_plain else "https"
-    return f"{scheme}://{f'[{name}]' if ':' in name else name}:{chosen.console.listen[1]}"
+    assert settings.console.listen is not None
+    scheme = "http" if settings.console.is_plain else "https"
+    return f"{scheme}://{f'[{name}]' if ':' in name else name}:{settings.console.listen[1]}"

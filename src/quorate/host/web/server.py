@@ -21,7 +21,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
 from quorate.host.arbiters import tls
 
-from .entrance import Entrance, offer
+from .entrance import LimitedListener, attach_listeners
 from .entrance import bind as bind
 from .entrance import let_in as let_in
 
@@ -36,14 +36,14 @@ HEAD_SECONDS_MAX = 10.0
 # first.
 BODY_SECONDS_MAX = 15.0
 _CUT = "cut"  # A key in the ASGI state of a request.
-_ONCE = (b"host", b"authorization")
+_SINGLE_HEADERS = (b"host", b"authorization")
 
 
-class Ambiguous(Exception):
+class AmbiguousRequest(Exception):
     """The head of a request can be interpreted in two ways. The message is sent to the client."""
 
 
-def cut(scope: MutableMapping[str, Any]) -> None:
+def abort_connection(scope: MutableMapping[str, Any]) -> None:
     """Abort the connection of this request, because its client is not reading."""
     scope["state"][_CUT]()
 
@@ -56,48 +56,48 @@ class BoundedProtocol(HttpToolsProtocol):
 
     _head_bytes = 0
     _is_in_head = True
-    _mistake = ""
+    _refusal_reason = ""
     _timer: asyncio.TimerHandle | None = None
 
-    def __init__(self, *, entrances: list[Entrance], **given: Any) -> None:  # noqa: ANN401 - uvicorn's own
-        super().__init__(**given)
-        self._entrances = entrances
+    def __init__(self, *, listeners: list[LimitedListener], **kwargs: Any) -> None:  # noqa: ANN401 - uvicorn's own
+        super().__init__(**kwargs)
+        self._listeners = listeners
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._begin_head()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._end_wait()
+        self._cancel_timer()
         super().connection_lost(exc)
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
-        offer(self.scope["state"], self._entrances, self.client)
+        attach_listeners(self.scope["state"], self._listeners, self.client)
         self.scope["state"][_CUT] = self.transport.abort
         self._begin_head()
 
     def on_headers_complete(self) -> Any:
         try:
             self._check_head()
-        except Ambiguous as error:
-            self._mistake = str(error)
+        except AmbiguousRequest as error:
+            self._refusal_reason = str(error)
             raise  # This makes the parser fail.
-        for entrance in self._entrances:
-            entrance.heard(self.client)
+        for listener in self._listeners:
+            listener.on_request_head(self.client)
         if any(name in (b"content-length", b"transfer-encoding") for name, _ in self.headers):
             self._acknowledge()
         self._is_in_head = False
-        self._wait(BODY_SECONDS_MAX)
+        self._start_timer(BODY_SECONDS_MAX)
         return super().on_headers_complete()
 
     def on_message_complete(self) -> None:
-        self._end_wait()
+        self._cancel_timer()
         super().on_message_complete()
 
     def on_response_complete(self) -> None:
-        for entrance in self._entrances:
-            entrance.answered(self.client)
+        for listener in self._listeners:
+            listener.on_response_sent(self.client)
         super().on_response_complete()
 
     def _acknowledge(self) -> None:
@@ -113,21 +113,23 @@ class BoundedProtocol(HttpToolsProtocol):
     def _check_head(self) -> None:
         """Check that the head of a request can be interpreted in only one way. Raises AmbiguousRequest."""
         names = [name for name, _ in self.headers]
-        for name in _ONCE:
+        for name in _SINGLE_HEADERS:
             if names.count(name) > 1:
-                raise Ambiguous(f"This request has {names.count(name)} headers `{name.decode().title()}`: send one.")
+                raise AmbiguousRequest(
+                    f"This request has {names.count(name)} headers `{name.decode().title()}`: send one."
+                )
         version = self.parser.get_http_version()
         if version not in ("1.0", "1.1"):
-            raise Ambiguous(f"This server speaks HTTP/1.1, and not HTTP/{version}.")
+            raise AmbiguousRequest(f"This server speaks HTTP/1.1, and not HTTP/{version}.")
         if version == "1.1" and b"host" not in names:
-            raise Ambiguous("This request has no header `Host`: HTTP/1.1 wants one.")
-        if not self.url.startswith((b"/", b"*")) and (called := httptools.parse_url(self.url)).host:
+            raise AmbiguousRequest("This request has no header `Host`: HTTP/1.1 wants one.")
+        if not self.url.startswith((b"/", b"*")) and (url := httptools.parse_url(self.url)).host:
             # The host in an absolute URL overrides the header.
-            host = called.host + (b":%d" % called.port if called.port else b"")
-            self.headers[:] = [(b"host", host), *(each for each in self.headers if each[0] != b"host")]
+            host = url.host + (b":%d" % url.port if url.port else b"")
+            self.headers[:] = [(b"host", host), *(header for header in self.headers if header[0] != b"host")]
 
     def send_400_response(self, msg: str) -> None:
-        super().send_400_response(self._mistake or msg)
+        super().send_400_response(self._refusal_reason or msg)
 
     def data_received(self, data: bytes) -> None:
         super().data_received(data)
@@ -139,20 +141,20 @@ class BoundedProtocol(HttpToolsProtocol):
     def _begin_head(self) -> None:
         self._is_in_head = True
         self._head_bytes = 0
-        self._wait(HEAD_SECONDS_MAX)
+        self._start_timer(HEAD_SECONDS_MAX)
 
-    def _wait(self, seconds: float) -> None:
-        self._end_wait()
+    def _start_timer(self, seconds: float) -> None:
+        self._cancel_timer()
         self._timer = asyncio.get_running_loop().call_later(seconds, self.transport.abort)
 
-    def _end_wait(self) -> None:
+    def _cancel_timer(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
 
 KEEP_ALIVE_SECONDS = 60
-END_SECONDS = 5
+SHUTDOWN_SECONDS = 5
 TICKS_PER_SECOND = 10  # The rate at which uvicorn calls `on_tick`.
 
 
@@ -164,29 +166,29 @@ class Server(uvicorn.Server):
     """
 
     def __init__(
-        self, config: uvicorn.Config, files: tuple[str, str], complain: Callable[[str], None], *, checks_time: bool
+        self, config: uvicorn.Config, files: tuple[str, str], report_error: Callable[[str], None], *, checks_time: bool
     ) -> None:
         super().__init__(config)
         self._files = files
-        self._complain = complain
+        self._report_error = report_error
         self._checks_time = checks_time
         self._changed_at: list[int] = []  # The modification times of the certificate and the key.
-        self._entrances: list[Entrance] = []
+        self._listeners: list[LimitedListener] = []
 
     async def serve(self, sockets: list[socket.socket] | None = None) -> None:
-        self._entrances = [each for each in sockets or () if isinstance(each, Entrance)]
-        self.config.http_protocol_class = partial(BoundedProtocol, entrances=self._entrances)  # type: ignore[assignment]
+        self._listeners = [sock for sock in sockets or () if isinstance(sock, LimitedListener)]
+        self.config.http_protocol_class = partial(BoundedProtocol, listeners=self._listeners)  # type: ignore[assignment]
         await super().serve(sockets)
 
     async def on_tick(self, counter: int) -> bool:
         if counter % TICKS_PER_SECOND == 0:
-            for entrance in self._entrances:
-                entrance.tend()
+            for listener in self._listeners:
+                listener.close_silent()
             if self.config.ssl is not None:
-                self._look_at_certificate(self.config.ssl)
+                self._reload_certificate_if_changed(self.config.ssl)
         return await super().on_tick(counter)
 
-    def _look_at_certificate(self, context: ssl.SSLContext) -> None:
+    def _reload_certificate_if_changed(self, context: ssl.SSLContext) -> None:
         try:
             changed_at = [os.stat(path).st_mtime_ns for path in self._files]
             if changed_at != self._changed_at:
@@ -195,7 +197,7 @@ class Server(uvicorn.Server):
         except OSError:
             return  # The file is being replaced.
         except tls.TlsError as error:
-            self._complain(f"{error}; until then the former certificate is presented")
+            self._report_error(f"{error}; until then the former certificate is presented")
 
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
@@ -206,12 +208,12 @@ def make_server(
     application: Any,  # noqa: ANN401 - an ASGI application, for which uvicorn has no type that others share
     context: ssl.SSLContext | None = None,
     files: tuple[str, str] = ("", ""),
-    complain: Callable[[str], None] = lambda text: None,
+    report_error: Callable[[str], None] = lambda text: None,
     *,
     checks_time: bool = True,
 ) -> Server:
     """Create a server for an ASGI application. Without a TLS context it serves plain HTTP."""
-    chosen = uvicorn.Config(
+    config = uvicorn.Config(
         application,
         loop="asyncio",
         http=BoundedProtocol,
@@ -224,9 +226,9 @@ def make_server(
         proxy_headers=False,
         server_header=False,
         timeout_keep_alive=KEEP_ALIVE_SECONDS,
-        timeout_graceful_shutdown=END_SECONDS,
+        timeout_graceful_shutdown=SHUTDOWN_SECONDS,
     )
-    chosen.load()
-    chosen.ssl = context  # The caller creates the context, so that errors get quorate's own messages.
-    chosen.loaded = True
-    return Server(chosen, files, complain, checks_time=checks_time)
+    config.load()
+    config.ssl = context  # The caller creates the context, so that errors get quorate's own messages.
+    config.loaded = True
+    return Server(config, files, report_error, checks_time=checks_time)

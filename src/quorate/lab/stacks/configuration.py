@@ -118,13 +118,13 @@ def server() -> str:
 def plain_server() -> str:
     """Return the primitive of a web server that needs only Python and the resource agents."""
     options = "-m http.server 80 --directory /var/lib/web"
-    given = {
+    params = {
         "binfile": "/usr/bin/python3",
         "cmdline_options": options,
         "errlogfile": "/dev/null",
         "logfile": "/dev/null",
     }
-    return primitive("server", "ocf:heartbeat:anything", given, [("monitor", "10s", "30s"), ("start", "0s", "40s")])
+    return primitive("server", "ocf:heartbeat:anything", params, [("monitor", "10s", "30s"), ("start", "0s", "40s")])
 
 
 def properties(nodes: Sequence[str]) -> dict[str, str]:

@@ -107,7 +107,7 @@ class QuorateStack(Stack):
             observe=tuple(observe),
             boot=(
                 (f"{BIN}/quorate", "run", "--config", "/etc/quorate/quorate.toml"),
-                *((tuple(python.file(SYSTEM_LOG)),) if as_real else ()),
+                *((tuple(python.script_argv(SYSTEM_LOG)),) if as_real else ()),
             ),
             files={
                 "/etc/quorate/quorate.toml": ("\n".join(lines) + "\n", 0o644),
@@ -135,13 +135,13 @@ def _as_real_files() -> dict[str, tuple[str, int]]:
 
 
 def new_key() -> str:
-    with tempfile.TemporaryDirectory() as place:
-        done = subprocess.run(
-            [f"{BIN}/quorate", "keygen", f"{place}/authkey"], capture_output=True, text=True, check=False
+    with tempfile.TemporaryDirectory() as directory:
+        result = subprocess.run(
+            [f"{BIN}/quorate", "keygen", f"{directory}/authkey"], capture_output=True, text=True, check=False
         )
-        if done.returncode:
-            raise StackError(f"quorate keygen: {done.stderr.strip()}")
-        with open(f"{place}/authkey") as file:
+        if result.returncode:
+            raise StackError(f"quorate keygen: {result.stderr.strip()}")
+        with open(f"{directory}/authkey") as file:
             return file.read()
 
 
@@ -185,7 +185,7 @@ class QuorateCorosyncStack(QuorateStack):
         text, mode = plan.files["/etc/quorate/quorate.toml"]
         text = text.replace('engine = "heartbeat"', 'engine = "corosync"')
         settings = Settings.parse(text.replace("{node}", nodes[0]), "quorate.toml")
-        conf = corosync_conf.write(settings, log_file=COROSYNC_LOG)
+        conf = corosync_conf.format_conf(settings, log_file=COROSYNC_LOG)
         added = {
             "/etc/quorate/quorate.toml": (text, mode),
             "/etc/corosync/corosync.conf": (conf, 0o644),

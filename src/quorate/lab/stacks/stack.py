@@ -61,8 +61,8 @@ class Stack(ABC):
 
     def status(self, lab: Laboratory, node: str) -> ElementTree.Element:
         """Return the XML output of `crm_mon` on a node."""
-        done = lab.run(node, ["crm_mon", "--one-shot", "--output-as=xml"], timeout=20)
-        return ElementTree.fromstring(done.stdout)
+        result = lab.run(node, ["crm_mon", "--one-shot", "--output-as=xml"], timeout=20)
+        return ElementTree.fromstring(result.stdout)
 
     def online(self, lab: Laboratory, node: str) -> set[str]:
         return self._online(self.status(lab, node))
@@ -70,9 +70,9 @@ class Stack(ABC):
     @staticmethod
     def _online(tree: ElementTree.Element) -> set[str]:
         return {
-            each.get("name", "")
-            for each in tree.findall("./nodes/node")
-            if each.get("online") == "true" and each.get("pending") != "true" and each.get("unclean") != "true"
+            node.get("name", "")
+            for node in tree.findall("./nodes/node")
+            if node.get("online") == "true" and node.get("pending") != "true" and node.get("unclean") != "true"
         }
 
     def running(self, lab: Laboratory, node: str) -> dict[str, set[str]]:
@@ -81,13 +81,13 @@ class Stack(ABC):
 
     @staticmethod
     def _running(tree: ElementTree.Element) -> dict[str, set[str]]:
-        found: dict[str, set[str]] = {}
+        by_resource: dict[str, set[str]] = {}
         for resource in tree.iter("resource"):
-            on = {each.get("name", "") for each in resource.findall("node")}
+            active_on = {node.get("name", "") for node in resource.findall("node")}
             changing = resource.get("pending") or resource.get("role", "").endswith("ing")  # "Starting", "Promoting"
             busy = resource.get("active") != "true" or resource.get("failed") == "true" or changing
-            found.setdefault(resource.get("id", ""), set()).update(set() if busy else on)
-        return found
+            by_resource.setdefault(resource.get("id", ""), set()).update(set() if busy else active_on)
+        return by_resource
 
     def until(self, what: str, ask: Callable[[], T], timeout: float = 60, step: float = 0.1, grows: bool = True) -> T:
         """Poll `ask` until it returns a true value, and return that value. A command that fails in the meantime counts
@@ -98,7 +98,7 @@ class Stack(ABC):
         most polls start a command.
         """
         timeout = max(timeout, PATIENCE_SECONDS)
-        began = boottime_ns()
+        start_ns = boottime_ns()
         while True:
             try:
                 answer, seen = ask(), ""
@@ -107,25 +107,25 @@ class Stack(ABC):
                 seen = repr(answer)
             except (LaboratoryError, ElementTree.ParseError) as error:
                 seen = str(error)
-            waited = (boottime_ns() - began) / 1e9
+            waited = (boottime_ns() - start_ns) / 1e9
             if waited > timeout:
                 raise StackError(f"not within {timeout:.0f} s: {what} (last seen: {seen})")
             time.sleep(max(step, min(waited / 10, 1.0)) if grows else step)
 
     def all_online(self, lab: Laboratory, nodes: Sequence[str] | None = None, timeout: float = 90) -> None:
         """Wait until `nodes` (by default all nodes) are online."""
-        wanted = set(nodes or lab.plan.nodes)
-        viewer = sorted(wanted)[0]
-        self.until(f"{' '.join(sorted(wanted))} online", lambda: self.online(lab, viewer) >= wanted, timeout)
+        expected = set(nodes or lab.plan.nodes)
+        viewer = sorted(expected)[0]
+        self.until(f"{' '.join(sorted(expected))} online", lambda: self.online(lab, viewer) >= expected, timeout)
 
     def runs(self, lab: Laboratory, viewer: str, resources: Sequence[str], timeout: float = 60) -> None:
         """Wait until the node `viewer` sees all `resources` running."""
 
-        def ask() -> bool:
+        def is_running() -> bool:
             running = self.running(lab, viewer)
-            return all(running.get(each) for each in resources)
+            return all(running.get(resource) for resource in resources)
 
-        self.until(f"{' '.join(resources)} running", ask, timeout)
+        self.until(f"{' '.join(resources)} running", is_running, timeout)
 
     def settled(self, lab: Laboratory, nodes: Sequence[str], resources: Sequence[str], timeout: float = 150) -> None:
         """Wait until a single poll finds the nodes online, each with its engine running, no fencing pending, and the
@@ -135,18 +135,20 @@ class Stack(ABC):
         period. A node that a late fencing powers off in the meantime is powered on again.
         """
 
-        def look() -> bool:
+        def check() -> bool:
             lab.power_on(*nodes)
             tree = self.status(lab, sorted(nodes)[0])
             running = self._running(tree)
             missing = {
                 "not online": sorted(set(nodes) - self._online(tree)),
-                "being fenced": [each.get("target", "") for each in tree.iterfind(".//fence_event[@status='pending']")],
-                "not running": [each for each in resources if not running.get(each)],
+                "being fenced": [
+                    event.get("target", "") for event in tree.iterfind(".//fence_event[@status='pending']")
+                ],
+                "not running": [resource for resource in resources if not running.get(resource)],
                 "without a group layer": [node for node in nodes if not lab.pids(node, *self.engine)],
             }
-            if found := [f"{what}: {' '.join(names)}" for what, names in missing.items() if names]:
-                raise LaboratoryError("; ".join(found))
+            if problems := [f"{label}: {' '.join(names)}" for label, names in missing.items() if names]:
+                raise LaboratoryError("; ".join(problems))
             return True
 
-        self.until(f"{' '.join(nodes)} online and {' '.join(resources)} running", look, timeout, step=0.5)
+        self.until(f"{' '.join(nodes)} online and {' '.join(resources)} running", check, timeout, step=0.5)

@@ -22,9 +22,9 @@ _AUTHENTICATED = frozenset({Role.AUTHENTICATED})
 _EVERYBODY = frozenset(Role)
 
 
-def _restricted(what: str, share: Share) -> Rule:
+def _restricted_rule(description: str, share: Share) -> Rule:
     """Return the rule for a request that restricted members may use to the extent of `share`."""
-    return Rule(what, _GROUP, share)
+    return Rule(description, _GROUP, share)
 
 
 MANAGER = Listener(
@@ -33,19 +33,21 @@ MANAGER = Listener(
     files=("host/ipc.py",),
     limits={CONNECTIONS: Limit(root=256, each=256, others=256)},
     requests={
-        "CibQuery": _restricted("read the configuration and the status section", Share.READABLE),
-        "StatusQuery": _restricted("see the status of the cluster (`crm_mon`)", Share.READABLE),
-        "AttributeQuery": _restricted("read a transient node attribute", Share.READABLE),
-        "CibChange": _restricted("change the configuration or the status section", Share.WRITABLE),
-        "ClearHistory": _restricted("delete failures and the history of resources (cleanup, refresh)", Share.WRITABLE),
-        "Fate": _restricted(
+        "CibQuery": _restricted_rule("read the configuration and the status section", Share.READABLE),
+        "StatusQuery": _restricted_rule("see the status of the cluster (`crm_mon`)", Share.READABLE),
+        "AttributeQuery": _restricted_rule("read a transient node attribute", Share.READABLE),
+        "CibChange": _restricted_rule("change the configuration or the status section", Share.WRITABLE),
+        "ClearHistory": _restricted_rule(
+            "delete failures and the history of resources (cleanup, refresh)", Share.WRITABLE
+        ),
+        "Fate": _restricted_rule(
             "ask for the result of an earlier request; this needs the secret id of the request", Share.ALL
         ),
-        "WaitIdle": _restricted("wait until the cluster has nothing left to do", Share.ALL),
-        "AnswerGiven": _restricted(
+        "WaitIdle": _restricted_rule("wait until the cluster has nothing left to do", Share.ALL),
+        "AnswerGiven": _restricted_rule(
             "give the signed answer to an alert; the signature is checked, not the user", Share.ALL
         ),
-        "AnswerQuery": _restricted("see what a signed answer to an alert says", Share.ALL),
+        "AnswerQuery": _restricted_rule("see what a signed answer to an alert says", Share.ALL),
         "AttributeSet": Rule("set or delete a transient node attribute", _MEMBERS),
         "ResourceFail": Rule("report that a resource has failed", _MEMBERS),
         "FenceAsked": Rule("fence a node", _MEMBERS),
@@ -94,8 +96,8 @@ STORE = Listener(
         "Renew": Rule("renew a lease", _MEMBERS),
         "Revoke": Rule("revoke a lease", _MEMBERS),
         "Claims": Rule("see who has a claim", _MEMBERS),
-        "Claim": _restricted("take or renew a claim", Share.OWN),
-        "Release": _restricted("release a claim", Share.OWN),
+        "Claim": _restricted_rule("take or renew a claim", Share.OWN),
+        "Release": _restricted_rule("release a claim", Share.OWN),
         "Part": Rule("take the node out of the store (`quorate store leave`)", _MEMBERS),
         "Accept": Rule("accept a loss of values (`quorate store accept-loss NODE`)", _ROOT),
     },
@@ -143,8 +145,8 @@ ENGINE = Listener(
     files=("host/engine/local_socket.py",),
     limits={CONNECTIONS: Limit(root=128, each=64, others=64)},
     requests={
-        "GroupJoin": _restricted("join a group; only root may use names that begin with `quorate.`", Share.ALL),
-        "GroupSend": _restricted("send a message to the joined group", Share.ALL),
+        "GroupJoin": _restricted_rule("join a group; only root may use names that begin with `quorate.`", Share.ALL),
+        "GroupSend": _restricted_rule("send a message to the joined group", Share.ALL),
         "Join": Rule("join the cluster as the node's manager", _ROOT),
         "Leave": Rule("leave the cluster", _ROOT),
         "Submit": Rule("send a message to the managers", _ROOT),
@@ -181,7 +183,7 @@ LOGIN = Listener(
     files=("peer_requests/service.py",),
     limits={CONNECTIONS: Limit(root=32, each=32, others=256)},
     requests={
-        "Open": _restricted("get a link for oneself (`quorate console open`); root may name any user", Share.ALL)
+        "Open": _restricted_rule("get a link for oneself (`quorate console open`); root may name any user", Share.ALL)
     },
 )
 

@@ -17,11 +17,11 @@ import msgspec
 from lxml import etree
 
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import ExitCode, Flaw, ReportPlace
+from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.secrets import names_a_secret
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true, whole
+from quorate.model.values import is_true, parse_digits
 from quorate.model.words import in_words
 
 METADATA_BYTES_MAX = 4 * 1024 * 1024
@@ -30,7 +30,7 @@ METADATA_BYTES_MAX = 4 * 1024 * 1024
 class AgentError(Exception):
     """An agent's metadata cannot be used."""
 
-    def __init__(self, report: Flaw) -> None:
+    def __init__(self, report: Diagnostic) -> None:
         super().__init__(str(report))
         self.report = report
 
@@ -78,13 +78,13 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
     actions: tuple[AgentAction, ...] = ()
 
     def parameter(self, name: str) -> Parameter | None:
-        return next((each for each in self.parameters if each.name == name), None)
+        return next((parameter for parameter in self.parameters if parameter.name == name), None)
 
     def action(self, name: str, role: str | None = None) -> AgentAction | None:
         """Return the first action with this name and, if a role is given, for that role."""
-        for each in self.actions:
-            if each.name == name and (role is None or each.role in (None, role)):
-                return each
+        for action in self.actions:
+            if action.name == name and (role is None or action.role in (None, role)):
+                return action
         return None
 
     def has_action(self, name: str) -> bool:
@@ -111,15 +111,17 @@ class Metadata(msgspec.Struct, frozen=True, kw_only=True):
         if action is None:
             return None
         if action == "reload-agent":
-            return tuple(each.name for each in self.parameters if not each.reloadable)
-        return tuple(each.name for each in self.parameters if each.unique)
+            return tuple(parameter.name for parameter in self.parameters if not parameter.reloadable)
+        return tuple(parameter.name for parameter in self.parameters if parameter.unique)
 
     @property
     def private_parameters(self) -> tuple[str, ...]:
         """Return the parameters that are kept out of digests and listings: those marked private, and those whose name
         suggests a secret.
         """
-        return tuple(each.name for each in self.parameters if each.private or names_a_secret(each.name))
+        return tuple(
+            parameter.name for parameter in self.parameters if parameter.private or names_a_secret(parameter.name)
+        )
 
     @property
     def unfences(self) -> bool:
@@ -166,17 +168,21 @@ def parse_metadata(data: bytes, agent: str = "") -> Metadata:
         name=root.get("name", agent),
         version=_version(root),
         ocf_version=_ocf_version(root),
-        short=_described(root, "shortdesc") or root.get("shortdesc", ""),
-        long=_described(root, "longdesc"),
-        parameters=tuple(_parameter(each) for each in root.iterfind("parameters/parameter") if each.get("name")),
-        actions=tuple(_action(each) for each in root.iterfind("actions/action") if each.get("name")),
+        short=_description(root, "shortdesc") or root.get("shortdesc", ""),
+        long=_description(root, "longdesc"),
+        parameters=tuple(
+            _parameter(element) for element in root.iterfind("parameters/parameter") if element.get("name")
+        ),
+        actions=tuple(_action(element) for element in root.iterfind("actions/action") if element.get("name")),
     )
 
 
-def _error(agent: str, what: Sentence, line: int | None = None) -> AgentError:
-    place = ReportPlace(file=agent or None, line=line)
+def _error(agent: str, message: Sentence, line: int | None = None) -> AgentError:
+    location = Location(file=agent or None, line=line)
     return AgentError(
-        Flaw(code="agent-metadata", what=what, exit_code=ExitCode.DATAERR, place=place, remedy=say("agents.run-it"))
+        Diagnostic(
+            code="agent-metadata", what=message, exit_code=ExitCode.DATAERR, place=location, remedy=say("agents.run-it")
+        )
     )
 
 
@@ -184,14 +190,14 @@ def _text(element: etree._Element | None) -> str:
     return "" if element is None else "".join(str(part) for part in element.itertext()).strip()
 
 
-def _described(parent: etree._Element, tag: str) -> str:
+def _description(parent: etree._Element, tag: str) -> str:
     """Return the English description if there is one, else the first."""
-    found = parent.findall(tag)
-    for each in found:
-        language = each.get("lang", "en")
+    descriptions = parent.findall(tag)
+    for description in descriptions:
+        language = description.get("lang", "en")
         if language.startswith("en"):
-            return _text(each)
-    return _text(found[0]) if found else ""
+            return _text(description)
+    return _text(descriptions[0]) if descriptions else ""
 
 
 def _version(root: etree._Element) -> str:
@@ -208,7 +214,7 @@ def _ocf_version(root: etree._Element) -> str:
 
 
 def _is_ocf_1_1(version: str) -> bool:
-    return tuple(whole(part) for part in version.split(".")) >= (1, 1)
+    return tuple(parse_digits(part) for part in version.split(".")) >= (1, 1)
 
 
 def _parameter(element: etree._Element) -> Parameter:
@@ -226,9 +232,9 @@ def _parameter(element: etree._Element) -> Parameter:
         private=is_true(element.get("private")),
         deprecated=is_true(element.get("deprecated")) or element.find("deprecated") is not None,
         obsoletes=element.get("obsoletes"),
-        values=() if content is None else tuple(each.get("value", "") for each in content.iterfind("option")),
-        short=_described(element, "shortdesc"),
-        long=_described(element, "longdesc"),
+        values=() if content is None else tuple(option.get("value", "") for option in content.iterfind("option")),
+        short=_description(element, "shortdesc"),
+        long=_description(element, "longdesc"),
     )
 
 
@@ -239,7 +245,7 @@ def _action(element: etree._Element) -> AgentAction:
         timeout_ms=parse_interval_ms(element.get("timeout")),
         interval_ms=parse_interval_ms(element.get("interval")),
         start_delay_ms=parse_interval_ms(element.get("start-delay")),
-        depth=whole(depth) if depth.isdecimal() else 0,
+        depth=parse_digits(depth) if depth.isdecimal() else 0,
         role=element.get("role"),
         on_target=is_true(element.get("on_target")),
         automatic=is_true(element.get("automatic")),
@@ -252,13 +258,13 @@ def _action(element: etree._Element) -> AgentAction:
 # fence-agents (both 4.12).
 
 
-REASON_ROOM = 200  # The length of an exit reason. It must fit an error with a file name and line.
-ADDED_ROOM = 80  # The space for the last output lines, however long the agent's own reason is.
+REASON_CHARACTERS_MAX = 200  # The length of an exit reason. It must fit an error with a file name and line.
+ADDED_CHARACTERS_MIN = 80  # The space for the last output lines, however long the agent's own reason is.
 LOG_LINES_MAX = 100  # Per run of an agent.
 LOG_CHARACTERS_MAX = 1_000  # Per line.
 _OWN_REASON = "ocf-exit-reason:"
 _CUT = " ... "
-_STAMP = lazy_pattern(r"^\d{4}[-/]\d\d[-/]\d\d[ T][\d:,.]+Z? ")
+_TIMESTAMP = lazy_pattern(r"^\d{4}[-/]\d\d[-/]\d\d[ T][\d:,.]+Z? ")
 _LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?:root:)? ?(?:Failed: )?")
 _ERRORS = ("CRIT", "CRITICAL", "ERROR")
 # The heading of a Python warning or traceback. The indented lines after it are source code.
@@ -279,15 +285,15 @@ _CONTEXT = 40  # The characters around such a word that show what it refers to.
 
 def lines(errors: str) -> list[str]:
     """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
-    found = (" ".join(line.split()) for line in errors.splitlines())
-    return ["".join(c if c.isprintable() else "?" for c in line) for line in found if line]
+    collapsed = (" ".join(line.split()) for line in errors.splitlines())
+    return ["".join(c if c.isprintable() else "?" for c in line) for line in collapsed if line]
 
 
-def for_log(errors: str) -> list[str]:
+def log_lines(errors: str) -> list[str]:
     """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
-    found = lines(errors)
-    left_out = len(found) - LOG_LINES_MAX
-    shown = [shortened(line, LOG_CHARACTERS_MAX) for line in found[-LOG_LINES_MAX:]]
+    all_lines = lines(errors)
+    left_out = len(all_lines) - LOG_LINES_MAX
+    shown = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
     return [f"({left_out} earlier lines are left out)", *shown] if left_out > 0 else shown
 
 
@@ -295,15 +301,15 @@ def causes(errors: str) -> tuple[list[str], list[str]]:
     """Return the lines that the agent logged as errors, and its other lines, without timestamps and without the noise
     of every run.
     """
-    named: list[str] = []
+    error_lines: list[str] = []
     others: list[str] = []
     for line in dict.fromkeys(lines("\n".join(_without_source(errors)))):
-        text = _STAMP.sub("", line)
+        text = _TIMESTAMP.sub("", line)
         level = _LEVEL.match(text)
-        text = _STAMP.sub("", text[level.end() :]) if level is not None else text
+        text = _TIMESTAMP.sub("", text[level.end() :]) if level is not None else text
         if text and not text.startswith((_OWN_REASON, *_NOISE)):
-            (named if level is not None and level[1] in _ERRORS else others).append(text)
-    return named, others
+            (error_lines if level is not None and level[1] in _ERRORS else others).append(text)
+    return error_lines, others
 
 
 def _without_source(errors: str) -> Iterator[str]:
@@ -319,97 +325,101 @@ def _without_source(errors: str) -> Iterator[str]:
             yield line
 
 
-def likeliest(errors: str) -> str:
+def likeliest_cause(errors: str) -> str:
     """Return the line that best explains why the agent failed, or "" if there is none."""
     named, others = causes(errors)
     return (named or others or [""])[-1]
 
 
-def in_full(reason: Said, code: int | None, errors: str) -> Said:
+def full_reason(reason: Said, code: int | None, errors: str) -> Said:
     """Return the agent's own exit reason, then its exit code if `code` is given, then as many of its last lines as fit,
     errors first.
     """
     parts = [reason] if reason else []
     if code is not None:
         parts.append(say("reasons.exit-code", code=code))
-    before = in_words(reason)
-    room = max(REASON_ROOM - len("; ".join(map(in_words, parts))), ADDED_ROOM)
+    reason_text = in_words(reason)
+    width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), ADDED_CHARACTERS_MIN)
     added = ""
-    for found in causes(errors):
-        room -= len(f"{added}; ") if added else 0
-        added = _most_telling([line for line in found if line not in before], room, may_cut=not added)
+    for group in causes(errors):
+        width -= len(f"{added}; ") if added else 0
+        added = _most_relevant([line for line in group if line not in reason_text], width, may_cut=not added)
         parts += [added] if added else []
-    words = [part for part in parts if isinstance(part, str)]
+    plain_parts = [part for part in parts if isinstance(part, str)]
     return (
-        "; ".join(words)
-        if len(words) == len(parts)
+        "; ".join(plain_parts)
+        if len(plain_parts) == len(parts)
         else parts[0]
         if len(parts) == 1
         else say("reasons.several", reasons=tuple(parts))
     )
 
 
-def _most_telling(said: Sequence[str], room: int, *, may_cut: bool) -> str:
+def _most_relevant(output_lines: Sequence[str], width: int, *, may_cut: bool) -> str:
     """Return the last lines that fit. If that would omit lines with an error, prefer those.
 
     Many programs print a banner before the error, and advice after it.
     """
-    last = _last(said, room, may_cut=may_cut)
-    errors = [line for line in said if _ERROR_WORDS.search(line)]
-    if len(said) < 2 or all(line in last for line in errors):
+    last = _last_lines(output_lines, width, may_cut=may_cut)
+    errors = [line for line in output_lines if _ERROR_WORDS.search(line)]
+    if len(output_lines) < 2 or all(line in last for line in errors):
         return last
     text = "; ".join(errors)
-    if len(text) > room:
-        return shortened(text, room) if may_cut else _last(errors, room, may_cut=False)
-    return f"{text}; {said[-1]}" if said[-1] not in errors and len(f"{text}; {said[-1]}") <= room else text
+    if len(text) > width:
+        return shorten(text, width) if may_cut else _last_lines(errors, width, may_cut=False)
+    return (
+        f"{text}; {output_lines[-1]}"
+        if output_lines[-1] not in errors and len(f"{text}; {output_lines[-1]}") <= width
+        else text
+    )
 
 
-def _last(said: Sequence[str], room: int, *, may_cut: bool) -> str:
+def _last_lines(output_lines: Sequence[str], width: int, *, may_cut: bool) -> str:
     """Return the last line, shortened if that is needed and `may_cut` allows it, with as many preceding lines as fit."""
-    found = ""
-    for line in reversed(said):
-        longer = f"{line}; {found}" if found else shortened(line, room) if may_cut else line
-        if len(longer) > room:
+    joined = ""
+    for line in reversed(output_lines):
+        longer = f"{line}; {joined}" if joined else shorten(line, width) if may_cut else line
+        if len(longer) > width:
             break
-        found = longer
-    return found
+        joined = longer
+    return joined
 
 
-def without_middle(text: str, room: int) -> str:
+def without_middle(text: str, width: int) -> str:
     """Cut a text to `width` characters by removing its middle. The result enters the replicated state, so all releases
     must cut alike.
     """
-    if len(text) <= room:
+    if len(text) <= width:
         return text
-    kept = room - len(_CUT)
+    kept = width - len(_CUT)
     return text[: kept - kept // 2] + _CUT + text[-(kept // 2) :]
 
 
-def shortened(text: str, room: int) -> str:
+def shorten(text: str, width: int) -> str:
     """Cut a text to `width` characters.
 
     Usually the middle is removed, because a message starts with what failed and ends with why. But `ocf_run` joins all
     output of a program into one line. If there is an error in the middle, that part is kept, and the beginning and the
     end only if they report an error too.
     """
-    if len(text) <= room:
+    if len(text) <= width:
         return text
-    kept = room - len(_CUT)
+    kept = width - len(_CUT)
     head, tail = kept - kept // 2, kept // 2
     starts = [match.start() for match in _ERROR_WORDS.finditer(text)]
     middle = [start for start in starts if head - min(_CONTEXT, head // 2) < start < len(text) - tail]
-    if not middle or room < 2 * _CONTEXT:
-        return without_middle(text, room)
-    return _excerpt(text, room, middle[0], has_head=starts[0] < middle[0], has_tail=starts[-1] > middle[-1])
+    if not middle or width < 2 * _CONTEXT:
+        return without_middle(text, width)
+    return _excerpt(text, width, middle[0], has_head=starts[0] < middle[0], has_tail=starts[-1] > middle[-1])
 
 
-def _excerpt(text: str, room: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
+def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
     """Return the part of a text around an error. The beginning and the end, if they are included, get a quarter of
     `width` each.
     """
-    side = room // 4
-    head, tail = text[:side] if has_head else "", text[-side:] if has_tail else ""
-    length = room - len(head) - len(tail) - 2 * len(_CUT)
+    quarter = width // 4
+    head, tail = text[:quarter] if has_head else "", text[-quarter:] if has_tail else ""
+    length = width - len(head) - len(tail) - 2 * len(_CUT)
     start = max(0, error_at - min(_CONTEXT, length // 3))
     if text[error_at].isupper() and text[error_at + 1].islower():  # A sentence begins here.
         start = error_at

@@ -38,7 +38,7 @@ class NoSuchAgent(SaidError):
     """An agent is not installed on this machine. The message says where it was searched for."""
 
 
-class Folders(msgspec.Struct, frozen=True, kw_only=True):
+class AgentDirectories(msgspec.Struct, frozen=True, kw_only=True):
     """The directories that hold a machine's agents, in search order. Each `ocf` directory has a subdirectory per
     provider.
     """
@@ -64,37 +64,44 @@ def is_name(agent_class: str, name: str) -> bool:
     return _name.fullmatch(name) is not None
 
 
-def folders_of(folders: Folders, agent_class: str, provider: str | None = None) -> tuple[str, ...]:
+def search_path(directories: AgentDirectories, agent_class: str, provider: str | None = None) -> tuple[str, ...]:
     """Return the directories to search for agents of this class and, for ocf, of this provider.
 
     Return () if the provider's name is invalid or the class has no programs.
     """
     match agent_class:
         case "ocf" if provider is not None and is_name("ocf", provider):
-            return tuple(f"{each}/{provider}" for each in folders.ocf)
+            return tuple(f"{directory}/{provider}" for directory in directories.ocf)
         case "stonith":
-            return folders.fence
+            return directories.fence
         case "lsb" | "service":
-            return (folders.lsb,)
+            return (directories.lsb,)
     return ()
 
 
 def program(
-    folders: Folders, agent_class: str, provider: str | None, name: str, is_there: Callable[[str], bool]
+    directories: AgentDirectories, agent_class: str, provider: str | None, name: str, is_program: Callable[[str], bool]
 ) -> str:
     """Return the path of an agent's program. `is_program` checks whether a program exists at a path. Raises
     NoSuchAgent.
     """
-    called = f"ocf:{provider}:{name}" if agent_class == "ocf" else f"{agent_class}:{name}"
-    places = folders_of(folders, agent_class, provider)
-    if not is_name(agent_class, name) or not places:
-        wrong = "reasons.no-fence-agents-name" if agent_class == "stonith" else "reasons.no-agents-name"
-        raise NoSuchAgent(say(wrong, agent=called[:NAME_CHARACTERS_MAX]))
-    if (found := next((path for each in places if is_there(path := f"{each}/{name}")), None)) is not None:
-        return found
+    full_name = f"ocf:{provider}:{name}" if agent_class == "ocf" else f"{agent_class}:{name}"
+    candidates = search_path(directories, agent_class, provider)
+    if not is_name(agent_class, name) or not candidates:
+        message_key = "reasons.no-fence-agents-name" if agent_class == "stonith" else "reasons.no-agents-name"
+        raise NoSuchAgent(say(message_key, agent=full_name[:NAME_CHARACTERS_MAX]))
+    if (
+        program_path := next((path for directory in candidates if is_program(path := f"{directory}/{name}")), None)
+    ) is not None:
+        return program_path
     file = f"{provider}/{name}" if agent_class == "ocf" else name
     raise NoSuchAgent(
-        say("reasons.agent-not-found", agent=called, file=file, folders=folders.ocf if agent_class == "ocf" else places)
+        say(
+            "reasons.agent-not-found",
+            agent=full_name,
+            file=file,
+            folders=directories.ocf if agent_class == "ocf" else candidates,
+        )
     )
 
 
@@ -148,7 +155,7 @@ def unit_file_names(agent: str) -> tuple[str, ...]:
 # variables, which select no code; sudo's list of variables to remove (env_reset, env_delete); the manuals of the
 # interpreters.
 
-_BEGINNINGS = (
+_UNSAFE_PREFIXES = (
     "LD_",
     "GLIBC_TUNABLES",
     "MALLOC_",  # These three configure the loader and the C library.
@@ -161,7 +168,7 @@ _BEGINNINGS = (
     "LUA_PATH",
     "LUA_CPATH",
 )
-_NAMES = frozenset(
+_UNSAFE_NAMES = frozenset(
     {
         "GCONV_PATH",
         "GETCONF_DIR",
@@ -202,6 +209,6 @@ _NAMES = frozenset(
 )
 
 
-def chooses_code(name: str) -> bool:
+def is_unsafe_variable(name: str) -> bool:
     """Return whether an environment variable can select code to run, so that a user's text must not set it."""
-    return name in _NAMES or name.startswith(_BEGINNINGS)
+    return name in _UNSAFE_NAMES or name.startswith(_UNSAFE_PREFIXES)

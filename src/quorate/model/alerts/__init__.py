@@ -48,7 +48,7 @@ OWN_KINDS = {
     "alerts": "",  # Events about the alerts themselves (dropped events, a test) go to every recipient.
     "test": "",
 }
-_WORDS = lazy_pattern(r"[\s,]+")
+_SEPARATORS = lazy_pattern(r"[\s,]+")
 
 
 class Recipient(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,16 +81,16 @@ class Alert(msgspec.Struct, frozen=True, kw_only=True):
         changed.
         """
         if kind in OWN_KINDS:
-            needed = OWN_KINDS[kind]
-            if self.own_kinds is not None and needed:
+            event_class = OWN_KINDS[kind]
+            if self.own_kinds is not None and event_class:
                 return kind in self.own_kinds
-            return not needed or self.classes is None or needed in self.classes
-        needed = PACEMAKER_KINDS.get(kind, "")
+            return not event_class or self.classes is None or event_class in self.classes
+        event_class = PACEMAKER_KINDS.get(kind, "")
         if self.classes is None:
-            return needed != "attributes"
-        if needed not in self.classes:
+            return event_class != "attributes"
+        if event_class not in self.classes:
             return False
-        return needed != "attributes" or not self.attributes or attribute in self.attributes
+        return event_class != "attributes" or not self.attributes or attribute in self.attributes
 
 
 def read_alerts(cib: Cib, wall: int) -> tuple[Alert, ...]:
@@ -98,7 +98,7 @@ def read_alerts(cib: Cib, wall: int) -> tuple[Alert, ...]:
     section = cib.configuration.find("alerts")
     if section is None:
         return ()
-    alerts = (_alert(cib, each, wall) for each in section.iterchildren("alert"))
+    alerts = (_alert(cib, element, wall) for element in section.iterchildren("alert"))
     return tuple(alert for alert in alerts if alert is not None)
 
 
@@ -111,15 +111,17 @@ def _alert(cib: Cib, element: Element, wall: int) -> Alert | None:
     alert_id = element.get("id") or ""
     all_recipients = list(element.iterchildren("recipient"))
     recipients = tuple(
-        found for each in all_recipients if (found := _recipient(cib, each, meta, parameters, wall)) is not None
+        recipient
+        for child in all_recipients
+        if (recipient := _recipient(cib, child, meta, parameters, wall)) is not None
     )
     if not all_recipients:
-        recipients = (_made(alert_id, None, meta, parameters),)
+        recipients = (_make_recipient(alert_id, None, meta, parameters),)
     select = element.find("select")
     classes = attributes = None
     if select is not None:
         classes = frozenset(str(child.tag).removeprefix("select_") for child in select.iterchildren("*"))
-        attributes = frozenset(name for each in select.iter("attribute") if (name := each.get("name")))
+        attributes = frozenset(name for child in select.iter("attribute") if (name := child.get("name")))
     kinds = meta.get("quorate-kinds")
     return Alert(
         id=alert_id,
@@ -127,7 +129,7 @@ def _alert(cib: Cib, element: Element, wall: int) -> Alert | None:
         recipients=recipients,
         classes=classes,
         attributes=attributes or frozenset(),
-        own_kinds=None if kinds is None else frozenset(word for word in _WORDS.split(kinds) if word in OWN_KINDS),
+        own_kinds=None if kinds is None else frozenset(kind for kind in _SEPARATORS.split(kinds) if kind in OWN_KINDS),
         asks=is_true(meta.get("quorate-ask")),
     )
 
@@ -135,21 +137,23 @@ def _alert(cib: Cib, element: Element, wall: int) -> Alert | None:
 def _recipient(
     cib: Cib, element: Element, meta: dict[str, str], parameters: dict[str, str], wall: int
 ) -> Recipient | None:
-    own = meta | _values(cib, element, "meta_attributes", wall)
-    if not is_true(own.get("enabled"), True):
+    merged_meta = meta | _values(cib, element, "meta_attributes", wall)
+    if not is_true(merged_meta.get("enabled"), True):
         return None
-    return _made(
+    return _make_recipient(
         element.get("id") or "",
         element.get("value") or "",
-        own,
+        merged_meta,
         parameters | _values(cib, element, "instance_attributes", wall),
     )
 
 
-def _made(recipient_id: str, value: str | None, meta: dict[str, str], parameters: dict[str, str]) -> Recipient:
+def _make_recipient(
+    recipient_id: str, value: str | None, meta: dict[str, str], parameters: dict[str, str]
+) -> Recipient:
     def duration(name: str, default: int) -> int:
-        found = parse_interval_ms(meta.get(name), default)
-        return default if found is None or found <= 0 else found
+        value_ms = parse_interval_ms(meta.get(name), default)
+        return default if value_ms is None or value_ms <= 0 else value_ms
 
     return Recipient(
         id=recipient_id,
@@ -166,33 +170,33 @@ def _values(cib: Cib, holder: Element, tag: str, wall: int) -> dict[str, str]:
     """Return the name-value pairs of all sets whose rules hold. The set with the highest score wins, and among equals
     the first.
     """
-    sets = [each for each in _children(cib, holder, tag) if _holds(cib, each, wall)]
-    found: dict[str, str] = {}
-    for each in sorted(sets, key=lambda each: -_score(each.get("score"))):
-        for pair in each.iterchildren("nvpair"):
-            source = _meant(cib, pair)
+    sets = [candidate for candidate in _children(cib, holder, tag) if _rules_hold(cib, candidate, wall)]
+    values: dict[str, str] = {}
+    for attribute_set in sorted(sets, key=lambda attribute_set: -_score(attribute_set.get("score"))):
+        for pair in attribute_set.iterchildren("nvpair"):
+            source = _resolve_id_ref(cib, pair)
             if source is not None:
-                found.setdefault(pair.get("name") or source.get("name") or "", source.get("value") or "")
-    return found
+                values.setdefault(pair.get("name") or source.get("name") or "", source.get("value") or "")
+    return values
 
 
-def _holds(cib: Cib, element: Element, wall: int) -> bool:
+def _rules_hold(cib: Cib, element: Element, wall: int) -> bool:
     return all(evaluate_rule(rule, RuleInput(now=wall)) for rule in _children(cib, element, "rule"))
 
 
 def _children(cib: Cib, holder: Element, tag: str) -> list[Element]:
-    return [found for each in holder.iterchildren(tag) if (found := _meant(cib, each)) is not None]
+    return [resolved for child in holder.iterchildren(tag) if (resolved := _resolve_id_ref(cib, child)) is not None]
 
 
-def _meant(cib: Cib, element: Element) -> Element | None:
+def _resolve_id_ref(cib: Cib, element: Element) -> Element | None:
     """Return the element that an id-ref points to, or the element itself if it has no id-ref. Return None for a broken
     reference.
     """
     reference = element.get("id-ref")
     if reference is None:
         return element
-    found = cib.find_id(reference)
-    return found if found is not None and found.tag == element.tag else None
+    target = cib.find_id(reference)
+    return target if target is not None and target.tag == element.tag else None
 
 
 def _score(text: str | None) -> int:
@@ -249,7 +253,7 @@ class AlertDone(msgspec.Struct, frozen=True, kw_only=True, tag="done"):
     recipient: str
 
 
-class LastTold(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
+class LastReported(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
     """A journal record: the state that was last reported for a subject. An empty state means none."""
 
     subject: str
@@ -257,7 +261,7 @@ class LastTold(msgspec.Struct, frozen=True, kw_only=True, tag="told"):
     wall: int
 
 
-class QuestionPut(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
+class QuestionAsked(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
     """A journal record: a question was sent to a recipient."""
 
     question: TakeoverQuestion
@@ -266,7 +270,7 @@ class QuestionPut(msgspec.Struct, frozen=True, kw_only=True, tag="asked"):
     wall: int
 
 
-class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
+class JournalSnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     """A journal record that holds the state of all earlier records, so that those may be dropped."""
 
     boot_id: str
@@ -274,10 +278,10 @@ class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     wall: int
     told: dict[str, str]  # The last reported state of each subject.
     queued: tuple[Queued, ...]
-    asked: tuple[QuestionPut, ...]
+    asked: tuple[QuestionAsked, ...]
 
 
-Record = Union[Queued, AlertDone, LastTold, QuestionPut, Whole]
+Record = Union[Queued, AlertDone, LastReported, QuestionAsked, JournalSnapshot]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)

@@ -26,12 +26,12 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 from quorate.model.words import in_words
 
-WORDS = ("now", "no")
+DECISIONS = ("now", "no")
 USER = "quorate-answers"  # The receiver of answers runs as this user, if it exists.
 TOKEN_CHARACTERS_MAX = 1_000
 PATTERN = lazy_pattern(r"[A-Za-z0-9_-]{20,900}\.[A-Za-z0-9_-]{22}")
 # The text that precedes the tokens in an alert. It is recognized however a mail quotes it.
-_ASKED = lazy_pattern(r"You\s+are\s+asked,\s+and\s+one\s+answer")
+_ALERT_QUOTE = lazy_pattern(r"You\s+are\s+asked,\s+and\s+one\s+answer")
 _MAC_BYTES = 16
 
 
@@ -69,14 +69,14 @@ _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[SignedAnswer] = msgspec.msgpack.Decoder(SignedAnswer)
 
 
-def derived(secret: bytes) -> bytes:
+def derive_key(secret: bytes) -> bytes:
     """Derive the signing key for answers from a cluster key."""
     return hmac.digest(secret, b"quorate answers 1", "sha256")
 
 
 def sign(answer: SignedAnswer, key: bytes) -> str:
     payload = _encoder.encode(answer)
-    return f"{_text(payload)}.{_text(_mac(payload, key))}"
+    return f"{_base64url(payload)}.{_base64url(_mac(payload, key))}"
 
 
 def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAnswer:
@@ -89,7 +89,7 @@ def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAn
         raise AnswerError("malformed", say("answers.no-token"))
     payload, _, signature = plain.partition(".")
     try:
-        data, mac = _bytes(payload), _bytes(signature)
+        data, mac = _decode_base64url(payload), _decode_base64url(signature)
     except (binascii.Error, ValueError):
         raise AnswerError("malformed", say("answers.no-token")) from None
     if not any(hmac.compare_digest(mac, _mac(data, key)) for key in keys):
@@ -98,36 +98,36 @@ def read(token: str, keys: Sequence[bytes], cluster: str, wall: int) -> SignedAn
         answer = decoded(_decoder, data)
     except msgspec.DecodeError:
         raise AnswerError("malformed", say("answers.other-version")) from None
-    if answer.cluster != cluster or answer.word not in WORDS:
+    if answer.cluster != cluster or answer.word not in DECISIONS:
         raise AnswerError("foreign", say("answers.foreign", cluster=answer.cluster))
     if wall > answer.until:
         raise AnswerError("late", say("answers.late", node=answer.target))
     return answer
 
 
-def find(mail: bytes) -> str:
+def find_token(mail: bytes) -> str:
     """Return the one token in a mail that replies to an alert, ignoring the quoted alert itself. Raises AnswerError."""
     parts = [part for part in email.message_from_bytes(mail).walk() if part.get_content_maintype() == "text"]
     body = next((part for part in parts if part.get_content_subtype() == "plain"), parts[0] if parts else None)
     text = None if body is None else body.get_payload(decode=True)
     lines = text.decode("ascii", "replace").splitlines() if isinstance(text, bytes) else []
-    own = "\n".join(line for line in lines if not line.lstrip().startswith((">", "|")))
-    found = dict.fromkeys(match.group() for match in PATTERN.finditer(_ASKED.split(own, maxsplit=1)[0]))
-    if len(found) != 1:
-        raise AnswerError("malformed", say("answers.several-written") if found else say("answers.none-written"))
-    return next(iter(found))
+    unquoted = "\n".join(line for line in lines if not line.lstrip().startswith((">", "|")))
+    tokens = dict.fromkeys(match.group() for match in PATTERN.finditer(_ALERT_QUOTE.split(unquoted, maxsplit=1)[0]))
+    if len(tokens) != 1:
+        raise AnswerError("malformed", say("answers.several-written") if tokens else say("answers.none-written"))
+    return next(iter(tokens))
 
 
 def _mac(payload: bytes, key: bytes) -> bytes:
     return hmac.digest(key, payload, "sha256")[:_MAC_BYTES]
 
 
-def _text(data: bytes) -> str:
+def _base64url(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode("ascii")
 
 
-def _bytes(text: str) -> bytes:
-    decoded = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
-    if _text(decoded) != text:
+def _decode_base64url(text: str) -> bytes:
+    data = base64.urlsafe_b64decode(text + "=" * (-len(text) % 4))
+    if _base64url(data) != text:
         raise ValueError("not canonical")
-    return decoded
+    return data

@@ -49,10 +49,10 @@ NATURES: dict[str, Nature] = {
 
 
 def kinds_of(nature: Nature) -> tuple[str, ...]:
-    return tuple(kind for kind, weight in NATURES.items() if weight is nature)
+    return tuple(kind for kind, kind_nature in NATURES.items() if kind_nature is nature)
 
 
-def kinds(nature: Nature, quote: str = "") -> str:
+def format_kinds(nature: Nature, quote: str = "") -> str:
     """Return the kinds of arbiters of this nature as a phrase for the reference documentation, such as "lock, disk and
     witness".
     """
@@ -212,18 +212,22 @@ KIND_OPTIONS: dict[str, tuple[KindOption, ...]] = {
 }
 
 
-def option_mistakes(kind: str, options: Mapping[str, str]) -> Iterator[tuple[str, Sentence, Sentence]]:
+def option_errors(kind: str, options: Mapping[str, str]) -> Iterator[tuple[str, Sentence, Sentence]]:
     """Yield (name, problem, remedy) for each invalid or missing option of an arbiter."""
     known = {option.name: option for option in KIND_OPTIONS[kind]}
     for name, value in options.items():
         if name not in known:
-            near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-            remedy = say("mistakes.did-you-mean", name=near[0]) if near else say("mistakes.use-one", names=tuple(known))
+            suggestions = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
+            remedy = (
+                say("mistakes.did-you-mean", name=suggestions[0])
+                if suggestions
+                else say("mistakes.use-one", names=tuple(known))
+            )
             yield name, say("mistakes.no-such-option", kind=kind), remedy
             continue
-        wrong = _wrong_form(known[name], value)
-        if wrong:
-            yield name, wrong, say(_REMEDIES[known[name].form], name=name)
+        problem = _value_problem(known[name], value)
+        if problem:
+            yield name, problem, say(_REMEDIES[known[name].form], name=name)
     for option in known.values():
         if option.required and not options.get(option.name):
             yield option.name, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text)
@@ -239,7 +243,7 @@ _REMEDIES = {
 }
 
 
-def _wrong_form(option: KindOption, value: str) -> Sentence | None:
+def _value_problem(option: KindOption, value: str) -> Sentence | None:
     shown = f"{mask_urls(value)!r}"[:60]
     if option.values and value not in option.values:
         return say("mistakes.not-one-of", value=shown, values=option.values)
@@ -263,7 +267,7 @@ def _wrong_form(option: KindOption, value: str) -> Sentence | None:
             return None
 
 
-_PLACES = {
+_IDENTITY_OPTIONS = {
     "lock": ("url", "name"),
     "disk": ("device",),
     "witness": ("url",),
@@ -304,19 +308,20 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
     def switch(self, name: str) -> bool:
         return self.option(name) == "true"
 
-    def is_one_with(self, other: Arbiter) -> bool:
+    def is_same_party(self, other: Arbiter) -> bool:
         """Return whether both are the same third party, so that a grant from one is a grant from both. Times, votes and
         tokens may differ.
         """
-        places = _PLACES.get(self.kind)
+        identity_options = _IDENTITY_OPTIONS.get(self.kind)
         mine, theirs = (
-            each.options if places is None else {name: each.option(name) for name in places} for each in (self, other)
+            arbiter.options if identity_options is None else {name: arbiter.option(name) for name in identity_options}
+            for arbiter in (self, other)
         )
         return (self.kind, mine) == (other.kind, theirs)
 
-    def is_as(self, other: Arbiter) -> bool:
+    def is_equivalent(self, other: Arbiter) -> bool:
         """Return whether both are the same third party and have the same votes."""
-        return self.votes == other.votes and self.is_one_with(other)
+        return self.votes == other.votes and self.is_same_party(other)
 
     @property
     def counted_ms(self) -> int:
@@ -330,7 +335,7 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         """Return the time that a grant must outlast: the interval until the next renewal, plus two timeouts."""
         return self.interval_ms + 2 * self.timeout_ms
 
-    def lease_under(self, token_ms: int) -> int:
+    def lease_for_token(self, token_ms: int) -> int:
         """Return the lease to request, given the membership token timeout.
 
         Members that did not ask the arbiter themselves count the grant for one token timeout less. So a long token
@@ -339,11 +344,11 @@ class Arbiter(msgspec.Struct, frozen=True, kw_only=True):
         needed_ms = self.renewed_ms + token_ms + 2
         return max(self.lease_ms, -(-needed_ms * 1_000_000 // (1_000_000 - self.drift_ppm)))
 
-    def lease_among(self, nodes: int, token_ms: int) -> int:
+    def lease_for_cluster(self, nodes: int, token_ms: int) -> int:
         """Return the lease to request in a cluster of this size. With two nodes, only a node that is alone needs the
         arbiter, and it asks directly.
         """
-        return self.lease_under(token_ms) if nodes > 2 else self.lease_ms
+        return self.lease_for_token(token_ms) if nodes > 2 else self.lease_ms
 
 
 class Operation(enum.Enum):

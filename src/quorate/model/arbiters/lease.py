@@ -60,7 +60,7 @@ def longest_ms(lease_ms: int, drift_ppm: int) -> int:
 
 def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
     """Return (problem, remedy) for each problem of the timing, or [] if it is consistent."""
-    found: list[tuple[Sentence, Sentence]] = []
+    result: list[tuple[Sentence, Sentence]] = []
     if plan.timeout_ms <= 0 or plan.interval_ms <= 0 or plan.lease_ms <= 0:
         return [(say("leases.above-zero"),) * 2]
     if not 0 <= plan.drift_ppm < PPM // 2:
@@ -68,7 +68,7 @@ def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
     if plan.tries == 0:
         needed = plan.interval_ms + plan.timeout_ms + plan.notice_ms + plan.stop_ms
         lease = -(-needed * PPM // (PPM - plan.drift_ppm))
-        what = say(
+        problem = say(
             "leases.too-short",
             lease_ms=plan.lease_ms,
             interval_ms=plan.interval_ms,
@@ -77,7 +77,7 @@ def problems(plan: LeasePlan) -> list[tuple[Sentence, Sentence]]:
             stop_ms=plan.stop_ms,
             needed_ms=needed,
         )
-        found.append((what, say("leases.longer", lease_ms=lease)))
+        result.append((problem, say("leases.longer", lease_ms=lease)))
     elif plan.tries == 1:
-        found.append((say("leases.one-renewal", lease_ms=plan.lease_ms), say("leases.longer-or-faster")))
-    return found
+        result.append((say("leases.one-renewal", lease_ms=plan.lease_ms), say("leases.longer-or-faster")))
+    return result

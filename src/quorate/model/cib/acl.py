@@ -62,7 +62,9 @@ class Permissions:
 
     __slots__ = ("attributes", "elements")
 
-    def __init__(self, cib: Cib, rules: Iterable[AclRule], is_other: Callable[[Element], bool] | None = None) -> None:
+    def __init__(
+        self, cib: Cib, rules: Iterable[AclRule], is_impostor: Callable[[Element], bool] | None = None
+    ) -> None:
         self.elements: dict[Element, Access] = {}
         self.attributes: dict[Element, dict[str, Access]] = {}
         for rule in rules:
@@ -74,15 +76,15 @@ class Permissions:
                 return
             by_id = rule.xpath is None and rule.tag is None and rule.kind is not Access.DENY
             for element in targets or ():
-                if not (by_id and is_other is not None and is_other(element)):
-                    self._lay(rule, element)
+                if not (by_id and is_impostor is not None and is_impostor(element)):
+                    self._apply_rule(rule, element)
 
-    def _lay(self, rule: AclRule, element: Element) -> None:
+    def _apply_rule(self, rule: AclRule, element: Element) -> None:
         if rule.attribute is None:
             self.elements[element] = max(rule.kind, self.elements.get(element, Access.NOTHING))
         else:
-            known = self.attributes.setdefault(element, {})
-            known[rule.attribute] = max(rule.kind, known.get(rule.attribute, Access.NOTHING))
+            by_attribute = self.attributes.setdefault(element, {})
+            by_attribute[rule.attribute] = max(rule.kind, by_attribute.get(rule.attribute, Access.NOTHING))
 
     def access(
         self, element: Element, attribute: str | None = None, former: Mapping[Element, Element] | None = None
@@ -91,14 +93,14 @@ class Permissions:
 
         `former` maps elements that have since been removed to their former parents.
         """
-        if attribute is not None and (own := self.attributes.get(element, {}).get(attribute)) is not None:
-            return own
+        if attribute is not None and (attribute_access := self.attributes.get(element, {}).get(attribute)) is not None:
+            return attribute_access
         current: Element | None = element
         while current is not None:
-            if (found := self.elements.get(current)) is not None:
-                return found
-            above = current.getparent()
-            current = former.get(current) if above is None and former else above
+            if (element_access := self.elements.get(current)) is not None:
+                return element_access
+            parent = current.getparent()
+            current = former.get(current) if parent is None and former else parent
         return Access.NOTHING
 
     def may_read(self, element: Element, attribute: str | None = None) -> bool:
@@ -116,7 +118,7 @@ def is_restricted(cib: Cib, user: str | None, now: int = 0) -> bool:
 
 
 @contextmanager
-def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Iterator[Cib | None]:
+def readable_view(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Iterator[Cib | None]:
     """Yield the document as the user may see it, or None if nothing is visible. An unrestricted user gets `cib` itself.
 
     An unreadable element that contains a readable one is shown with only its ID. Comments are not shown.
@@ -128,16 +130,16 @@ def shown(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0
         yield cib
         return
     assert user is not None
-    with reduced(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
+    with without_unreadable(cib.root, Permissions(cib, permissions_of(cib, user, groups))) as top:
         yield (
             None if top is None else Cib(top)
         )  # A new `Cib`, so that nothing derived from the view is cached for the full document.
 
 
-def readable(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
+def readable_copy(cib: Cib, user: str | None, groups: Collection[str] = (), now: int = 0) -> Cib | None:
     """Return what `readable_view` yields, as an independent copy if the user is restricted."""
-    with shown(cib, user, groups, now) as seen:
-        return seen if seen is None or seen is cib else seen.copy()
+    with readable_view(cib, user, groups, now) as view:
+        return view if view is None or view is cib else view.copy()
 
 
 def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[AclRule]:
@@ -148,17 +150,17 @@ def permissions_of(cib: Cib, user: str, groups: Collection[str] = ()) -> list[Ac
     if acls is None:
         return []
     roles = {role.get("id"): role for role in acls.iterchildren("acl_role")}
-    found: list[Element] = []
+    permissions: list[Element] = []
     for holder in acls.iterchildren("acl_target", "acl_group", "acl_user"):
         names = groups if holder.tag == "acl_group" else (user,)
         if holder.get("name", holder.get("id")) not in names:
             continue
-        found += holder.iterchildren("read", "write", "deny")
+        permissions += holder.iterchildren("read", "write", "deny")
         for reference in holder.iterchildren("role", "role_ref"):
             role = roles.get(reference.get("id"))
             if role is not None:
-                found += role.iterchildren("acl_permission", "read", "write", "deny")
-    return [rule for permission in found if (rule := _rule(permission)) is not None]
+                permissions += role.iterchildren("acl_permission", "read", "write", "deny")
+    return [rule for permission in permissions if (rule := _rule(permission)) is not None]
 
 
 def _rule(permission: Element) -> AclRule | None:
@@ -177,7 +179,7 @@ def _rule(permission: Element) -> AclRule | None:
 def _targets(cib: Cib, rule: AclRule) -> Iterable[Element] | None:
     """Return the elements that a permission names, or None if its XPath is not supported."""
     if rule.xpath is not None:
-        return found(cib.root, rule.xpath)
+        return select_elements(cib.root, rule.xpath)
     if rule.reference is not None:
         element = cib.find_id(rule.reference)
         return [] if element is None or (rule.tag is not None and element.tag != rule.tag) else [element]
@@ -194,23 +196,23 @@ PERMISSIONS = ("acl_permission", "read", "write", "deny")
 _BRANCH = lazy_pattern(r"""(?:[^|'"]|'[^']*'|"[^"]*")+""")
 
 
-def found(root: Element, xpath: str) -> list[Element] | None:
+def select_elements(root: Element, xpath: str) -> list[Element] | None:
     """Return the elements that an XPath selects, or None if it is not supported. As in Pacemaker, an attribute stands
     for its element.
     """
     if xpath.strip() == "/":
         return [root]
     elements: list[Element] = []
-    for each in _branches(xpath):
-        here = paths.quick(root, each, paths.TESTS_OF_LISTS)
-        if here is None:
+    for branch in _branches(xpath):
+        matches = paths.quick_search(root, branch, paths.ACL_TESTS)
+        if matches is None:
             return None
-        elements += here
+        elements += matches
     return elements
 
 
-def is_evaluated(xpath: str) -> bool:
-    return xpath.strip() == "/" or all(paths.is_quick(each, paths.TESTS_OF_LISTS) for each in _branches(xpath))
+def is_supported(xpath: str) -> bool:
+    return xpath.strip() == "/" or all(paths.is_quick(branch, paths.ACL_TESTS) for branch in _branches(xpath))
 
 
 def _branches(xpath: str) -> list[str]:
@@ -219,18 +221,18 @@ def _branches(xpath: str) -> list[str]:
     """
     branches = _BRANCH.findall(xpath)
     return (
-        [each.strip() for each in branches]
+        [branch.strip() for branch in branches]
         if "|".join(branches) == xpath and 0 < len(branches) <= BRANCHES_MAX
         else [""]
     )
 
 
-def not_evaluated(top: Element) -> Iterator[tuple[str, Sentence]]:
+def unsupported_xpaths(top: Element) -> Iterator[tuple[str, Sentence]]:
     """Yield (permission ID, problem) for each unsupported XPath at or below `top`, which may also be a patch set."""
     for element in top.iter(*PERMISSIONS, "change-attr"):
         is_patch = element.tag == "change-attr"
         xpath = element.get("value" if is_patch else "xpath")
-        if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_evaluated(xpath):
+        if xpath is not None and not (is_patch and element.get("name") != "xpath") and not is_supported(xpath):
             yield element.get("id", "xpath"), say("configuration.slow-list", xpath=xpath[:200])
 
 
@@ -244,9 +246,11 @@ def objection(cib: Cib, xml: bytes | None) -> Said:
         top = parse_fragment(xml)
     except CibError:
         return ""  # The code that applies the change reports the error.
-    lists = cib.section("acls")
-    known = {text for _, text in not_evaluated(lists)} if lists is not None else set()
-    return next((say("flaws.at", place=id, problem=text) for id, text in not_evaluated(top) if text not in known), "")
+    acls = cib.section("acls")
+    known = {text for _, text in unsupported_xpaths(acls)} if acls is not None else set()
+    return next(
+        (say("flaws.at", place=id, problem=text) for id, text in unsupported_xpaths(top) if text not in known), ""
+    )
 
 
 # A view of a document without the parts that a user may not read. They are removed, and put back when the view ends.
@@ -256,26 +260,26 @@ def objection(cib: Cib, xml: bytes | None) -> Said:
 
 
 @contextmanager
-def reduced(root: Element, laid: Permissions) -> Iterator[Element | None]:
+def without_unreadable(root: Element, permissions: Permissions) -> Iterator[Element | None]:
     """Yield the readable part of a document without comments, or None if there is none. The original is incomplete
     until the block ends.
     """
-    plan = _Plan(laid)
-    if not plan.look(root, Access.NOTHING):
+    plan = _Plan(permissions)
+    if not plan.visit(root, Access.NOTHING):
         yield None
         return
-    aside = _Aside()
+    removals = _Removals()
     try:
-        top = aside.carry_out(root, plan.steps)
-        known = {each: set(each) for each in (top, *top.iterchildren("configuration"))}
+        top = removals.apply_steps(root, plan.steps)
+        original_children = {element: set(element) for element in (top, *top.iterchildren("configuration"))}
         try:
             yield top
         finally:  # `Cib` creates missing sections on access; remove those again.
-            for parent, children in known.items():
-                for made in [child for child in parent if child not in children]:
-                    parent.remove(made)
+            for parent, children in original_children.items():
+                for added in [child for child in parent if child not in children]:
+                    parent.remove(added)
     finally:
-        aside.put_back()
+        removals.put_back()
 
 
 class _Plan:
@@ -283,36 +287,36 @@ class _Plan:
     attributes.
     """
 
-    __slots__ = ("_inner", "_laid", "steps")
+    __slots__ = ("_inner", "_permissions", "steps")
 
-    def __init__(self, laid: Permissions) -> None:
-        self._laid = laid
-        self._inner = _ways_down((*laid.elements, *laid.attributes))
+    def __init__(self, permissions: Permissions) -> None:
+        self._permissions = permissions
+        self._inner = _ancestor_tree((*permissions.elements, *permissions.attributes))
         self.steps: list[tuple[Element, list[str] | None]] = []
 
-    def look(self, element: Element, above: Access) -> bool:
+    def visit(self, element: Element, parent_access: Access) -> bool:
         """Plan the steps for an element, and return whether any part of it is readable."""
-        right = self._laid.elements.get(element, above)
-        own = self._laid.attributes.get(element)
-        is_readable = is_shown = right in READABLE
-        begin = len(self.steps)
-        if own is not None or not is_readable:
-            words = own or {}
-            names = [name for name, _ in attributes_of(element) if words.get(name, right) in READABLE]
+        access = self._permissions.elements.get(element, parent_access)
+        attribute_access = self._permissions.attributes.get(element)
+        is_readable = is_shown = access in READABLE
+        first_step = len(self.steps)
+        if attribute_access is not None or not is_readable:
+            overrides = attribute_access or {}
+            names = [name for name, _ in attributes_of(element) if overrides.get(name, access) in READABLE]
             is_shown = is_shown or bool(names)
             if len(names) < len(element.attrib):
                 self.steps.append((element, names))
         for child in self._inner.get(element, ()) if is_readable else element.iterchildren(etree.Element):
-            if child in self._inner and self.look(child, right):
+            if child in self._inner and self.visit(child, access):
                 is_shown = True
             else:
                 self.steps.append((child, None))
         if not is_shown:
-            del self.steps[begin:]  # The caller removes the whole element.
+            del self.steps[first_step:]  # The caller removes the whole element.
         return is_shown
 
 
-def _ways_down(elements: Iterable[Element]) -> dict[Element, list[Element]]:
+def _ancestor_tree(elements: Iterable[Element]) -> dict[Element, list[Element]]:
     """Map each of the elements and their ancestors to those of its children that are in the same set."""
     inner: dict[Element, list[Element]] = {}
     for element in elements:
@@ -329,7 +333,7 @@ def _ways_down(elements: Iterable[Element]) -> dict[Element, list[Element]]:
     return inner
 
 
-class _Aside:
+class _Removals:
     """A log of what was removed. Undoing it in reverse order restores every element and attribute to its position."""
 
     __slots__ = ("_out",)
@@ -337,7 +341,7 @@ class _Aside:
     def __init__(self) -> None:
         self._out: list[tuple[Element, Element | None, Element | None, list[tuple[str, str]]]] = []
 
-    def carry_out(self, root: Element, steps: list[tuple[Element, list[str] | None]]) -> Element:
+    def apply_steps(self, root: Element, steps: list[tuple[Element, list[str] | None]]) -> Element:
         """Apply the steps, and return the element that holds what is left.
 
         Most of a document is its status section, which is slow to move. If that must be hidden, the other sections are
@@ -353,7 +357,7 @@ class _Aside:
                 self.take_out(element)
         if top is not root:
             top.attrib.update(attributes_of(root))
-            for child in [each for each in root if each is not status]:
+            for child in [section for section in root if section is not status]:
                 self.take_out(child)
                 top.append(child)
         for comment in list(top.iter(etree.Comment)):

@@ -19,7 +19,7 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER
 from quorate.model.options.reading import BOOTSTRAP
-from quorate.model.reports import ExitCode, Flaw, ReportPlace
+from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.rules import IdIndex, PairSets
 from quorate.model.sentences import Sentence, say
 
@@ -38,7 +38,7 @@ class ChangeChecker:
     `within` gives permissions to use instead of those in the ACLs.
     """
 
-    __slots__ = ("_before", "_governs", "_groups", "_rules", "_switch", "_user", "_within")
+    __slots__ = ("_before", "_may_write_acls", "_groups", "_rules", "_enable_acl_before", "_user", "_within")
 
     def __init__(
         self, cib: Cib, user: str, groups: Collection[str] = (), within: Collection[AclRule] | None = None
@@ -46,113 +46,126 @@ class ChangeChecker:
         self._user, self._groups, self._within = user, groups, within
         self._rules = permissions_of(cib, user, groups) if within is None else list(within)
         self._before = Permissions(cib, self._rules)
-        lists = cib.section("acls")
-        self._governs = lists is not None and all(
-            _writes_all_of(self._before, each) for each in lists.iter(etree.Element)
+        acls = cib.section("acls")
+        self._may_write_acls = acls is not None and all(
+            _may_write_fully(self._before, element) for element in acls.iter(etree.Element)
         )
-        self._switch = _switch(cib)
+        self._enable_acl_before = _enable_acl_settings(cib)
 
-    def complaints(self, edit: Edit) -> list[Flaw]:
+    def violations(self, edit: Edit) -> list[Diagnostic]:
         """Return an error for each part of the edit that the user may not do, or [] if all of it is allowed."""
-        after = Permissions(edit.cib, self._rules, _Others(edit))
+        after = Permissions(edit.cib, self._rules, _ImpostorCheck(edit))
         reports = [
-            *self._removed(edit),
-            *self._created(edit, after),
-            *self._moved(edit, after),
-            *self._modified(edit, after),
+            *self._check_removals(edit),
+            *self._check_creations(edit, after),
+            *self._check_moves(edit, after),
+            *self._check_modifications(edit, after),
         ]
-        return reports or self._widened(edit, after)
+        return reports or self._check_escalation(edit, after)
 
-    def _removed(self, edit: Edit) -> list[Flaw]:
+    def _check_removals(self, edit: Edit) -> list[Diagnostic]:
         return [
-            self._refusal("configuration.acl-delete", gone)
-            for _, _, gone in edit.removed
-            if not self._may_remove(edit, gone)
+            self._refusal("configuration.acl-delete", removed)
+            for _, _, removed in edit.removed
+            if not self._may_remove(edit, removed)
         ]
 
-    def _may_remove(self, edit: Edit, gone: Element) -> bool:
-        if is_comment(gone):
-            return self._before.may_write(gone, former=edit.former)
-        for each in gone.iter(etree.Element):
-            names = [None, *(name for name, _ in edit.modified.get(each, attributes_of(each)))]
-            if not edit.is_new(each) and not all(self._before.may_write(each, name, edit.former) for name in names):
+    def _may_remove(self, edit: Edit, removed: Element) -> bool:
+        if is_comment(removed):
+            return self._before.may_write(removed, former=edit.former)
+        for element in removed.iter(etree.Element):
+            names = [None, *(name for name, _ in edit.modified.get(element, attributes_of(element)))]
+            if not edit.is_new(element) and not all(
+                self._before.may_write(element, name, edit.former) for name in names
+            ):
                 return False
         return True
 
-    def _created(self, edit: Edit, after: Permissions) -> list[Flaw]:
-        created = (each for each in edit.inserted if edit.cib.contains(each))
-        return [self._refusal("configuration.acl-create", each) for each in created if not _may_create(after, each)]
+    def _check_creations(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
+        created = (element for element in edit.inserted if edit.cib.contains(element))
+        return [
+            self._refusal("configuration.acl-create", element) for element in created if not _may_create(after, element)
+        ]
 
-    def _moved(self, edit: Edit, after: Permissions) -> list[Flaw]:
+    def _check_moves(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
         """Return errors for elements that the user may not move among their siblings. The order of siblings is
         significant.
         """
-        parents = ((each, each.getparent()) for each in edit.moved if edit.cib.contains(each))
+        parents = ((element, element.getparent()) for element in edit.moved if edit.cib.contains(element))
         return [
-            self._refusal("configuration.acl-move", each)
-            for each, parent in parents
+            self._refusal("configuration.acl-move", element)
+            for element, parent in parents
             if parent is not None and not (self._before.may_write(parent) and after.may_write(parent))
         ]
 
-    def _modified(self, edit: Edit, after: Permissions) -> list[Flaw]:
-        reports: list[Flaw] = []
-        for element, was in edit.modified.items():
+    def _check_modifications(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
+        reports: list[Diagnostic] = []
+        for element, old_attributes in edit.modified.items():
             if not edit.cib.contains(element) or edit.is_new(element):
                 continue
             if len(reports) >= REPORTS_MAX:
                 break
-            for name in sorted({name for name, _ in set(was) ^ set(attributes_of(element))}):
+            for name in sorted({name for name, _ in set(old_attributes) ^ set(attributes_of(element))}):
                 if not (self._before.may_write(element, name) and after.may_write(element, name)):
                     reports.append(self._refusal("configuration.acl-set", element, name))
         return reports
 
-    def _widened(self, edit: Edit, after: Permissions) -> list[Flaw]:
+    def _check_escalation(self, edit: Edit, after: Permissions) -> list[Diagnostic]:
         """Return an error if the change gives the user more permissions than before."""
-        if self._governs:
+        if self._may_write_acls:
             return []
-        if _switch(edit.cib) != self._switch:
-            return [self._too_much("configuration.acl-restricts", edit.cib.configuration)]
+        if _enable_acl_settings(edit.cib) != self._enable_acl_before:
+            return [self._escalation_error("configuration.acl-restricts", edit.cib.configuration)]
         rules = permissions_of(edit.cib, self._user, self._groups) if self._within is None else self._rules
         if rules != self._rules:
             after = Permissions(edit.cib, rules)
-        gained = next((each for each in self._differing(after) if self._gains(edit, after, each)), None)
-        return [] if gained is None else [self._too_much("configuration.acl-more", gained)]
+        gained = next(
+            (
+                element
+                for element in self._elements_with_changed_access(after)
+                if self._has_gained_access(edit, after, element)
+            ),
+            None,
+        )
+        return [] if gained is None else [self._escalation_error("configuration.acl-more", gained)]
 
-    def _differing(self, after: Permissions) -> list[Element]:
+    def _elements_with_changed_access(self, after: Permissions) -> list[Element]:
         """Return the elements whose permissions differ from before. Their descendants inherit the difference."""
         before = self._before
-        found = [
-            each
-            for each in {**before.elements, **after.elements}
-            if before.elements.get(each) != after.elements.get(each)
+        changed = [
+            element
+            for element in {**before.elements, **after.elements}
+            if before.elements.get(element) != after.elements.get(element)
         ]
         both = {**before.attributes, **after.attributes}
-        return found + [each for each in both if before.attributes.get(each) != after.attributes.get(each)]
+        return changed + [
+            element for element in both if before.attributes.get(element) != after.attributes.get(element)
+        ]
 
-    def _gains(self, edit: Edit, after: Permissions, element: Element) -> bool:
+    def _has_gained_access(self, edit: Edit, after: Permissions, element: Element) -> bool:
         if not edit.cib.contains(element) or edit.is_new(element):
             return False
         names = [None, *self._before.attributes.get(element, ()), *after.attributes.get(element, ())]
         return any(_level(after, element, name) > _level(self._before, element, name) for name in names)
 
-    def _refusal(self, code: str, element: Element, name: str | None = None) -> Flaw:
-        what = say(code, user=self._user) if name is None else say(code, user=self._user, name=name)
-        return _report(what, element, say("configuration.acl-permit"))
+    def _refusal(self, code: str, element: Element, name: str | None = None) -> Diagnostic:
+        message = say(code, user=self._user) if name is None else say(code, user=self._user, name=name)
+        return _report(message, element, say("configuration.acl-permit"))
 
-    def _too_much(self, code: str, element: Element) -> Flaw:
+    def _escalation_error(self, code: str, element: Element) -> Diagnostic:
         return _report(say(code, user=self._user), element, say("configuration.acl-governors"))
 
 
-def _report(what: Sentence, element: Element, remedy: Sentence) -> Flaw:
-    place = ReportPlace(element=str(element.tag) if not is_comment(element) else "comment", id=element.get("id"))
-    return Flaw(code=CODE, what=what, exit_code=ExitCode.INSUFFICIENT_PRIV, place=place, remedy=remedy)
+def _report(message: Sentence, element: Element, remedy: Sentence) -> Diagnostic:
+    location = Location(element=str(element.tag) if not is_comment(element) else "comment", id=element.get("id"))
+    return Diagnostic(code=CODE, what=message, exit_code=ExitCode.INSUFFICIENT_PRIV, place=location, remedy=remedy)
 
 
 def _level(permissions: Permissions, element: Element, attribute: str | None) -> int:
     return _LEVELS.get(permissions.access(element, attribute), 0)
 
 
-def _writes_all_of(permissions: Permissions, element: Element) -> bool:
+def _may_write_fully(permissions: Permissions, element: Element) -> bool:
     """Return whether the user may write the element and each of its attributes."""
     return permissions.may_write(element) and all(
         permissions.may_write(element, name) for name, _ in attributes_of(element)
@@ -161,7 +174,7 @@ def _writes_all_of(permissions: Permissions, element: Element) -> bool:
 
 def may_remove(permissions: Permissions, element: Element) -> bool:
     """Return whether the user may remove the element with everything in it."""
-    return all(_writes_all_of(permissions, each) for each in element.iter(etree.Element))
+    return all(_may_write_fully(permissions, descendant) for descendant in element.iter(etree.Element))
 
 
 def _may_create(permissions: Permissions, element: Element) -> bool:
@@ -171,38 +184,41 @@ def _may_create(permissions: Permissions, element: Element) -> bool:
     can do so for a resource that has no meta attributes yet. This does not apply inside the ACLs, nor where access is
     denied.
     """
-    inner = list(element.iterchildren(etree.Element))
+    children = list(element.iterchildren(etree.Element))
     if permissions.may_write(element):
-        return _writes_all_of(permissions, element) and all(_may_create(permissions, each) for each in inner)
-    if not inner or set(element.attrib) - {"id"} or permissions.access(element) is Access.DENY:
+        return _may_write_fully(permissions, element) and all(_may_create(permissions, child) for child in children)
+    if not children or set(element.attrib) - {"id"} or permissions.access(element) is Access.DENY:
         return False
-    return all(each.tag != "acls" for each in ancestors(element)) and all(
-        _may_create(permissions, each) for each in inner
+    return all(ancestor.tag != "acls" for ancestor in ancestors(element)) and all(
+        _may_create(permissions, child) for child in children
     )
 
 
-class _Others:
+class _ImpostorCheck:
     """Identifies new elements that merely reuse an ID that a permission names.
 
     A grant by ID applies to the element that has the ID, and to a replacement in the same position. Otherwise a user
     who may write one name-value pair could delete it and create a resource with its ID.
     """
 
-    __slots__ = ("_edit", "_places")
+    __slots__ = ("_edit", "_removed_positions")
 
     def __init__(self, edit: Edit) -> None:
         self._edit = edit
-        self._places = {
-            (edit.former.get(gone), gone.tag, dict(edit.modified.get(gone, attributes_of(gone))).get("id"))
-            for _, _, gone in edit.removed
-            if not is_comment(gone)
+        self._removed_positions = {
+            (edit.former.get(removed), removed.tag, dict(edit.modified.get(removed, attributes_of(removed))).get("id"))
+            for _, _, removed in edit.removed
+            if not is_comment(removed)
         }
 
     def __call__(self, element: Element) -> bool:
-        return self._edit.is_new(element) and (element.getparent(), element.tag, element.get("id")) not in self._places
+        return (
+            self._edit.is_new(element)
+            and (element.getparent(), element.tag, element.get("id")) not in self._removed_positions
+        )
 
 
-def _switch(cib: Cib) -> list[tuple[object, ...]]:
+def _enable_acl_settings(cib: Cib) -> list[tuple[object, ...]]:
     """Return everything that decides, for any date, whether ACLs are on: the values of `enable-acl` in order, with
     their rules.
     """
@@ -211,7 +227,7 @@ def _switch(cib: Cib) -> list[tuple[object, ...]]:
         return []
     names = CLUSTER["enable-acl"].names
     sets = PairSets(options.iterchildren("cluster_property_set"), IdIndex(cib.root).resolve, BOOTSTRAP).sets
-    found = [
+    settings = [
         (
             special,
             score,
@@ -220,4 +236,4 @@ def _switch(cib: Cib) -> list[tuple[object, ...]]:
         )
         for special, score, _, rules, pairs in sets
     ]
-    return [each for each in found if each[-1]]
+    return [setting for setting in settings if setting[-1]]

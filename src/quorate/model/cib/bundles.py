@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 from .document import Cib, Element
 
@@ -31,7 +31,7 @@ VARIABLE = "QUORATE_BUNDLE_KEY"
 COMMAND = "/usr/sbin/quorate remote"
 
 
-def filled(top: Element) -> Iterator[Element]:
+def with_primitive(top: Element) -> Iterator[Element]:
     """Return the bundles that contain a primitive. `top` is a bundle or any ancestor."""
     return (bundle for bundle in top.iter("bundle") if bundle.find("primitive") is not None)
 
@@ -49,11 +49,11 @@ def nodes_of(bundle: Element) -> list[str]:
     if runtime is None or bundle.find("primitive") is None:
         return []
     counts = (_count(runtime.get("replicas")), promoted_max(bundle), 1)
-    around = bundle.getparent()
-    resources = (bundle if around is None else around).iter("primitive", "group", "clone", "master", "bundle")
-    taken = {each.get("id") for each in resources}
+    parent = bundle.getparent()
+    resources = (bundle if parent is None else parent).iter("primitive", "group", "clone", "master", "bundle")
+    used_ids = {resource.get("id") for resource in resources}
     numbers = range(min(next(filter(None, counts)), INSTANCES_MAX))
-    return [f"{name}-remote-{number}" if f"{name}-{number}" in taken else f"{name}-{number}" for number in numbers]
+    return [f"{name}-remote-{number}" if f"{name}-{number}" in used_ids else f"{name}-{number}" for number in numbers]
 
 
 def promoted_max(bundle: Element) -> int:
@@ -64,7 +64,7 @@ def promoted_max(bundle: Element) -> int:
 
 def _count(text: str | None) -> int:
     digits = (text or "").strip().removeprefix("+")
-    return whole(digits) if digits.isdecimal() else 0
+    return parse_digits(digits) if digits.isdecimal() else 0
 
 
 def containers_of(bundle: Element) -> dict[str, str]:
@@ -76,7 +76,7 @@ def containers_of(bundle: Element) -> dict[str, str]:
 
 def nodes_in(top: Element) -> list[str]:
     """Return the guest nodes of all bundles, in document order."""
-    return [name for bundle in filled(top) for name in nodes_of(bundle)]
+    return [name for bundle in with_primitive(top) for name in nodes_of(bundle)]
 
 
 def port_on_machine(bundle: Element) -> str:
@@ -94,7 +94,7 @@ def has_nodes(cib: Cib) -> bool:
     return resources is not None and resources.find("bundle/primitive") is not None
 
 
-def resting(cib: Cib, members: tuple[str, ...]) -> Cib:
+def marked_as_resting(cib: Cib, members: tuple[str, ...]) -> Cib:
     """Return a copy of the CIB that tells the scheduler that these members run an older release.
 
     Such members could alternate with newer ones as DC, and each DC would restart the containers with its own command.

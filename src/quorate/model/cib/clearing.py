@@ -10,7 +10,7 @@ from quorate.model.entries import HistoryCleared
 from quorate.model.patterns import lazy_pattern
 
 from .document import Cib, Element, detach
-from .holdings import forget, found_running
+from .holdings import forget, is_probe_that_found_active
 from .status import PENDING, has_failed
 from .status_marks import is_sought
 
@@ -31,21 +31,23 @@ def clear_history(cib: Cib, cleared: HistoryCleared) -> bool:
         if cleared.failcounts:
             changed |= _clear_failcounts(state, cleared)
             if not cleared.history:
-                changed |= _clear_kept_failures(state, cleared)
+                changed |= _clear_last_failures(state, cleared)
     return changed
 
 
-def concerned(cib: Cib, cleared: HistoryCleared) -> list[Element]:
+def affected_elements(cib: Cib, cleared: HistoryCleared) -> list[Element]:
     """Return the status elements that a cleanup affects: the fail counts, and whole histories even if only part of one
     is cleared.
     """
-    found: list[Element] = []
+    elements: list[Element] = []
     for state in _states(cib, cleared):
-        found += [
-            each for each in state.iterfind("lrm/lrm_resources/lrm_resource") if cleared.concerns(each.get("id", ""))
+        elements += [
+            history
+            for history in state.iterfind("lrm/lrm_resources/lrm_resource")
+            if cleared.concerns(history.get("id", ""))
         ]
-        found += _failcounts(state, cleared)
-    return found
+        elements += _failcounts(state, cleared)
+    return elements
 
 
 def find_failcounts(cib: Cib, cleared: HistoryCleared) -> list[Element]:
@@ -65,26 +67,26 @@ def _clear_operations(state: Element, cleared: HistoryCleared) -> bool:
         if is_sought(element):
             continue
         if cleared.operation is None and not cleared.failures_only:
-            doomed = [record for record in element if not (cleared.failcounts and _is_under_way(record))]
-            is_whole = len(doomed) == len(element)
+            to_remove = [record for record in element if not (cleared.failcounts and _is_pending(record))]
+            is_whole = len(to_remove) == len(element)
         else:
-            doomed = [record for record in element if _is_cleared(record, cleared)]
-            is_last = any(record.get("id", "").endswith("_last_0") for record in doomed)
-            is_whole = bool(doomed) and (len(doomed) == len(element) or cleared.failures_only and is_last)
+            to_remove = [record for record in element if _is_cleared(record, cleared)]
+            is_last = any(record.get("id", "").endswith("_last_0") for record in to_remove)
+            is_whole = bool(to_remove) and (len(to_remove) == len(element) or cleared.failures_only and is_last)
         if is_whole:
             forget(element)
         else:
-            for record in doomed:
+            for record in to_remove:
                 element.remove(record)
-        changed |= is_whole or bool(doomed)
+        changed |= is_whole or bool(to_remove)
     return changed
 
 
-def _is_under_way(record: Element) -> bool:
+def _is_pending(record: Element) -> bool:
     return record.get("op-status") == str(PENDING) and record.get("interval", "0") == "0"
 
 
-def _clear_kept_failures(state: Element, cleared: HistoryCleared) -> bool:
+def _clear_last_failures(state: Element, cleared: HistoryCleared) -> bool:
     """Remove the node's last-failure records that a cleanup affects, and return whether there were any.
 
     Such a record is removed together with its fail count. The rest of the resource's history stays.
@@ -111,7 +113,7 @@ def _is_cleared(record: Element, cleared: HistoryCleared) -> bool:
         return False
     if not cleared.failures_only:
         return True
-    if found_running(record):
+    if is_probe_that_found_active(record):
         return False
     try:
         rc, status = int(record.get("rc-code", "0")), int(record.get("op-status", "0"))
@@ -126,14 +128,14 @@ _failure_name = lazy_pattern(
 
 
 def _clear_failcounts(state: Element, cleared: HistoryCleared) -> bool:
-    doomed = _failcounts(state, cleared)
-    for pair in doomed:
+    to_remove = _failcounts(state, cleared)
+    for pair in to_remove:
         detach(pair)
-    return bool(doomed)
+    return bool(to_remove)
 
 
 def _failcounts(state: Element, cleared: HistoryCleared) -> list[Element]:
-    def is_meant(name: str) -> bool:
+    def is_affected(name: str) -> bool:
         match = _failure_name.fullmatch(name)
         if match is None or not cleared.concerns(match["resource"]):
             return False
@@ -142,4 +144,4 @@ def _failcounts(state: Element, cleared: HistoryCleared) -> list[Element]:
         return cleared.interval_ms is None or match["interval"] in (None, str(cleared.interval_ms))
 
     pairs = state.findall("transient_attributes/instance_attributes/nvpair")
-    return [pair for pair in pairs if is_meant(pair.get("name", ""))]
+    return [pair for pair in pairs if is_affected(pair.get("name", ""))]

@@ -21,7 +21,7 @@ from .status import COMPLETE, PENDING, find_history, transition_target
 _PREFIX = "#found-twice-"
 # Keeps the time in a range that any clock can show. Anyone who can set attributes may have written the value.
 _TIME_DIGITS_MAX = 11
-_MANIFOLD = frozenset({"clone", "master", "bundle"})
+_MULTI_INSTANCE_TAGS = frozenset({"clone", "master", "bundle"})
 
 
 class Copies(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,7 +33,7 @@ class Copies(msgspec.Struct, frozen=True, kw_only=True):
     holders: tuple[str, ...] = ()  # The nodes that have the attribute.
 
 
-def found_twice(cib: Cib, result: entries.ActionResult, online: Collection[str], at: int) -> Copies | None:
+def detect_copies(cib: Cib, result: entries.ActionResult, online: Collection[str], at: int) -> Copies | None:
     """Return the finding if this probe result shows that a resource is active on several nodes, else None.
 
     Only the nodes in `online` count, because it is unknown what runs on a lost node.
@@ -44,39 +44,41 @@ def found_twice(cib: Cib, result: entries.ActionResult, online: Collection[str],
     if not is_probe or result.status != COMPLETE or result.rc not in ACTIVE_CODES or result.agent_class == "stonith":
         return None
     element = cib.find_id(result.resource)
-    if element is None or any(each.tag in _MANIFOLD for each in element.iterancestors()):
+    if element is None or any(ancestor.tag in _MULTI_INSTANCE_TAGS for ancestor in element.iterancestors()):
         return None
     histories = {name: find_history(cib, name, result.resource) for name in online if name != result.node}
-    others = [name for name, history in histories.items() if history is not None and _runs(history)]
+    others = [name for name, history in histories.items() if history is not None and _is_active(history)]
     return Copies(resource=result.resource, nodes=tuple(sorted((*others, result.node))), at=at) if others else None
 
 
-def _runs(history: Element) -> bool:
+def _is_active(history: Element) -> bool:
     """Return whether the resource is active according to the agent's last result. Pending operations have no result
     yet.
     """
-    answers = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
-    last = max(answers, key=lambda record: number_in(record, "call-id"), default=None)
-    is_well = (
+    results = [record for record in history.iterchildren("lrm_rsc_op") if number_in(record, "op-status") != PENDING]
+    last = max(results, key=lambda record: number_in(record, "call-id"), default=None)
+    is_successful = (
         last is not None and number_in(last, "op-status") == COMPLETE and number_in(last, "rc-code") in ACTIVE_CODES
     )
-    return last is not None and is_well and last.get("operation") not in ("stop", "migrate_to")
+    return last is not None and is_successful and last.get("operation") not in ("stop", "migrate_to")
 
 
-def written(found: Copies, request: str) -> list[entries.AttributeUpdate]:
+def recording_updates(finding: Copies, request: str) -> list[entries.AttributeUpdate]:
     """Return the attribute updates that record a finding on its nodes."""
-    return _marks(found, found.nodes, " ".join((str(found.at), *found.nodes)), request)
+    return _attribute_updates(finding, finding.nodes, " ".join((str(finding.at), *finding.nodes)), request)
 
 
-def cleaned(found: Copies, request: str) -> list[entries.AttributeUpdate]:
+def cleanup_updates(finding: Copies, request: str) -> list[entries.AttributeUpdate]:
     """Return the attribute updates that delete a finding."""
-    return _marks(found, found.holders, None, request)
+    return _attribute_updates(finding, finding.holders, None, request)
 
 
-def _marks(found: Copies, holders: tuple[str, ...], value: str | None, request: str) -> list[entries.AttributeUpdate]:
-    name = _PREFIX + found.resource
+def _attribute_updates(
+    finding: Copies, holders: tuple[str, ...], value: str | None, request: str
+) -> list[entries.AttributeUpdate]:
+    name = _PREFIX + finding.resource
     return [
-        entries.AttributeUpdate(request=f"{request}:{found.resource}:{node}", node=node, name=name, value=value)
+        entries.AttributeUpdate(request=f"{request}:{finding.resource}:{node}", node=node, name=name, value=value)
         for node in holders
     ]
 
@@ -85,14 +87,14 @@ def copies(root: Element) -> tuple[Copies, ...]:
     """Return the latest finding of each resource that has not been cleaned up, oldest first. `root` is the root of a
     CIB.
     """
-    found: dict[str, Copies] = {}
+    by_resource: dict[str, Copies] = {}
     for state in root.iterfind("status/node_state"):
         for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
             name, (at, *nodes) = pair.get("name") or "", (pair.get("value") or "").split() or [""]
             if name.startswith(_PREFIX) and at.isdecimal() and len(at) <= _TIME_DIGITS_MAX:
                 resource, holder = name.removeprefix(_PREFIX), state.get("uname") or ""
-                seen = Copies(resource=resource, nodes=tuple(nodes), at=int(at))
-                last = max(found.get(resource, seen), seen, key=lambda each: each.at)
-                holders = (*(found[resource].holders if resource in found else ()), holder)
-                found[resource] = msgspec.structs.replace(last, holders=holders)
-    return tuple(sorted(found.values(), key=lambda each: each.at))
+                finding = Copies(resource=resource, nodes=tuple(nodes), at=int(at))
+                last = max(by_resource.get(resource, finding), finding, key=lambda candidate: candidate.at)
+                holders = (*(by_resource[resource].holders if resource in by_resource else ()), holder)
+                by_resource[resource] = msgspec.structs.replace(last, holders=holders)
+    return tuple(sorted(by_resource.values(), key=lambda entry: entry.at))

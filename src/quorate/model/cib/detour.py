@@ -23,7 +23,7 @@ from lxml import etree
 PREFERENCE = "cli-prefer-"
 RULES = "drill-"  # The ID prefix of the constraint's rules.
 # The score of both nodes. With INFINITY, the scores that keep the resource at home would no longer count.
-ALIKE = "500000"
+EQUAL_SCORE = "500000"
 
 
 def detour(
@@ -39,18 +39,18 @@ def detour(
         "rsc_location", id=f"{PREFERENCE}{resource}", rsc=resource, role="Promoted" if promoted else "Started"
     )
     if target is not None:
-        there = _rule(location, "there", target, operation="lt", end=_text(turn))
+        there = _rule(location, "there", target, operation="lt", end=_format_time(turn))
         if mark:
-            stay = _rule(location, "stay", home, operation="lt", end=_text(turn))
+            stay = _rule(location, "stay", home, operation="lt", end=_format_time(turn))
             etree.SubElement(stay, "expression", id=f"{stay.get('id')}-mark", attribute=mark, operation="defined")
             for rule in (there, stay):
-                rule.set("score", ALIKE)
-    _rule(location, "back", home, operation="in_range", start=_text(turn), end=_text(end))
+                rule.set("score", EQUAL_SCORE)
+    _rule(location, "back", home, operation="in_range", start=_format_time(turn), end=_format_time(end))
     return bytes(etree.tostring(location))
 
 
-def _rule(location: etree._Element, way: str, node: str, **date: str) -> etree._Element:
-    id = f"{RULES}{way}-{location.get('rsc')}"
+def _rule(location: etree._Element, phase: str, node: str, **date: str) -> etree._Element:
+    id = f"{RULES}{phase}-{location.get('rsc')}"
     rule = etree.SubElement(location, "rule", {"id": id, "score": "INFINITY", "boolean-op": "and"})
     if location.get("role") == "Promoted":
         rule.set("role", "Promoted")
@@ -59,5 +59,5 @@ def _rule(location: etree._Element, way: str, node: str, **date: str) -> etree._
     return rule
 
 
-def _text(at: int) -> str:
+def _format_time(at: int) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%SZ}"

@@ -51,15 +51,15 @@ def operation_digest(parameters: Mapping[str, str], *, interval_ms: int = 0) -> 
     `parameters` holds the parameters of the resource and the operation by plain name, and CRM_meta_timeout (in
     milliseconds) for a recurring operation. Other CRM_meta_ values are ignored.
     """
-    return parameters_digest(_plain(parameters, keep_timeout=interval_ms > 0))
+    return parameters_digest(_digested_parameters(parameters, keep_timeout=interval_ms > 0))
 
 
 def restart_digest(parameters: Mapping[str, str], restart_names: Collection[str], *, interval_ms: int = 0) -> str:
     """Return the `op-restart-digest`, which covers only the parameters in `restart_names` (those that the agent cannot
     reload).
     """
-    chosen = {name: value for name, value in parameters.items() if name in restart_names}
-    return parameters_digest(_plain(chosen, keep_timeout=interval_ms > 0))
+    selected = {name: value for name, value in parameters.items() if name in restart_names}
+    return parameters_digest(_digested_parameters(selected, keep_timeout=interval_ms > 0))
 
 
 def secure_digest(
@@ -69,15 +69,15 @@ def secure_digest(
 
     If `declared` is given, it covers only those parameters, which are the ones in the agent's metadata.
     """
-    chosen = {
+    selected = {
         name: value
         for name, value in parameters.items()
         if name not in private_names and (declared is None or name in declared)
     }
-    return parameters_digest(_plain(chosen, keep_timeout=False))
+    return parameters_digest(_digested_parameters(selected, keep_timeout=False))
 
 
-def _plain(parameters: Mapping[str, str], *, keep_timeout: bool) -> dict[str, str]:
+def _digested_parameters(parameters: Mapping[str, str], *, keep_timeout: bool) -> dict[str, str]:
     return {
         name: value
         for name, value in parameters.items()

@@ -20,7 +20,7 @@ from lxml import etree
 
 from quorate.model.options import Reading
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import ExitCode, Flaw, ReportPlace
+from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
@@ -60,7 +60,7 @@ class CibVersion(msgspec.Struct, frozen=True, order=True, array_like=True):
 class CibError(Exception):
     """A document or fragment cannot be used. `report` gives the location and the remedy."""
 
-    def __init__(self, report: Flaw) -> None:
+    def __init__(self, report: Diagnostic) -> None:
         super().__init__(report)
         self.report = report
 
@@ -74,10 +74,10 @@ class CibError(Exception):
 
 
 def _error(
-    code: str, what: Sentence, *, remedy: Sentence, line: int | None = None, element: str | None = None
+    code: str, message: Sentence, *, remedy: Sentence, line: int | None = None, element: str | None = None
 ) -> CibError:
-    place = ReportPlace(element=element, line=line)
-    return CibError(Flaw(code=code, what=what, remedy=remedy, place=place, exit_code=ExitCode.CONFIG))
+    location = Location(element=element, line=line)
+    return CibError(Diagnostic(code=code, what=message, remedy=remedy, place=location, exit_code=ExitCode.CONFIG))
 
 
 _PARSERS = tuple(
@@ -104,15 +104,18 @@ def parse_fragment(data: bytes, *, recover: bool = False) -> Element:
     inspect a document, never to store it.
     """
     if len(data) > BYTES_MAX:
-        what, remedy = say("configuration.too-large", size=len(data)), say("configuration.size-bound", most=BYTES_MAX)
-        raise _error("cib-too-large", what, remedy=remedy)
+        message, remedy = (
+            say("configuration.too-large", size=len(data)),
+            say("configuration.size-bound", most=BYTES_MAX),
+        )
+        raise _error("cib-too-large", message, remedy=remedy)
     try:
         root = etree.fromstring(data, _PARSERS[recover])
     except (etree.XMLSyntaxError, ValueError, LookupError) as error:
         line = getattr(error, "lineno", None)
         detail = (getattr(error, "msg", None) or str(error) or "no XML").strip()
-        what, remedy = say("configuration.not-xml", error=detail), say("configuration.correct-xml")
-        raise _error("cib-not-xml", what, remedy=remedy, line=line) from None
+        message, remedy = say("configuration.not-xml", error=detail), say("configuration.correct-xml")
+        raise _error("cib-not-xml", message, remedy=remedy, line=line) from None
     if root is None:
         raise _error("cib-not-xml", say("configuration.no-element"), remedy=say("configuration.give-document"))
     if root.getroottree().docinfo.internalDTD is not None:
@@ -124,8 +127,8 @@ def parse_fragment(data: bytes, *, recover: bool = False) -> Element:
 def _strip_text(root: Element) -> None:
     """Drop the text between elements. Entity references are an error, because there is no DTD that could define them."""
     for node in root.iter(etree.Entity):
-        what = say("configuration.entity", entity=str(node.text))
-        raise _error("cib-entity", what, remedy=say("configuration.write-character"), line=line_of(node))
+        message = say("configuration.entity", entity=str(node.text))
+        raise _error("cib-entity", message, remedy=say("configuration.write-character"), line=line_of(node))
     for node in root.iter(etree.ProcessingInstruction):
         parent = node.getparent()
         if parent is not None:
@@ -141,7 +144,7 @@ def _strip_text(root: Element) -> None:
     root.tail = None
 
 
-def _integer(root: Element, name: str) -> int:
+def _version_field(root: Element, name: str) -> int:
     text = root.get(name, "0")
     try:
         value = int(text)
@@ -149,8 +152,8 @@ def _integer(root: Element, name: str) -> int:
         value = -1
     if not 0 <= value <= VERSION_MAX or not text.strip().isdecimal():
         remedy = say("configuration.set-version", name=name, most=VERSION_MAX)
-        what = say("configuration.no-version", name=name, value=text)
-        raise _error("cib-version", what, remedy=remedy, line=line_of(root), element="cib")
+        message = say("configuration.no-version", name=name, value=text)
+        raise _error("cib-version", message, remedy=remedy, line=line_of(root), element="cib")
     return value
 
 
@@ -196,13 +199,13 @@ class Cib:
         """Parse a document that has at least a configuration and version numbers. Use `validate` to check the rest."""
         root = parse_fragment(data, recover=recover)
         if root.tag != "cib":
-            what = say("configuration.other-root", element=str(root.tag))
-            raise _error("cib-root", what, remedy=say("configuration.give-cib"), line=line_of(root))
+            message = say("configuration.other-root", element=str(root.tag))
+            raise _error("cib-root", message, remedy=say("configuration.give-cib"), line=line_of(root))
         for name in ("admin_epoch", "epoch", "num_updates"):
-            _integer(root, name)
+            _version_field(root, name)
         if root.find("configuration") is None:
-            what, remedy = say("configuration.no-configuration"), say("configuration.add-configuration")
-            raise _error("cib-no-configuration", what, remedy=remedy, line=line_of(root), element="cib")
+            message, remedy = say("configuration.no-configuration"), say("configuration.add-configuration")
+            raise _error("cib-no-configuration", message, remedy=remedy, line=line_of(root), element="cib")
         if root.find("status") is None:
             etree.SubElement(root, "status")
         return cls(root)
@@ -226,17 +229,17 @@ class Cib:
         return cls(root)
 
     @classmethod
-    def restored(cls, root: Element, changes: int) -> Cib:
+    def restore(cls, root: Element, changes: int) -> Cib:
         """Restore a document from another process, with its value of `configuration_changes`, on which caches there
         were keyed.
 
         Documents that are created later get greater values.
         """
         global _documents
-        made = cls(root)
-        made._configuration_changes = changes
+        cib = cls(root)
+        cib._configuration_changes = changes
         _documents = itertools.count(max(next(_documents), (changes >> 32) + 1))
-        return made
+        return cib
 
     def serialize(self, pretty: bool = False) -> bytes:
         """Return UTF-8 without an XML declaration: compact, or if `pretty`, indented by two spaces per level and with a
@@ -261,10 +264,10 @@ class Cib:
         return self._child("status")
 
     def _child(self, name: str) -> Element:
-        found = next(self._root.iterchildren(name), None)
-        if found is None:  # This happens only after a change that bypassed `Edit`.
-            found = etree.SubElement(self._root, name)
-        return found
+        child = next(self._root.iterchildren(name), None)
+        if child is None:  # This happens only after a change that bypassed `Edit`.
+            child = etree.SubElement(self._root, name)
+        return child
 
     def section(self, name: str | None) -> Element | None:
         """Return the element for a scope name in `SECTIONS`, or None if an optional section is absent. Raises
@@ -281,7 +284,9 @@ class Cib:
     @property
     def version(self) -> CibVersion:
         root = self._root
-        return CibVersion(_integer(root, "admin_epoch"), _integer(root, "epoch"), _integer(root, "num_updates"))
+        return CibVersion(
+            _version_field(root, "admin_epoch"), _version_field(root, "epoch"), _version_field(root, "num_updates")
+        )
 
     @version.setter
     def version(self, version: CibVersion) -> None:
@@ -321,10 +326,10 @@ class Cib:
         for element in self.ids().get(id, ()):
             if element.get("id") == id and self.contains(element):
                 return element
-        found = _id_path(self._root, id=id)
-        return found[0] if found else None
+        matches = _id_path(self._root, id=id)
+        return matches[0] if matches else None
 
-    def configured(self, id: str) -> Element | None:
+    def find_configured(self, id: str) -> Element | None:
         """Return the configuration element with this ID."""
         return next(iter(self.ids().get(id, ())), None)
 

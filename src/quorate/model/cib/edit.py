@@ -13,7 +13,7 @@ from functools import partial
 
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, ReportPlace
+from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import say
 from quorate.model.words import SaidError
 
@@ -33,16 +33,16 @@ def element_path(element: Element) -> str:
         if is_comment(current):
             steps.append("comment")
         elif (id := current.get("id")) is not None and parent is not None:
-            steps.append(f"{current.tag}[@id={quoted(id)}]")
+            steps.append(f"{current.tag}[@id={xpath_literal(id)}]")
         elif (reference := current.get("id-ref")) is not None:
-            steps.append(f"{current.tag}[@id-ref={quoted(reference)}]")
+            steps.append(f"{current.tag}[@id-ref={xpath_literal(reference)}]")
         else:
             steps.append(current.tag + _ordinal(current, parent))
         current = parent
     return "/" + "/".join(reversed(steps))
 
 
-def quoted(text: str) -> str:
+def xpath_literal(text: str) -> str:
     """Return an XPath string literal. A text with both kinds of quotes cannot be written as one, but IDs contain
     neither.
     """
@@ -52,10 +52,10 @@ def quoted(text: str) -> str:
 def _ordinal(element: Element, parent: Element | None) -> str:
     if parent is None:
         return ""
-    alike = [sibling for sibling in parent.iterchildren(element.tag)]
-    if len(alike) < 2:
+    same_tag = [sibling for sibling in parent.iterchildren(element.tag)]
+    if len(same_tag) < 2:
         return ""
-    return f"[{next(place for place, sibling in enumerate(alike, 1) if sibling is element)}]"
+    return f"[{next(position for position, sibling in enumerate(same_tag, 1) if sibling is element)}]"
 
 
 class Edit:
@@ -101,10 +101,10 @@ class Edit:
         if present == value:
             return
         if present is None and self._attributes_max is not None and len(element.attrib) >= self._attributes_max:
-            raise CibError(crowded(element, self._attributes_max))
-        self._before(element)
+            raise CibError(too_many_attributes(element, self._attributes_max))
+        self._save_attributes(element)
         indexed = self._in_configuration(element)
-        self._note(indexed)
+        self._count_change(indexed)
         if indexed and name in _INDEXED:
             self.cib.unindex_subtree(element)
         if value is None:
@@ -114,13 +114,13 @@ class Edit:
         if indexed and name in _INDEXED:
             self.cib.index_subtree(element)
 
-    def arrange(self, element: Element, attributes: list[tuple[str, str]], told: list[str]) -> None:
+    def arrange(self, element: Element, attributes: list[tuple[str, str]], always_listed: list[str]) -> None:
         """Give an element these attributes in this order. The patch set also lists those in `always_listed`, even if
         their value is unchanged.
         """
-        self._before(element)
+        self._save_attributes(element)
         indexed = self._in_configuration(element)
-        self._note(indexed)
+        self._count_change(indexed)
         if indexed:
             self.cib.unindex_subtree(element)
         element.attrib.clear()
@@ -128,7 +128,7 @@ class Edit:
             element.set(name, value)
         if indexed:
             self.cib.index_subtree(element)
-        self.arranged[element] = told
+        self.arranged[element] = always_listed
 
     def insert(self, parent: Element, position: int | None, element: Element) -> None:
         """Insert a detached element under `parent`. It is appended if `position` is None or beyond the last child."""
@@ -140,8 +140,8 @@ class Edit:
         Unlike `insert`, this does not count children, so it is fast for many insertions among many siblings.
         """
         indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
-        self._note(indexed)
-        _join(parent, before, element)
+        self._count_change(indexed)
+        _attach(parent, before, element)
         self.inserted[element] = None
         self.parents[parent] = None
         if indexed:
@@ -159,13 +159,13 @@ class Edit:
         if parent is None:
             raise SaidError(say("configuration.root-stays"))
         indexed = self._in_configuration(parent) or self._is_configuration(parent, element)
-        self._note(indexed)
+        self._count_change(indexed)
         following = element.getnext()
-        place = parent.index(element) if is_comment(element) else None
+        position = parent.index(element) if is_comment(element) else None
         if element in self.inserted:
             del self.inserted[element]
         elif not self.is_new(parent):
-            self.removed.append((element_path(element), place, element))
+            self.removed.append((element_path(element), position, element))
             self.former[element] = parent
         self.moved.pop(element, None)
         if indexed:
@@ -174,7 +174,7 @@ class Edit:
         self.parents[parent] = None
 
         def undo() -> None:
-            _join(parent, following, element)
+            _attach(parent, following, element)
             if indexed:
                 self.cib.index_subtree(element)
 
@@ -190,16 +190,16 @@ class Edit:
         following = element.getnext()
         if not always and (before is element or before is following):
             return
-        self._note(self._in_configuration(parent))
+        self._count_change(self._in_configuration(parent))
         parent.remove(element)
-        _join(parent, before, element)
+        _attach(parent, before, element)
         if element not in self.inserted:
             self.moved[element] = None
         self.parents[parent] = None
 
         def undo() -> None:
             parent.remove(element)
-            _join(parent, following, element)
+            _attach(parent, following, element)
 
         self._undo.append(undo)
 
@@ -217,13 +217,13 @@ class Edit:
         if any(path.startswith("/cib/configuration") for path, _, _ in self.removed):
             return True
         if any(
-            self._in_configuration(element) and self._attached(element)
+            self._in_configuration(element) and self._is_attached(element)
             for group in (self.inserted, self.moved)
             for element in group
         ):
             return True
         return any(
-            self._in_configuration(element) and self._attached(element) and attributes_of(element) != before
+            self._in_configuration(element) and self._is_attached(element) and attributes_of(element) != before
             for element, before in self.modified.items()
         )
 
@@ -242,11 +242,13 @@ class Edit:
         return epochs or self.configuration_changed or self.schema_changed
 
     @property
-    def changed(self) -> bool:
-        if self.removed or any(self._attached(element) for group in (self.inserted, self.moved) for element in group):
+    def has_changes(self) -> bool:
+        if self.removed or any(
+            self._is_attached(element) for group in (self.inserted, self.moved) for element in group
+        ):
             return True
         return any(
-            self._attached(element) and attributes_of(element) != before for element, before in self.modified.items()
+            self._is_attached(element) and attributes_of(element) != before for element, before in self.modified.items()
         )
 
     def patch(self, source: CibVersion) -> bytes:
@@ -256,26 +258,26 @@ class Edit:
             change = etree.SubElement(diff, "change", operation="delete", path=path)
             if position is not None:
                 change.set("position", str(position))
-        place = _Places()
+        positions = _DocumentPositions()
         changes: list[tuple[tuple[float, ...], Callable[[], None]]] = []
         for element, before in self.modified.items():
-            if self._attached(element) and not self.is_new(element):
+            if self._is_attached(element) and not self.is_new(element):
                 changes.append(
                     (
-                        place.of(element),
+                        positions.of(element),
                         partial(_describe_attributes, diff, element, before, self.arranged.get(element, ())),
                     )
                 )
         for operation, group in (("create", self.inserted), ("move", self.moved)):
             for element in group:
                 parent = element.getparent()
-                if parent is None or not self._attached(parent) or self.is_new(parent):
+                if parent is None or not self._is_attached(parent) or self.is_new(parent):
                     continue
-                at = place.of(element)
+                at = positions.of(element)
                 # A move is listed after the changes inside the moved element.
                 after = (math.inf,) if operation == "move" else ()
                 changes.append(
-                    ((*at, *after), partial(_describe_placing, diff, operation, element, parent, int(at[-1])))
+                    ((*at, *after), partial(_describe_create_or_move, diff, operation, element, parent, int(at[-1])))
                 )
         for _, describe in sorted(changes, key=lambda change: change[0]):
             describe()
@@ -291,7 +293,7 @@ class Edit:
             current = current.getparent()
         return False
 
-    def _before(self, element: Element) -> None:
+    def _save_attributes(self, element: Element) -> None:
         if element in self.modified:
             return
         before = attributes_of(element)
@@ -313,15 +315,15 @@ class Edit:
         """Return whether an element is in the configuration section. The first call must come while it is attached; the
         answer is cached.
         """
-        known = self._configuration.get(element)
-        if known is not None:
-            return known
+        cached = self._configuration.get(element)
+        if cached is not None:
+            return cached
         inside = False
         current: Element | None = element
         while current is not None:
             if current.tag == "configuration":
-                above = current.getparent()
-                inside = above is not None and above is self.cib.root
+                parent = current.getparent()
+                inside = parent is not None and parent is self.cib.root
                 break
             current = current.getparent()
         self._configuration[element] = inside
@@ -334,47 +336,52 @@ class Edit:
         self._configuration[element] = True
         return True
 
-    def _note(self, inside: bool) -> None:
+    def _count_change(self, inside: bool) -> None:
         if inside:
             self.cib.note_configuration_change()
 
-    def _attached(self, element: Element) -> bool:
+    def _is_attached(self, element: Element) -> bool:
         return self.cib.contains(element)
 
 
 _INDEXED = frozenset({"id", *REFERENCE_ATTRIBUTES})
 
 
-def _join(parent: Element, before: Element | None, element: Element) -> None:
+def _attach(parent: Element, before: Element | None, element: Element) -> None:
     if before is None:
         parent.append(element)
     else:
         before.addprevious(element)
 
 
-def crowded(element: Element, most: int) -> Flaw:
-    what, place = say("configuration.crowded", most=most), ReportPlace(element=str(element.tag), id=element.get("id"))
-    return Flaw(code=CROWDED, what=what, place=place, remedy=say("configuration.leave-out"), exit_code=ExitCode.DATAERR)
+def too_many_attributes(element: Element, limit: int) -> Diagnostic:
+    message, location = (
+        say("configuration.crowded", most=limit),
+        Location(element=str(element.tag), id=element.get("id")),
+    )
+    return Diagnostic(
+        code=CROWDED, what=message, place=location, remedy=say("configuration.leave-out"), exit_code=ExitCode.DATAERR
+    )
 
 
-class _Places:
+class _DocumentPositions:
     """Computes sort keys in document order. The key of an element is its position at each level."""
 
     def __init__(self) -> None:
         self._known: dict[Element, tuple[float, ...]] = {}
 
     def of(self, element: Element) -> tuple[float, ...]:
-        found = self._known.get(element)
-        if found is None:
+        key = self._known.get(element)
+        if key is None:
             parent, before = element.getparent(), element.getprevious()
             if parent is None:
-                found = ()
+                key = ()
             elif before is not None and before in self._known:  # This avoids counting all earlier siblings.
-                found = (*self._known[before][:-1], self._known[before][-1] + 1)
+                key = (*self._known[before][:-1], self._known[before][-1] + 1)
             else:
-                found = (*self.of(parent), parent.index(element))
-            self._known[element] = found
-        return found
+                key = (*self.of(parent), parent.index(element))
+            self._known[element] = key
+        return key
 
 
 def new_patchset(source: CibVersion, target: CibVersion) -> Element:
@@ -387,18 +394,20 @@ def new_patchset(source: CibVersion, target: CibVersion) -> Element:
     return diff
 
 
-def _describe_attributes(diff: Element, element: Element, before: list[tuple[str, str]], told: Collection[str]) -> None:
+def _describe_attributes(
+    diff: Element, element: Element, before: list[tuple[str, str]], always_listed: Collection[str]
+) -> None:
     """Add the changes of an element's attributes to a patch set. The names in `always_listed` are included even if
     their value is unchanged.
     """
     old = dict(before)
     new = dict(attributes_of(element))
-    if old == new and not told:
+    if old == new and not always_listed:
         return
     change = etree.SubElement(diff, "change", operation="modify", path=element_path(element))
     listing = etree.SubElement(change, "change-list")
     for name, value in new.items():
-        if old.get(name) != value or name in told:
+        if old.get(name) != value or name in always_listed:
             etree.SubElement(listing, "change-attr", name=name, operation="set", value=value)
     for name in old:
         if name not in new:
@@ -408,7 +417,7 @@ def _describe_attributes(diff: Element, element: Element, before: list[tuple[str
         result.set(name, value)
 
 
-def _describe_placing(diff: Element, operation: str, element: Element, parent: Element, position: int) -> None:
+def _describe_create_or_move(diff: Element, operation: str, element: Element, parent: Element, position: int) -> None:
     path = element_path(parent) if operation == "create" else element_path(element)
     change = etree.SubElement(diff, "change", operation=operation, path=path, position=str(position))
     if operation == "create":

@@ -7,7 +7,7 @@ releases have no message code, only a text.
 
 from __future__ import annotations
 
-from quorate.model.agents import shortened
+from quorate.model.agents import shorten
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words
@@ -28,18 +28,18 @@ _CODES = frozenset(
     }
 )
 _ASKED = "reasons.asked"
-_OF_A_FAILURE = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed) there\b")
+_FAILURE_TEXT = lazy_pattern(r"^(?:\S+ of )?(\S+) (?:could not be stopped|failed) there\b")
 
 
 def failed_resource(cause: Said) -> str:
     """Return the resource whose failure caused a fencing, or "" if the node was lost or the fencing was requested."""
     if isinstance(cause, Sentence):
         return str(cause.fields["resource"]) if cause.code in _CODES else ""
-    found = _OF_A_FAILURE.match(cause)
-    return found[1] if found else ""
+    match = _FAILURE_TEXT.match(cause)
+    return match[1] if match else ""
 
 
-def is_asked(cause: Said) -> bool:
+def is_requested(cause: Said) -> bool:
     """Return whether a node is fenced on request."""
     return cause.code == _ASKED if isinstance(cause, Sentence) else cause.startswith("asked for by ")
 
@@ -52,19 +52,19 @@ def failure_on(cib: Cib, node: str, resource: str = "") -> Said:
     plain name.
     """
     state = find_node_state(cib, node)
-    found = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
-    wanted = (resource, resource.partition(":")[0])
+    histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
+    names = (resource, resource.partition(":")[0])
     failed = [
         (record.get("operation") == "stop", number_in(record, "last-rc-change"), history.get("id", ""), record)
-        for history in found
-        if not resource or history.get("id") in wanted
+        for history in histories
+        if not resource or history.get("id") in names
         for record in history.iterchildren("lrm_rsc_op")
         if _has_failed(record) and (resource or record.get("operation") == "stop")
     ]
     if not failed:
         return ""
-    *_, name, record = max(failed, key=lambda each: each[:3])
-    return _said(name, record)
+    *_, name, record = max(failed, key=lambda failure: failure[:3])
+    return _failure_message(name, record)
 
 
 def _has_failed(record: Element) -> bool:
@@ -72,9 +72,9 @@ def _has_failed(record: Element) -> bool:
     return counts and record.get(NEVER_BEGUN) != "true"
 
 
-def _said(resource: str, record: Element) -> Sentence:
+def _failure_message(resource: str, record: Element) -> Sentence:
     operation = record.get("operation", "")
-    why = _why(record)
+    why = _failure_detail(record)
     if operation == "stop":
         return (
             say("reasons.stop-failed-why", resource=resource, why=why)
@@ -86,10 +86,10 @@ def _said(resource: str, record: Element) -> Sentence:
     return say("reasons.failed", operation=operation, resource=resource)
 
 
-def _why(record: Element) -> Said:
+def _failure_detail(record: Element) -> Said:
     reason, status = exit_reason(record), number_in(record, "op-status")
     text = in_words(reason)
-    reason = reason if len(text) <= _REASON_CHARACTERS_MAX else shortened(text, _REASON_CHARACTERS_MAX)
+    reason = reason if len(text) <= _REASON_CHARACTERS_MAX else shorten(text, _REASON_CHARACTERS_MAX)
     if status == COMPLETE and "exit code " not in text:
         code = record.get("rc-code", "")
         return say("reasons.exit-code-why", code=code, why=reason) if reason else say("reasons.exit-code", code=code)

@@ -72,7 +72,7 @@ def _any(*tags: str) -> dict[str, tuple[int, int]]:
     return dict.fromkeys(tags, (0, MANY))
 
 
-def _resource_class(element: Element) -> Sentence | None:
+def _check_resource_class(element: Element) -> Sentence | None:
     if element.get("template") is not None and element.tag == "primitive":
         if element.get("class") is not None or element.get("type") is not None:
             return say("configuration.template-and-class")
@@ -86,12 +86,12 @@ def _resource_class(element: Element) -> Sentence | None:
     return None
 
 
-def _one_resource(element: Element) -> Sentence | None:
+def _check_one_resource(element: Element) -> Sentence | None:
     count = sum(1 for child in element.iterchildren("primitive", "group"))
     return None if count == 1 else say("configuration.one-resource", count=count)
 
 
-def _one_container(element: Element) -> Sentence | None:
+def _check_one_container(element: Element) -> Sentence | None:
     count = sum(1 for child in element.iterchildren("docker", "podman", "rkt"))
     return None if count == 1 else say("configuration.one-container", count=count)
 
@@ -100,9 +100,9 @@ def _has_sets(element: Element) -> bool:
     return element.find("resource_set") is not None
 
 
-def _location(element: Element) -> Sentence | None:
-    ways = [element.get("rsc") is not None, element.get("rsc-pattern") is not None, _has_sets(element)]
-    if sum(ways) != 1:
+def _check_location(element: Element) -> Sentence | None:
+    selectors = [element.get("rsc") is not None, element.get("rsc-pattern") is not None, _has_sets(element)]
+    if sum(selectors) != 1:
         return say("configuration.location-of")
     if _has_sets(element) and element.get("role") is not None:
         return say("configuration.role-beside-set")
@@ -134,33 +134,33 @@ def _pair_or_sets(first: str, second: str) -> Check:
     return check
 
 
-def _order(element: Element) -> Sentence | None:
+def _check_order(element: Element) -> Sentence | None:
     if element.get("score") is not None and element.get("kind") is not None:
         return say("configuration.order-score")
     return _pair_or_sets("first", "then")(element)
 
 
-def _ticket(element: Element) -> Sentence | None:
+def _check_ticket(element: Element) -> Sentence | None:
     return None if (element.get("rsc") is not None) != _has_sets(element) else say("configuration.rsc-or-set")
 
 
-def _level(element: Element) -> Sentence | None:
+def _check_fencing_level(element: Element) -> Sentence | None:
     by_attribute = element.get("target-attribute") is not None and element.get("target-value") is not None
-    half = (element.get("target-attribute") is None) != (element.get("target-value") is None)
-    ways = sum([element.get("target") is not None, element.get("target-pattern") is not None, by_attribute])
-    return None if ways == 1 and not half else say("configuration.level-target")
+    is_incomplete = (element.get("target-attribute") is None) != (element.get("target-value") is None)
+    selectors = sum([element.get("target") is not None, element.get("target-pattern") is not None, by_attribute])
+    return None if selectors == 1 and not is_incomplete else say("configuration.level-target")
 
 
-def _permission(element: Element) -> Sentence | None:
-    ways = [name for name in ("xpath", "reference", "object-type") if element.get(name) is not None]
-    if len(ways) != 1:
+def _check_permission(element: Element) -> Sentence | None:
+    selectors = [name for name in ("xpath", "reference", "object-type") if element.get(name) is not None]
+    if len(selectors) != 1:
         return say("configuration.permission-of")
-    if element.get("attribute") is not None and ways != ["object-type"]:
+    if element.get("attribute") is not None and selectors != ["object-type"]:
         return say("configuration.permission-attribute")
     return None
 
 
-def _only_reference(element: Element, allowed: tuple[str, ...]) -> Sentence | None:
+def _check_only_reference(element: Element, allowed: tuple[str, ...]) -> Sentence | None:
     if element.get("id") is not None:
         return say("configuration.id-and-ref")
     if set(element.attrib) - {"id-ref", *allowed} or element.find("*") is not None:
@@ -171,7 +171,7 @@ def _only_reference(element: Element, allowed: tuple[str, ...]) -> Sentence | No
 def _id_or_reference(*needed: str) -> Check:
     def check(element: Element) -> Sentence | None:
         if element.get("id-ref") is not None:
-            return _only_reference(element, needed)
+            return _check_only_reference(element, needed)
         for name in ("id", *needed):
             if element.get(name) is None:
                 return say("configuration.needs-id") if name == "id" else say("configuration.needs", name=name)
@@ -180,18 +180,18 @@ def _id_or_reference(*needed: str) -> Check:
     return check
 
 
-def _set(element: Element) -> Sentence | None:
-    complaint = _id_or_reference()(element)
-    if complaint is not None or element.get("id-ref") is not None:
-        return complaint
+def _check_resource_set(element: Element) -> Sentence | None:
+    problem = _id_or_reference()(element)
+    if problem is not None or element.get("id-ref") is not None:
+        return problem
     if element.get("score") is not None and element.get("kind") is not None:
         return say("configuration.score-and-kind")
     return None if element.find("resource_ref") is not None else say("configuration.needs-member")
 
 
-def _rule(element: Element) -> Sentence | None:
+def _check_rule(element: Element) -> Sentence | None:
     if element.get("id-ref") is not None:
-        return _only_reference(element, ())
+        return _check_only_reference(element, ())
     if element.get("id") is None:
         return say("configuration.needs-id")
     if element.get("score") is not None and element.get("score-attribute") is not None:
@@ -201,7 +201,7 @@ def _rule(element: Element) -> Sentence | None:
     return None
 
 
-def _date(element: Element) -> Sentence | None:
+def _check_date_expression(element: Element) -> Sentence | None:
     operation = element.get("operation")
     start, end = element.get("start") is not None, element.get("end") is not None
     if operation in (None, "in_range"):
@@ -213,23 +213,23 @@ def _date(element: Element) -> Sentence | None:
     return None if element.find("date_spec") is not None else say("configuration.needs-spec")
 
 
-def _port(element: Element) -> Sentence | None:
+def _check_port_mapping(element: Element) -> Sentence | None:
     return (
         None if (element.get("port") is None) != (element.get("range") is None) else say("configuration.port-or-range")
     )
 
 
-def _source(element: Element) -> Sentence | None:
-    both = (element.get("source-dir") is None) != (element.get("source-dir-root") is None)
-    return None if both else say("configuration.one-source")
+def _check_storage_source(element: Element) -> Sentence | None:
+    has_exactly_one = (element.get("source-dir") is None) != (element.get("source-dir-root") is None)
+    return None if has_exactly_one else say("configuration.one-source")
 
 
-def _promoted_max(element: Element) -> Sentence | None:
+def _check_promoted_max(element: Element) -> Sentence | None:
     both = element.get("masters") is not None and element.get("promoted-max") is not None
     return say("configuration.masters") if both else None
 
 
-def _old_acl(element: Element) -> Sentence | None:
+def _check_old_acl(element: Element) -> Sentence | None:
     if element.get("tag") is None and element.get("ref") is None and element.get("xpath") is None:
         return say("configuration.old-acl")
     return None
@@ -272,21 +272,21 @@ _CONTAINER = Shape(
         "options": TEXT,
     },
     required=("image",),
-    check=_promoted_max,
+    check=_check_promoted_max,
 )
 _CLONE = Shape(
     attributes={"id": ID, "description": TEXT},
     required=("id",),
     children=_EXTRA | _any("primitive", "group"),
-    check=_one_resource,
+    check=_check_one_resource,
 )
 _CLASS = one_of("ocf", "lsb", "heartbeat", "stonith", "upstart", "service", "systemd", "nagios")
 _OLD_ACL = Shape(
     attributes={"id": ID, "tag": TEXT, "ref": REFERENCE, "xpath": TEXT, "attribute": TEXT},
     required=("id",),
-    check=_old_acl,
+    check=_check_old_acl,
 )
-_ROLE_NAMED = Shape(attributes={"id": REFERENCE}, required=("id",))
+_REFERENCE_BY_ID = Shape(attributes={"id": REFERENCE}, required=("id",))
 _ACL_TARGET = Shape(attributes={"id": TEXT, "name": TEXT}, required=("id",), children=_any("role"))
 _ACL_GROUP = Shape(attributes={"id": ID, "name": TEXT}, required=("id",), children=_any("role"))
 _SETS_OR_LIFETIME = {"resource_set": (0, MANY), "lifetime": (0, 1)}
@@ -342,13 +342,13 @@ ELEMENTS: dict[str, Shape] = {
         },
         required=("id",),
         children=_EXTRA | {"operations": (0, 1), "utilization": (0, MANY)},
-        check=_resource_class,
+        check=_check_resource_class,
     ),
     "template": Shape(
         attributes={"id": ID, "class": _CLASS, "provider": TEXT, "type": TEXT, "description": TEXT},
         required=("id",),
         children=_EXTRA | {"operations": (0, 1), "utilization": (0, MANY)},
-        check=_resource_class,
+        check=_check_resource_class,
     ),
     "group": Shape(
         attributes={"id": ID, "description": TEXT}, required=("id",), children=_EXTRA | {"primitive": (1, MANY)}
@@ -367,7 +367,7 @@ ELEMENTS: dict[str, Shape] = {
             "storage": (0, 1),
             "primitive": (0, 1),
         },
-        check=_one_container,
+        check=_check_one_container,
     ),
     "docker": _CONTAINER,
     "podman": _CONTAINER,
@@ -383,13 +383,15 @@ ELEMENTS: dict[str, Shape] = {
         children=_any("port-mapping"),
     ),
     "port-mapping": Shape(
-        attributes={"id": ID, "port": INTEGER, "internal-port": INTEGER, "range": PORTS}, required=("id",), check=_port
+        attributes={"id": ID, "port": INTEGER, "internal-port": INTEGER, "range": PORTS},
+        required=("id",),
+        check=_check_port_mapping,
     ),
     "storage": Shape(children=_any("storage-mapping")),
     "storage-mapping": Shape(
         attributes={"id": ID, "source-dir": TEXT, "source-dir-root": TEXT, "target-dir": TEXT, "options": TEXT},
         required=("id", "target-dir"),
-        check=_source,
+        check=_check_storage_source,
     ),
     "operations": Shape(attributes={"id": ID, "id-ref": REFERENCE}, children=_any("op")),
     "op": Shape(
@@ -424,7 +426,7 @@ ELEMENTS: dict[str, Shape] = {
         },
         required=("id",),
         children=_SETS_OR_LIFETIME | {"rule": (0, MANY)},
-        check=_location,
+        check=_check_location,
     ),
     "rsc_colocation": Shape(
         attributes={
@@ -461,7 +463,7 @@ ELEMENTS: dict[str, Shape] = {
         },
         required=("id",),
         children=_SETS_OR_LIFETIME,
-        check=_order,
+        check=_check_order,
     ),
     "rsc_ticket": Shape(
         attributes={
@@ -473,7 +475,7 @@ ELEMENTS: dict[str, Shape] = {
         },
         required=("id", "ticket"),
         children={"resource_set": (0, MANY)},
-        check=_ticket,
+        check=_check_ticket,
     ),
     "resource_set": Shape(
         attributes={
@@ -488,9 +490,9 @@ ELEMENTS: dict[str, Shape] = {
             "kind": ORDER_KIND,
         },
         children=_any("resource_ref"),
-        check=_set,
+        check=_check_resource_set,
     ),
-    "resource_ref": _ROLE_NAMED,
+    "resource_ref": _REFERENCE_BY_ID,
     "lifetime": Shape(children={"rule": (1, MANY)}),
     # rules
     "rule": Shape(
@@ -503,7 +505,7 @@ ELEMENTS: dict[str, Shape] = {
             "boolean-op": one_of("or", "and"),
         },
         children=_any(*_CONDITIONS),
-        check=_rule,
+        check=_check_rule,
     ),
     "expression": Shape(
         attributes={
@@ -520,7 +522,7 @@ ELEMENTS: dict[str, Shape] = {
         attributes={"id": ID, "operation": one_of("in_range", "gt", "lt", "date_spec"), "start": TEXT, "end": TEXT},
         required=("id",),
         children={"duration": (0, 1), "date_spec": (0, 1)},
-        check=_date,
+        check=_check_date_expression,
     ),
     "duration": Shape(attributes={"id": ID, **_DATE_PARTS}, required=("id",)),
     "date_spec": Shape(attributes={"id": ID, **_DATE_PARTS}, required=("id",)),
@@ -539,7 +541,7 @@ ELEMENTS: dict[str, Shape] = {
             "devices": DEVICES,
         },
         required=("id", "index", "devices"),
-        check=_level,
+        check=_check_fencing_level,
     ),
     "acls": Shape(children=_any("acl_target", "acl_group", "acl_role", "acl_user")),
     "acl_target": _ACL_TARGET,
@@ -550,8 +552,8 @@ ELEMENTS: dict[str, Shape] = {
         children=_any("acl_permission", "read", "write", "deny"),
     ),
     "acl_user": Shape(attributes={"id": ID}, required=("id",), children=_any("role_ref", "read", "write", "deny")),
-    "role": _ROLE_NAMED,
-    "role_ref": _ROLE_NAMED,
+    "role": _REFERENCE_BY_ID,
+    "role_ref": _REFERENCE_BY_ID,
     "acl_permission": Shape(
         attributes={
             "id": ID,
@@ -563,7 +565,7 @@ ELEMENTS: dict[str, Shape] = {
             "description": TEXT,
         },
         required=("id", "kind"),
-        check=_permission,
+        check=_check_permission,
     ),
     "read": _OLD_ACL,
     "write": _OLD_ACL,

@@ -20,8 +20,8 @@ from .status_marks import is_sought
 
 ATTRIBUTE = "#reload"  # Its value is the time at which it was set.
 STOPPED, STARTED, PROMOTED = "stopped", "started", "promoted"
-_FOUND = {0: STARTED, 7: STOPPED, 8: PROMOTED, 190: STARTED, 191: PROMOTED}
-_DONE = {
+_STATE_BY_MONITOR_RC = {0: STARTED, 7: STOPPED, 8: PROMOTED, 190: STARTED, 191: PROMOTED}
+_STATE_AFTER_OPERATION = {
     "start": STARTED,
     "migrate_from": STARTED,
     "demote": STARTED,
@@ -42,23 +42,27 @@ def hand_over(cib: Cib, node: str, active: Collection[str], *, arrivals: bool = 
     `arrivals`, a resource that arrived by live migration also counts as clear; members of an earlier release probe for
     it instead.
     """
-    ends = ("_last_0", "_migrate_from_0") if arrivals else ("_last_0",)
-    clear = [each for each in _histories(cib, node) if _is_clear(each, ends)]
-    kept = [each for each in clear if (each.get("id") in active) == (_condition(_last(each, ends)) != STOPPED)]
-    for each in kept:
-        lasting = ends if is_connection_element(each) else (*ends, "_last_failure_0")
-        for record in each.findall("lrm_rsc_op"):
-            if not record.get("id", "").endswith(lasting):
-                each.remove(record)
-    forget_what_is_probed(cib, node, but={each.get("id", "") for each in kept})
+    suffixes = ("_last_0", "_migrate_from_0") if arrivals else ("_last_0",)
+    unambiguous = [history for history in _histories(cib, node) if _is_clear(history, suffixes)]
+    kept = [
+        history
+        for history in unambiguous
+        if (history.get("id") in active) == (_resource_state(_latest_record(history, suffixes)) != STOPPED)
+    ]
+    for history in kept:
+        kept_suffixes = suffixes if is_connection_element(history) else (*suffixes, "_last_failure_0")
+        for record in history.findall("lrm_rsc_op"):
+            if not record.get("id", "").endswith(kept_suffixes):
+                history.remove(record)
+    forget_what_is_probed(cib, node, keep={history.get("id", "") for history in kept})
 
 
 def active_on(cib: Cib, node: str) -> dict[str, bool]:
     """Return the resources that are certainly active on the node according to its history, each with whether it is
     promoted.
     """
-    conditions = {each.get("id", ""): _condition(newest_record(each)) for each in _histories(cib, node)}
-    return {id: found == PROMOTED for id, found in conditions.items() if found in (STARTED, PROMOTED)}
+    states = {history.get("id", ""): _resource_state(newest_record(history)) for history in _histories(cib, node)}
+    return {id: state == PROMOTED for id, state in states.items() if state in (STARTED, PROMOTED)}
 
 
 def last_call(cib: Cib) -> int:
@@ -73,27 +77,27 @@ def _histories(cib: Cib, node: str) -> list[Element]:
     return state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
 
 
-def _last(resource: Element, ends: tuple[str, ...]) -> Element | None:
+def _latest_record(resource: Element, suffixes: tuple[str, ...]) -> Element | None:
     """Return the latest of the records whose IDs end with one of the suffixes."""
-    found = [each for each in resource.findall("lrm_rsc_op") if each.get("id", "").endswith(ends)]
-    return max(found, key=lambda each: number_in(each, "call-id"), default=None)
+    records = [record for record in resource.findall("lrm_rsc_op") if record.get("id", "").endswith(suffixes)]
+    return max(records, key=lambda record: number_in(record, "call-id"), default=None)
 
 
-def _is_clear(resource: Element, ends: tuple[str, ...]) -> bool:
+def _is_clear(resource: Element, suffixes: tuple[str, ...]) -> bool:
     """Return whether only monitors are pending, and the last operation alone shows the same state as the whole history."""
-    single = [each for each in resource.iterchildren("lrm_rsc_op") if each.get("interval", "0") == "0"]
-    is_under_way = any(number_in(each, "op-status") == status.PENDING for each in single)
-    if is_under_way or is_sought(resource) or ARRIVING in resource.attrib:
+    one_shot = [record for record in resource.iterchildren("lrm_rsc_op") if record.get("interval", "0") == "0"]
+    is_pending = any(number_in(record, "op-status") == status.PENDING for record in one_shot)
+    if is_pending or is_sought(resource) or ARRIVING in resource.attrib:
         return False
-    found = _condition(_last(resource, ends))
-    return bool(found) and found == _condition(newest_record(resource))
+    state = _resource_state(_latest_record(resource, suffixes))
+    return bool(state) and state == _resource_state(newest_record(resource))
 
 
-def _condition(record: Element | None) -> str:
+def _resource_state(record: Element | None) -> str:
     """Return the state in which an operation left or found the resource, or "" if that is unclear."""
     if record is None or number_in(record, "op-status") != status.COMPLETE:
         return ""
     rc, operation = number_in(record, "rc-code"), record.get("operation", "")
     if operation == "monitor":
-        return _FOUND.get(rc, "")
-    return _DONE.get(operation, "") if rc == 0 else ""
+        return _STATE_BY_MONITOR_RC.get(rc, "")
+    return _STATE_AFTER_OPERATION.get(operation, "") if rc == 0 else ""

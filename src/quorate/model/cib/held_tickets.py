@@ -15,7 +15,7 @@ import copy
 
 from lxml import etree
 
-from quorate.model.values import is_true, whole
+from quorate.model.values import is_true, parse_digits
 
 from . import status
 from .document import Cib, CibError, parse_fragment
@@ -43,12 +43,12 @@ def unexpired_tickets(text: str, wall: int) -> bytes | None:
     are none.
     """
     try:
-        noted = parse_fragment(text.encode())
+        recorded = parse_fragment(text.encode())
     except CibError:
         return None  # The attribute has been overwritten.
     tickets = etree.Element("tickets")
-    for state in noted.iterchildren("ticket_state"):
+    for state in recorded.iterchildren("ticket_state"):
         expires = state.get("expires", "")
-        if not expires.isdecimal() or not 0 < whole(expires) <= wall:
+        if not expires.isdecimal() or not 0 < parse_digits(expires) <= wall:
             tickets.append(copy.deepcopy(state))
     return etree.tostring(tickets) if len(tickets) else None

@@ -17,7 +17,7 @@ from quorate.model.values import is_true
 
 from .document import Cib, Element
 from .status import COMPLETE, NOT_INSTALLED, PENDING, find_history, find_node_state, has_failed, set_attribute
-from .status_marks import is_sought, seek
+from .status_marks import is_sought, mark_sought
 
 HOLDING = "holding"  # An attribute of a holder's node_state. Its value is the boot ID.
 UNKNOWN_BOOT = "unknown"
@@ -31,28 +31,28 @@ FIRST = "first-probe"
 NEVER_BEGUN = "never-begun"
 ACTIVE_CODES = frozenset({0, 8, 9, 190, 191})
 RC_INVALID, RC_NOT_INSTALLED, RC_NOT_RUNNING = 2, 5, 7
-_NOT_ABLE = frozenset(
+_REFUSAL_CODES = frozenset(
     {2, 3, 4, 5, 6}
     # The exit codes with which an agent refuses to do anything: bad arguments, missing privileges, or something not
     # installed.
 )
 _CONNECTION = ("ocf", "pacemaker", "remote")  # The agent of a connection to a remote node.
-_BEGINS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
+_ACTIVATING_OPERATIONS = frozenset({"start", "promote", "demote", "migrate_from", "migrate_to"})
 
 
-def held(cib: Cib, node: str) -> tuple[str, ...]:
+def possibly_active(cib: Cib, node: str) -> tuple[str, ...]:
     """Return the resources that may be active on the node, in document order. Fence devices do not count.
 
     If the node has left, its sought resources count too, because they cannot be probed.
     """
     state = find_node_state(cib, node)
-    found = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
+    histories = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
     has_left = state is not None and HOLDING in state.attrib
     return tuple(
-        each.get("id", "")
-        for each in found
-        if each.get("class") != "stonith"
-        and (may_run(each) or is_sought(each) and (has_left or not _is_probed(cib, each.get("id", ""))))
+        history.get("id", "")
+        for history in histories
+        if history.get("class") != "stonith"
+        and (may_run(history) or is_sought(history) and (has_left or not _is_probed(cib, history.get("id", ""))))
     )
 
 
@@ -103,13 +103,13 @@ def forget_all_but_holders(cib: Cib) -> None:
 def keep_only(cib: Cib, node: str, resources: Collection[str]) -> None:
     """Remove the node's history of all resources except these."""
     state = find_node_state(cib, node)
-    for each in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
-        parent = each.getparent()
-        if parent is not None and each.get("id") not in resources:
-            parent.remove(each)
+    for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
+        parent = history.getparent()
+        if parent is not None and history.get("id") not in resources:
+            parent.remove(history)
 
 
-def forget_what_is_probed(cib: Cib, node: str, but: Collection[str] = ()) -> None:
+def forget_what_is_probed(cib: Cib, node: str, keep: Collection[str] = ()) -> None:
     """Reset the history of a node whose new manager does not know what is running, and has not been asked to leave.
 
     A configured resource is marked as sought, so that it is probed even if it is deleted before it was found. A
@@ -117,24 +117,24 @@ def forget_what_is_probed(cib: Cib, node: str, but: Collection[str] = ()) -> Non
     valid, as does the history of the resources in `keep`.
     """
     state = find_node_state(cib, node)
-    for each in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
-        id, parent = each.get("id", ""), each.getparent()
-        if is_sought(each) or id in but:
+    for history in state.findall("lrm/lrm_resources/lrm_resource") if state is not None else ():
+        id, parent = history.get("id", ""), history.getparent()
+        if is_sought(history) or id in keep:
             continue
-        if parent is not None and (each.get("class") == "stonith" or not may_run(each)):
-            parent.remove(each)
+        if parent is not None and (history.get("class") == "stonith" or not may_run(history)):
+            parent.remove(history)
             continue
         is_connection = (
-            each.get("class"),
-            each.get("provider"),
-            each.get("type"),
+            history.get("class"),
+            history.get("provider"),
+            history.get("type"),
         ) == _CONNECTION  # The new manager has re-established the connection.
         if not is_connection and _is_probed(cib, id):
-            seek(each)
+            mark_sought(history)
             continue
-        for record in each.findall("lrm_rsc_op"):
+        for record in history.findall("lrm_rsc_op"):
             if record.get("interval", "0") != "0" or is_connection and "_last_failure_" in record.get("id", ""):
-                each.remove(record)  # This operation is no longer running.
+                history.remove(record)  # This operation is no longer running.
     set_attribute(cib, node, "shutdown", None)
 
 
@@ -152,8 +152,8 @@ def _is_probed(cib: Cib, id: str) -> bool:
 
 
 def _primitive(cib: Cib, id: str) -> Element | None:
-    found = cib.ids().get(id, ())
-    return next((each for each in found if each.tag == "primitive"), None)
+    elements = cib.ids().get(id, ())
+    return next((element for element in elements if element.tag == "primitive"), None)
 
 
 def _is_unique(clone: Element) -> bool:
@@ -178,7 +178,7 @@ def may_run(resource: Element) -> bool:
     return True
 
 
-def found_running(record: Element) -> bool:
+def is_probe_that_found_active(record: Element) -> bool:
     """Return whether the record is a probe that found the resource active. That is unexpected, but not a failure."""
     is_probe = record.get("operation") == "monitor" and record.get("interval", "0") == "0"
     return is_probe and number_in(record, "rc-code") in (0, 8) and number_in(record, "op-status") == COMPLETE
@@ -190,7 +190,7 @@ def forget(resource: Element) -> None:
     """
     parent = resource.getparent()
     if is_sought(resource) or may_run(resource) and not _counts_as_stopped(resource):
-        seek(resource)
+        mark_sought(resource)
     elif parent is not None:
         parent.remove(resource)
 
@@ -215,18 +215,18 @@ def is_doubtful_stop(cib: Cib, node: str, resource: str, operation: str) -> bool
     """
     if operation != "stop":
         return False
-    found = _history(cib, node, resource)
-    if found is None or len(found) == 0 or ARRIVING in found.attrib:
+    history = _history(cib, node, resource)
+    if history is None or len(history) == 0 or ARRIVING in history.attrib:
         return False
-    return not any(_tells_of_life(each) for each in found.iterchildren("lrm_rsc_op"))
+    return not any(_suggests_activity(record) for record in history.iterchildren("lrm_rsc_op"))
 
 
 def mark_doubtful(cib: Cib, node: str, resource: str) -> None:
     """Mark a stop as that of a resource that never started. The mark is kept on the stop, because the stop's record
     replaces the evidence.
     """
-    found = _history(cib, node, resource)
-    for record in found.iterchildren("lrm_rsc_op") if found is not None else ():
+    history = _history(cib, node, resource)
+    for record in history.iterchildren("lrm_rsc_op") if history is not None else ():
         if record.get("operation") == "stop":
             record.set(NEVER_BEGUN, "true")
 
@@ -240,8 +240,8 @@ def is_first_probe(cib: Cib, request: ActionRequest) -> bool:
 
 
 def mark_first_probe(cib: Cib, request: ActionRequest) -> None:
-    found = _history(cib, request.node, request.resource)
-    for record in found.iterchildren("lrm_rsc_op") if found is not None else ():
+    history = _history(cib, request.node, request.resource)
+    for record in history.iterchildren("lrm_rsc_op") if history is not None else ():
         record.set(FIRST, "true")
 
 
@@ -250,13 +250,13 @@ def forget_first_probes(cib: Cib, node: str) -> None:
     runs there.
     """
     state = find_node_state(cib, node)
-    for each in (
+    for history in (
         state.findall(f"lrm/lrm_resources/lrm_resource[lrm_rsc_op]/lrm_rsc_op[@{FIRST}]/..")
         if state is not None
         else ()
     ):
-        if (parent := each.getparent()) is not None:
-            parent.remove(each)
+        if (parent := history.getparent()) is not None:
+            parent.remove(history)
 
 
 def newest_record(resource: Element) -> Element | None:
@@ -271,19 +271,20 @@ def newest_record(resource: Element) -> Element | None:
 
 def _history(cib: Cib, node: str, resource: str) -> Element | None:
     state = find_node_state(cib, node)
-    found = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
-    return next((each for each in found if each.get("id") == resource), None)
+    histories = state.findall("lrm/lrm_resources/lrm_resource") if state is not None else []
+    return next((history for history in histories if history.get("id") == resource), None)
 
 
-def _tells_of_life(record: Element) -> bool:
+def _suggests_activity(record: Element) -> bool:
     operation, rc, status = record.get("operation"), number_in(record, "rc-code"), number_in(record, "op-status")
     if operation == "monitor":
         return status in (COMPLETE, PENDING) and rc in ACTIVE_CODES
     if operation == "stop":
         return record.get(NEVER_BEGUN) != "true"
-    if operation in _BEGINS:
+    if operation in _ACTIVATING_OPERATIONS:
         return not (
-            has_failed(rc, status, record.get("transition-key", "")) and (rc in _NOT_ABLE or status == NOT_INSTALLED)
+            has_failed(rc, status, record.get("transition-key", ""))
+            and (rc in _REFUSAL_CODES or status == NOT_INSTALLED)
         )
     return True
 

@@ -19,16 +19,19 @@ def find_meta(cib: Cib, resource: str, name: str) -> str | None:
 def find_possible_meta(cib: Cib, resource: str, name: str) -> list[str]:
     """Return every value that may be in effect: that of `find_meta`, and those of sets with a rule."""
     value = find_meta(cib, resource, name)
-    ruled = [
+    conditional_pairs = [
         pair for holder in _find_holders(cib, resource) for pair in holder.iterfind("meta_attributes[rule]/nvpair")
     ]
-    return [*([] if value is None else [value]), *(pair.get("value", "") for pair in ruled if pair.get("name") == name)]
+    return [
+        *([] if value is None else [value]),
+        *(pair.get("value", "") for pair in conditional_pairs if pair.get("name") == name),
+    ]
 
 
 def _find_holders(cib: Cib, resource: str) -> list[Element]:
-    primitive = cib.configured(resource)
+    primitive = cib.find_configured(resource)
     if primitive is None:
-        primitive = cib.configured(resource.rpartition(":")[0])  # The ID may be that of a clone instance.
+        primitive = cib.find_configured(resource.rpartition(":")[0])  # The ID may be that of a clone instance.
     if primitive is None:
         return []
     holders = (

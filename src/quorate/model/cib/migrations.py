@@ -17,93 +17,109 @@ from quorate.model.entries import ActionResult
 from .document import Cib, Element
 from .holdings import ARRIVING, may_run
 from .status import COMPLETE, PENDING, RC_REFUSED, find_history, find_node_state
-from .status_marks import seek
+from .status_marks import mark_sought
 
 # The operations whose result shows whether a node has the resource.
-_WORDS = frozenset({"start", "stop", "monitor", "migrate_from"})
+_REPORTING_OPERATIONS = frozenset({"start", "stop", "monitor", "migrate_from"})
 
 
-def note_departure(cib: Cib, resource: str, operation: str, ends: Mapping[str, str | None]) -> None:
+def note_departure(cib: Cib, resource: str, operation: str, endpoints: Mapping[str, str | None]) -> None:
     """On a `migrate_to`, mark in the target's history that the resource may be arriving, which outdates that history.
 
     `endpoints` holds migrate_source and migrate_target.
     """
-    source, target = ends.get("migrate_source"), ends.get("migrate_target")
+    source, target = endpoints.get("migrate_source"), endpoints.get("migrate_target")
     if operation == "migrate_to" and source and target:
-        there = find_history(cib, target, resource)
-        if there is not None:
-            there.set(ARRIVING, source)
+        target_history = find_history(cib, target, resource)
+        if target_history is not None:
+            target_history.set(ARRIVING, source)
 
 
 def note_result(cib: Cib, result: ActionResult) -> None:
     """Update the marks of a migration after a result was recorded."""
     resource, operation = result.resource, result.operation
     if result.rc == RC_REFUSED:  # The operation was never executed.
-        there = find_history(cib, result.migrate_target or "", resource) if operation == "migrate_to" else None
-        if there is not None and there.get(ARRIVING) == result.node:
-            del there.attrib[ARRIVING]
+        target_history = find_history(cib, result.migrate_target or "", resource) if operation == "migrate_to" else None
+        if target_history is not None and target_history.get(ARRIVING) == result.node:
+            del target_history.attrib[ARRIVING]
         return
     note_departure(
         cib, resource, operation, {"migrate_source": result.migrate_source, "migrate_target": result.migrate_target}
     )
-    here = find_history(cib, result.node, resource)
-    if here is None or result.interval_ms or operation not in _WORDS:
+    history = find_history(cib, result.node, resource)
+    if history is None or result.interval_ms or operation not in _REPORTING_OPERATIONS:
         return
-    source = here.get(ARRIVING)
+    source = history.get(ARRIVING)
     if source is not None:
-        del here.attrib[ARRIVING]
-        _end(cib, resource, source, result.node)
-    if operation == "stop" and not may_run(here):
-        for record in here.findall("lrm_rsc_op[@migrate_target]"):
-            _end(cib, resource, record.get("migrate_source", ""), record.get("migrate_target", ""))
+        del history.attrib[ARRIVING]
+        _finish_migration(cib, resource, source, result.node)
+    if operation == "stop" and not may_run(history):
+        for record in history.findall("lrm_rsc_op[@migrate_target]"):
+            _finish_migration(cib, resource, record.get("migrate_source", ""), record.get("migrate_target", ""))
 
 
 def is_outdated(cib: Cib, result: ActionResult) -> bool:
     """Return whether a result is that of an abandoned probe, which began before the resource was migrated to this node."""
-    here = find_history(cib, result.node, result.resource)
-    return here is not None and ARRIVING in here.attrib and result.operation == "monitor" and not result.interval_ms
+    history = find_history(cib, result.node, result.resource)
+    return (
+        history is not None and ARRIVING in history.attrib and result.operation == "monitor" and not result.interval_ms
+    )
 
 
-def _end(cib: Cib, resource: str, source: str, target: str) -> None:
+def _finish_migration(cib: Cib, resource: str, source: str, target: str) -> None:
     """Forget a migration once it is over at both ends: the source has stopped the resource, and the target has
     reported.
 
     If the target's history is cleared later, no record may still suggest that the resource is on its way there.
     """
-    left, came = find_history(cib, source, resource), find_history(cib, target, resource)
-    departure, arrival = _record(left, "migrate_to", target), _record(came, "migrate_from", source)
-    is_there = came is not None and may_run(came)
-    if left is not None and may_run(left) or came is not None and came.get(ARRIVING) == source:
+    source_history, target_history = find_history(cib, source, resource), find_history(cib, target, resource)
+    departure, arrival = (
+        _migration_record(source_history, "migrate_to", target),
+        _migration_record(target_history, "migrate_from", source),
+    )
+    is_on_target = target_history is not None and may_run(target_history)
+    if (
+        source_history is not None
+        and may_run(source_history)
+        or target_history is not None
+        and target_history.get(ARRIVING) == source
+    ):
         return
-    if is_there and arrival is not None and (arrival.get("rc-code"), arrival.get("op-status")) != ("0", str(COMPLETE)):
+    if (
+        is_on_target
+        and arrival is not None
+        and (arrival.get("rc-code"), arrival.get("op-status")) != ("0", str(COMPLETE))
+    ):
         return  # A failed migration is evaluated from both records.
-    if left is not None and departure is not None:
-        left.remove(departure)
-    if came is not None and arrival is not None and not is_there:
-        came.remove(arrival)
+    if source_history is not None and departure is not None:
+        source_history.remove(departure)
+    if target_history is not None and arrival is not None and not is_on_target:
+        target_history.remove(arrival)
 
 
-def _record(history: Element | None, operation: str, other: str) -> Element | None:
+def _migration_record(history: Element | None, operation: str, other: str) -> Element | None:
     """Return the record of one end of a migration from that node's history. `other` is the node at the other end."""
-    end = "migrate_target" if operation == "migrate_to" else "migrate_source"
-    found = history.iterchildren("lrm_rsc_op") if history is not None else ()
-    return next((record for record in found if record.get("operation") == operation and record.get(end) == other), None)
+    attribute = "migrate_target" if operation == "migrate_to" else "migrate_source"
+    records = history.iterchildren("lrm_rsc_op") if history is not None else ()
+    return next(
+        (record for record in records if record.get("operation") == operation and record.get(attribute) == other), None
+    )
 
 
-def take_for_arrived(cib: Cib, node: str) -> None:
+def assume_arrived(cib: Cib, node: str) -> None:
     """Record in a node's history that all resources migrating to it have arrived, because it has left and cannot be
     asked.
     """
     state = find_node_state(cib, node)
-    for here in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]") if state is not None else ():
-        resource, source = here.get("id", ""), here.get(ARRIVING, "")
-        departure = _record(find_history(cib, source, resource), "migrate_to", node)
-        del here.attrib[ARRIVING]
-        if departure is None or any(record.get("op-status") == str(PENDING) for record in here):
+    for history in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]") if state is not None else ():
+        resource, source = history.get("id", ""), history.get(ARRIVING, "")
+        departure = _migration_record(find_history(cib, source, resource), "migrate_to", node)
+        del history.attrib[ARRIVING]
+        if departure is None or any(record.get("op-status") == str(PENDING) for record in history):
             continue  # The node's own record is sufficient.
-        for former in here.findall("lrm_rsc_op[@operation='migrate_from']"):
-            here.remove(former)
-        newest = max((int(record.get("call-id", "0")) for record in here), default=0)
+        for old_record in history.findall("lrm_rsc_op[@operation='migrate_from']"):
+            history.remove(old_record)
+        newest = max((int(record.get("call-id", "0")) for record in history), default=0)
         identity = f"{resource}_migrate_from_0"
         values = {str(name): str(value) for name, value in departure.items()} | {
             "id": identity,
@@ -116,7 +132,7 @@ def take_for_arrived(cib: Cib, node: str) -> None:
             "exit-reason": "",
             "transition-magic": f"{COMPLETE}:0;{departure.get('transition-key', '')}",
         }
-        here.append(here.makeelement("lrm_rsc_op", values))
+        history.append(history.makeelement("lrm_rsc_op", values))
 
 
 def doubt_arrivals(cib: Cib) -> None:
@@ -125,11 +141,13 @@ def doubt_arrivals(cib: Cib) -> None:
     Call this after histories were cleared.
     """
     for state in cib.status.iterchildren("node_state"):
-        for here in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]"):
-            resource = here.get("id", "")
+        for history in state.findall(f"lrm/lrm_resources/lrm_resource[@{ARRIVING}]"):
+            resource = history.get("id", "")
             is_known = (
-                _record(find_history(cib, here.get(ARRIVING, ""), resource), "migrate_to", state.get("uname", ""))
+                _migration_record(
+                    find_history(cib, history.get(ARRIVING, ""), resource), "migrate_to", state.get("uname", "")
+                )
                 is not None
             )
-            if not is_known and not any(record.get("op-status") == str(PENDING) for record in here):
-                seek(here)
+            if not is_known and not any(record.get("op-status") == str(PENDING) for record in history):
+                mark_sought(history)

@@ -29,7 +29,7 @@ _ATTRIBUTES = {
 _LIST, _MAP = "pcmk_host_list", "pcmk_host_map"
 _MAPS = (_MAP, "pcmk_delay_base", "pcmk_delay_max")
 _ELECTORATE = "quorate-electorate"
-_OWN = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
+_NODE_TAGS = ("node", "node_state", "lrm_rsc_op")  # These elements are removed together with the node.
 
 
 class Mention(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,12 +50,14 @@ def mentions(cib: Cib, name: str) -> tuple[Mention, ...]:
 
 def _mentions(cib: Cib, name: str) -> Iterator[Mention]:
     for element in cib.configuration.iter(etree.Element):
-        if element.tag in _OWN:
+        if element.tag in _NODE_TAGS:
             continue
         key = element.get("name", "")
         if _names_in_attribute(element, name):
-            what = say("configuration.a-level" if element.tag == "fencing-level" else "configuration.a-constraint")
-            yield Mention(id=_owner(element), what=what)
+            description = say(
+                "configuration.a-level" if element.tag == "fencing-level" else "configuration.a-constraint"
+            )
+            yield Mention(id=_owner(element), what=description)
         elif element.tag != "nvpair" or not element.get("value") or key in (_ELECTORATE, "quorate-settings"):
             continue
         elif key == _LIST or key in _MAPS:
@@ -65,13 +67,13 @@ def _mentions(cib: Cib, name: str) -> Iterator[Mention]:
             yield Mention(id=_owner(element), what=f"{key}={element.get('value')}", is_meant=False)
 
 
-def rename_node(cib: Cib, former: str, name: str) -> None:
+def rename_node(cib: Cib, old_name: str, name: str) -> None:
     """Rename a node everywhere at once. The result is the same on every member for the same document."""
     for element in list(cib.root.iter(etree.Element)):
-        if _names_in_attribute(element, former):
+        if _names_in_attribute(element, old_name):
             element.set(_attribute(element), name)
         elif element.tag == "nvpair":
-            _rename_pair(cib, element, former, name)
+            _rename_pair(cib, element, old_name, name)
     cib.touch()
 
 
@@ -90,8 +92,8 @@ def _names_in_attribute(element: Element, name: str) -> bool:
 
 def _owner(element: Element) -> str:
     """Return the ID of the constraint, fencing level or resource that contains the element."""
-    at: Element | None = element
-    while at is not None and at.tag not in (
+    ancestor: Element | None = element
+    while ancestor is not None and ancestor.tag not in (
         "rsc_location",
         "fencing-level",
         "primitive",
@@ -100,34 +102,34 @@ def _owner(element: Element) -> str:
         "clone",
         "bundle",
     ):
-        at = at.getparent()
-    return (element if at is None else at).get("id", "")
+        ancestor = ancestor.getparent()
+    return (element if ancestor is None else ancestor).get("id", "")
 
 
-def _rename_pair(cib: Cib, pair: Element, former: str, name: str) -> None:
+def _rename_pair(cib: Cib, pair: Element, old_name: str, name: str) -> None:
     key, text = pair.get("name", ""), pair.get("value", "")
     if key == _ELECTORATE:
-        pair.set("value", " ".join(name if word == former else word for word in text.split(" ")))
+        pair.set("value", " ".join(name if word == old_name else word for word in text.split(" ")))
         return
-    if (key != _LIST and key not in _MAPS) or former not in names(text, is_map=key != _LIST):
+    if (key != _LIST and key not in _MAPS) or old_name not in names(text, is_map=key != _LIST):
         return
-    pair.set("value", _rename(text, former, name, is_map=key != _LIST))
+    pair.set("value", _rename(text, old_name, name, is_map=key != _LIST))
     if key == _LIST:
-        _keep_alias(cib, pair, former, name)
+        _keep_alias(cib, pair, old_name, name)
 
 
-def _keep_alias(cib: Cib, listed: Element, former: str, name: str) -> None:
+def _keep_alias(cib: Cib, host_list: Element, old_name: str, name: str) -> None:
     """Map the node's new name to its old one for a fence device, unless the device's host map already has an entry for
     it.
     """
-    holder = listed.getparent()
+    holder = host_list.getparent()
     assert holder is not None
-    known = _map_of(cib, holder.getparent())
-    if known is None:
+    host_map = _map_of(cib, holder.getparent())
+    if host_map is None:
         identity = f"{holder.get('id')}-{_MAP}"
-        etree.SubElement(holder, "nvpair", {"id": identity, "name": _MAP, "value": f"{name}:{former}"})
-    elif not {former, name} & set(names(known.get("value", ""), is_map=True)):
-        known.set("value", f"{known.get('value', '').rstrip('; ')};{name}:{former}")
+        etree.SubElement(holder, "nvpair", {"id": identity, "name": _MAP, "value": f"{name}:{old_name}"})
+    elif not {old_name, name} & set(names(host_map.get("value", ""), is_map=True)):
+        host_map.set("value", f"{host_map.get('value', '').rstrip('; ')};{name}:{old_name}")
 
 
 def _map_of(cib: Cib, resource: Element | None) -> Element | None:
@@ -150,14 +152,14 @@ MAP_WORD = lazy_pattern(r"(?s:\\.|[^\s;\\])+")
 
 
 def read_list(text: str) -> list[str]:
-    return [found[0] for found in LIST_WORD.finditer(text)]
+    return [match[0] for match in LIST_WORD.finditer(text)]
 
 
 def read_map(text: str) -> dict[str, str]:
     """Return the port of each node in a host map. Malformed entries are skipped."""
     hosts = {}
-    for found in MAP_WORD.finditer(text):
-        node, *value = re.split("[:=]", found[0], maxsplit=1)
+    for match in MAP_WORD.finditer(text):
+        node, *value = re.split("[:=]", match[0], maxsplit=1)
         if node and value and value[0]:
             hosts[node] = value[0].replace("\\", "")
     return hosts
@@ -165,10 +167,10 @@ def read_map(text: str) -> dict[str, str]:
 
 def names(text: str, *, is_map: bool) -> list[str]:
     """Return the node names in a host list or map."""
-    return [re.split("[:=]", found[0])[0] for found in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
+    return [re.split("[:=]", match[0])[0] for match in (MAP_WORD if is_map else LIST_WORD).finditer(text)]
 
 
-def _rename(text: str, former: str, name: str, *, is_map: bool) -> str:
+def _rename(text: str, old_name: str, name: str, *, is_map: bool) -> str:
     """Return a host list or map with a node's new name. Everything else stays as it was written."""
-    own = re.compile(rf"\A{re.escape(former)}(?=[:=]|\Z)")
-    return (MAP_WORD if is_map else LIST_WORD).sub(lambda found: own.sub(lambda _: name, found[0]), text)
+    name_pattern = re.compile(rf"\A{re.escape(old_name)}(?=[:=]|\Z)")
+    return (MAP_WORD if is_map else LIST_WORD).sub(lambda match: name_pattern.sub(lambda _: name, match[0]), text)

@@ -12,7 +12,7 @@ import re
 import msgspec
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, ReportPlace
+from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import say
 from quorate.model.values import score
 
@@ -22,7 +22,7 @@ from .operations import Operation
 BOOTSTRAP = "cib-bootstrap-options"
 
 
-class PairPlace(msgspec.Struct, frozen=True, kw_only=True):
+class PairLocation(msgspec.Struct, frozen=True, kw_only=True):
     """The location of a group of nvpair sets."""
 
     section: str  # The CIB section that operations address.
@@ -31,16 +31,16 @@ class PairPlace(msgspec.Struct, frozen=True, kw_only=True):
     set_id: str  # The ID for a new set.
 
 
-def cluster_options_place() -> PairPlace:
-    return PairPlace(section="crm_config", set_tag="cluster_property_set", set_id=BOOTSTRAP)
+def cluster_options_location() -> PairLocation:
+    return PairLocation(section="crm_config", set_tag="cluster_property_set", set_id=BOOTSTRAP)
 
 
-def defaults_place(section: str) -> PairPlace:
+def defaults_location(section: str) -> PairLocation:
     """Return the location of the resource or operation defaults. `section` is rsc_defaults or op_defaults."""
-    return PairPlace(section=section, set_tag="meta_attributes", set_id=f"{section}-options")
+    return PairLocation(section=section, set_tag="meta_attributes", set_id=f"{section}-options")
 
 
-def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
+def resource_location(cib: Cib, resource: str, set_tag: str) -> PairLocation:
     """Return the location of a resource's pairs. Raises CibError if there is no such resource.
 
     `set_tag` is meta_attributes, instance_attributes or utilization.
@@ -48,15 +48,15 @@ def resource_place(cib: Cib, resource: str, set_tag: str) -> PairPlace:
     element = cib.find_id(resource)
     if element is None or element.tag not in ("primitive", "template", "group", "clone", "master", "bundle"):
         raise CibError(
-            Flaw(
+            Diagnostic(
                 code="cib-no-resource",
                 what=say("configuration.no-resource", resource=resource),
                 exit_code=ExitCode.NOSUCH,
-                place=ReportPlace(id=resource),
+                place=Location(id=resource),
                 remedy=say("configuration.list-resources"),
             )
         )
-    return PairPlace(
+    return PairLocation(
         section="resources", resource=(str(element.tag), resource), set_tag=set_tag, set_id=f"{resource}-{set_tag}"
     )
 
@@ -65,13 +65,13 @@ def ordered_sets(holder: Element, set_tag: str, first: str | None = None) -> lis
     """Return the sets without rules in order of precedence: the one with the ID `first`, then by descending score, then
     in document order.
     """
-    sets = [each for each in holder.iterchildren(set_tag) if each.find("rule") is None]
-    return sorted(sets, key=lambda each: (each.get("id") != first, -score(each.get("score") or "0")))
+    sets = [pair_set for pair_set in holder.iterchildren(set_tag) if pair_set.find("rule") is None]
+    return sorted(sets, key=lambda pair_set: (pair_set.get("id") != first, -score(pair_set.get("score") or "0")))
 
 
 def pair_value(sets: list[Element], name: str) -> str | None:
-    for each in sets:
-        for pair in each.iterchildren("nvpair"):
+    for pair_set in sets:
+        for pair in pair_set.iterchildren("nvpair"):
             if pair.get("name") == name:
                 return pair.get("value")
     return None
@@ -82,9 +82,9 @@ def own_set_value(cib: Cib, set_id: str, name: str) -> str:
     is none.
     """
     options = cib.section("crm_config")
-    for each in options.iterchildren("cluster_property_set") if options is not None else ():
-        if each.get("id") == set_id:
-            return pair_value([each], name) or ""
+    for pair_set in options.iterchildren("cluster_property_set") if options is not None else ():
+        if pair_set.get("id") == set_id:
+            return pair_value([pair_set], name) or ""
     return ""
 
 
@@ -92,81 +92,83 @@ def written_parameters(primitive: Element, template: Element | None = None) -> d
     """Return a resource's literal parameters, ignoring sets with rules. The resource's own value overrides its
     template's.
     """
-    found: dict[str, str] = {}
+    parameters: dict[str, str] = {}
     for holder in (primitive, template):
         sets = ordered_sets(holder, "instance_attributes") if holder is not None else []
-        names = {pair.get("name") or "" for each in sets for pair in each.iterchildren("nvpair")}
-        found = {name: pair_value(sets, name) or "" for name in sorted(names)} | found
-    return found
+        names = {pair.get("name") or "" for pair_set in sets for pair in pair_set.iterchildren("nvpair")}
+        parameters = {name: pair_value(sets, name) or "" for name in sorted(names)} | parameters
+    return parameters
 
 
 def find_pairs(
-    cib: Cib, place: PairPlace, name: str | None, *, set_id: str | None = None, pair_id: str | None = None
+    cib: Cib, location: PairLocation, name: str | None, *, set_id: str | None = None, pair_id: str | None = None
 ) -> list[Element]:
     """Return the pairs at a location that have this name (any name if None), optionally only from one set or with one
     ID.
     """
-    holder = _holder(cib, place)
-    return [] if holder is None else pairs_in(holder, name, place.set_tag, set_id, pair_id)
+    holder = _holder(cib, location)
+    return [] if holder is None else pairs_in(holder, name, location.set_tag, set_id, pair_id)
 
 
 def pairs_in(holder: Element, name: str | None, set_tag: str, set_id: str | None, pair_id: str | None) -> list[Element]:
     """Return the matching pairs in the sets of one element, as `find_pairs` does for a location."""
     return [
         pair
-        for each in holder.iterchildren(set_tag)
-        if set_id is None or each.get("id") == set_id
-        for pair in each.iterchildren("nvpair")
+        for pair_set in holder.iterchildren(set_tag)
+        if set_id is None or pair_set.get("id") == set_id
+        for pair in pair_set.iterchildren("nvpair")
         if (name is None or pair.get("name") == name) and (pair_id is None or pair.get("id") == pair_id)
     ]
 
 
-def values(cib: Cib, place: PairPlace) -> dict[str, str]:
+def values(cib: Cib, location: PairLocation) -> dict[str, str]:
     """Return all values at a location. If several pairs have one name, the first counts."""
-    return {name: value or "" for name, value in _first_of_each(cib, place).items()}
+    return {name: value or "" for name, value in _first_value_by_name(cib, location).items()}
 
 
-def _first_of_each(cib: Cib, place: PairPlace) -> dict[str, str | None]:
-    found: dict[str, str | None] = {}
-    holder = _holder(cib, place)
+def _first_value_by_name(cib: Cib, location: PairLocation) -> dict[str, str | None]:
+    by_name: dict[str, str | None] = {}
+    holder = _holder(cib, location)
     if holder is not None:
-        for each in ordered_sets(holder, place.set_tag, BOOTSTRAP):
-            for pair in each.iterchildren("nvpair"):
-                found.setdefault(pair.get("name", ""), pair.get("value"))
-    return found
+        for pair_set in ordered_sets(holder, location.set_tag, BOOTSTRAP):
+            for pair in pair_set.iterchildren("nvpair"):
+                by_name.setdefault(pair.get("name", ""), pair.get("value"))
+    return by_name
 
 
-def _holder(cib: Cib, place: PairPlace) -> Element | None:
-    holder = cib.section(place.section)
-    return holder if holder is None or place.resource is None else cib.find_id(place.resource[1])
+def _holder(cib: Cib, location: PairLocation) -> Element | None:
+    holder = cib.section(location.section)
+    return holder if holder is None or location.resource is None else cib.find_id(location.resource[1])
 
 
 def set_pair(
-    cib: Cib, place: PairPlace, name: str, value: str, *, set_id: str | None = None, pair_id: str | None = None
+    cib: Cib, location: PairLocation, name: str, value: str, *, set_id: str | None = None, pair_id: str | None = None
 ) -> Operation:
     """Return the operation that sets `name` to this value: in the existing pair, or else in the set `set_id` or the
     default set.
 
     Raises CibError (exit code 109) if several pairs have that name and neither ID selects one.
     """
-    matches = find_pairs(cib, place, name, set_id=set_id, pair_id=pair_id)
+    matches = find_pairs(cib, location, name, set_id=set_id, pair_id=pair_id)
     if len(matches) > 1:
-        raise _several(name, matches)
+        raise _ambiguous_pair_error(name, matches)
     if matches:
         parent = matches[0].getparent()
         assert parent is not None
-        chosen_set, chosen_id = parent.get("id", ""), matches[0].get("id", "")
+        target_set_id, target_pair_id = parent.get("id", ""), matches[0].get("id", "")
     else:
-        chosen_set = set_id or place.set_id
-        chosen_id = pair_id or sanitize_id(f"{chosen_set}-{name}")
-    top = pairs = etree.Element(place.set_tag, id=chosen_set)
-    if place.resource is not None:
-        top = etree.Element(place.resource[0], id=place.resource[1])
+        target_set_id = set_id or location.set_id
+        target_pair_id = pair_id or sanitize_id(f"{target_set_id}-{name}")
+    top = pairs = etree.Element(location.set_tag, id=target_set_id)
+    if location.resource is not None:
+        top = etree.Element(location.resource[0], id=location.resource[1])
         top.append(pairs)
-    pair = etree.SubElement(pairs, "nvpair", id=chosen_id)
+    pair = etree.SubElement(pairs, "nvpair", id=target_pair_id)
     pair.set("name", name)
     pair.set("value", value)
-    return Operation(kind="modify", section=place.section, xml=etree.tostring(top, encoding="utf-8"), allow_create=True)
+    return Operation(
+        kind="modify", section=location.section, xml=etree.tostring(top, encoding="utf-8"), allow_create=True
+    )
 
 
 def sanitize_id(text: str) -> str:
@@ -175,14 +177,14 @@ def sanitize_id(text: str) -> str:
     return safe if re.match(r"[^\W\d]", safe) else f"_{safe}"
 
 
-def _several(name: str, matches: list[Element]) -> CibError:
+def _ambiguous_pair_error(name: str, matches: list[Element]) -> CibError:
     ids = tuple(pair.get("id", "?") for pair in matches)
     return CibError(
-        Flaw(
+        Diagnostic(
             code="cib-several-pairs",
             what=say("configuration.several-pairs", name=name, ids=ids),
             exit_code=ExitCode.MULTIPLE,
-            place=ReportPlace(element="nvpair"),
+            place=Location(element="nvpair"),
             remedy=say("configuration.tell-which"),
         )
     )

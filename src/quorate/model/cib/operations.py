@@ -16,10 +16,10 @@ from collections.abc import Callable, Iterator
 import msgspec
 from lxml import etree
 
-from quorate.model.reports import ExitCode, Flaw, ReportPlace, Severity
+from quorate.model.reports import Diagnostic, ExitCode, Location, Severity
 from quorate.model.sentences import Said, say
 from quorate.model.values import expand_score
-from quorate.model.words import said_by
+from quorate.model.words import error_message
 
 from . import acl, paths, schema
 from .acl_changes import ChangeChecker
@@ -70,8 +70,8 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Refused(Exception):
-    def __init__(self, rc: int, said: Said, *reports: Flaw) -> None:
-        self.outcome = failure(rc, said, *reports)
+    def __init__(self, rc: int, message: Said, *reports: Diagnostic) -> None:
+        self.outcome = failure(rc, message, *reports)
 
 
 def apply(
@@ -83,31 +83,33 @@ def apply(
     """
     source = cib.version
     edit = Edit(cib, attributes_max=attributes_max)
-    is_judged = not operation.accepted and (
+    needs_acl_check = not operation.accepted and (
         operation.within is not None or acl.is_restricted(cib, operation.user, operation.at)
     )
-    judge = ChangeChecker(cib, operation.user or "", operation.groups, operation.within) if is_judged else None
+    checker = ChangeChecker(cib, operation.user or "", operation.groups, operation.within) if needs_acl_check else None
     try:
         _run(edit, operation)
-        if judge is not None:
-            _check_access(judge, edit)
+        if checker is not None:
+            _check_access(checker, edit)
         _check_age(source, cib.version)
         if validate and not operation.accepted:
             _check_schema(edit, operation)
-        config_changed = _count_up(edit, source, operation)
-    except _Refused as refused:
+        config_changed = _increment_version(edit, source, operation)
+    except _Refused as refusal:
         edit.undo()
-        return refused.outcome
+        return refusal.outcome
     except CibError as error:
         edit.undo()
         return failure(error.report.exit_code, error.report.said, error.report)
     except ValueError as error:  # lxml raises this for characters that XML cannot hold.
         edit.undo()
-        return failure(ExitCode.DATAERR, say("configuration.not-possible", kind=operation.kind, problem=said_by(error)))
+        return failure(
+            ExitCode.DATAERR, say("configuration.not-possible", kind=operation.kind, problem=error_message(error))
+        )
     except BaseException:
         edit.undo()
         raise
-    changed = edit.changed
+    changed = edit.has_changes
     return CibResult(
         rc=ExitCode.OK,
         patch=edit.patch(source) if changed and with_patch else None,
@@ -123,8 +125,8 @@ def _run(edit: Edit, operation: Operation) -> None:
     action(edit, operation)
 
 
-def _check_access(judge: ChangeChecker, edit: Edit) -> None:
-    reports = judge.complaints(edit)
+def _check_access(checker: ChangeChecker, edit: Edit) -> None:
+    reports = checker.violations(edit)
     if reports:
         raise _Refused(ExitCode.INSUFFICIENT_PRIV, say("configuration.denied", reason=reports[0].said), *reports)
 
@@ -134,7 +136,7 @@ def _check_age(source: CibVersion, now: CibVersion) -> None:
         raise _Refused(ExitCode.OLD, say("configuration.older", offered=str(now), present=str(source)))
 
 
-def _count_up(edit: Edit, source: CibVersion, operation: Operation) -> bool:
+def _increment_version(edit: Edit, source: CibVersion, operation: Operation) -> bool:
     """Increment the version, and return whether the change must be written to disk."""
     root = edit.cib.root
     now = edit.cib.version
@@ -143,70 +145,70 @@ def _count_up(edit: Edit, source: CibVersion, operation: Operation) -> bool:
             raise _Refused(ExitCode.CONFIG, say("configuration.epoch-full", epoch=now.epoch))
         edit.set(root, "epoch", str(now.epoch + 1))
         edit.set(root, "num_updates", "0")
-        _stamp(edit, operation)
+        _record_author(edit, operation)
         return True
-    if edit.changed:
+    if edit.has_changes:
         edit.set(root, "num_updates", str(min(now.num_updates + 1, VERSION_MAX)))
     return edit.is_durable(source)
 
 
-def _stamp(edit: Edit, operation: Operation) -> None:
-    stamps = (
+def _record_author(edit: Edit, operation: Operation) -> None:
+    attributes = (
         ("cib-last-written", operation.written),
         ("update-origin", operation.origin),
         ("update-client", operation.client),
         ("update-user", operation.writer or operation.user),
     )
-    for name, value in stamps:
+    for name, value in attributes:
         if value is not None:
             edit.set(edit.cib.root, name, value)
 
 
 def _check_schema(edit: Edit, operation: Operation) -> None:
-    whole = operation.kind in ("replace", "patch", "erase", "upgrade") and operation.xpath is None
-    reports = schema.validate(edit.cib) if whole and edit.changed else schema.validate_edit(edit)
+    is_whole_document = operation.kind in ("replace", "patch", "erase", "upgrade") and operation.xpath is None
+    reports = schema.validate(edit.cib) if is_whole_document and edit.has_changes else schema.validate_edit(edit)
     errors = tuple(report for report in reports if report.severity is Severity.ERROR)
     if errors:
-        said = say("configuration.invalid", problem=errors[0].said)
+        message = say("configuration.invalid", problem=errors[0].said)
         if len(errors) > 1:
-            said = say("configuration.invalid-and-more", problem=errors[0].said, more=len(errors) - 1)
-        raise _Refused(ExitCode.CONFIG, said, *errors)
+            message = say("configuration.invalid-and-more", problem=errors[0].said, more=len(errors) - 1)
+        raise _Refused(ExitCode.CONFIG, message, *errors)
 
 
-def _input(operation: Operation) -> Element:
+def _parse_input(operation: Operation) -> Element:
     if not operation.xml:
         raise _Refused(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
     return parse_fragment(operation.xml)
 
 
-def _start(edit: Edit, operation: Operation) -> Element | None:
+def _scope_element(edit: Edit, operation: Operation) -> Element | None:
     try:
         return edit.cib.section(operation.section)
     except ValueError as error:
-        raise _Refused(ExitCode.USAGE, said_by(error)) from None
+        raise _Refused(ExitCode.USAGE, error_message(error)) from None
 
 
 def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
     """Return the matching elements in document order. An attribute or text stands for its element. Raises CibError for
     a malformed XPath.
     """
-    if (known := paths.quick(cib.root, xpath)) is not None:
-        return known
+    if (quick_result := paths.quick_search(cib.root, xpath)) is not None:
+        return quick_result
     try:
-        found = etree.XPath(xpath)(cib.root)
+        result = etree.XPath(xpath)(cib.root)
     except etree.XPathError as error:
         raise CibError(
-            Flaw(
+            Diagnostic(
                 code="cib-xpath",
                 what=say("configuration.no-xpath", xpath=xpath, error=str(error)),
                 remedy=say("configuration.check-xpath"),
                 exit_code=ExitCode.NOSUCH,
             )
         ) from None
-    if not isinstance(found, list):
+    if not isinstance(result, list):
         return []
     elements: dict[Element, None] = {}
-    for entry in found:
+    for entry in result:
         element = entry if isinstance(entry, etree._Element) else getattr(entry, "getparent", lambda: None)()
         if element is not None:
             elements[element] = None
@@ -216,24 +218,28 @@ def xpath_elements(cib: Cib, xpath: str) -> list[Element]:
 def _matches(edit: Edit, operation: Operation) -> list[Element]:
     """Return the elements that the operation's XPath selects. Comments are included only for a deletion."""
     assert operation.xpath is not None
-    found = xpath_elements(edit.cib, operation.xpath)
-    return found if operation.kind.startswith("delete") else [each for each in found if not is_comment(each)]
+    elements = xpath_elements(edit.cib, operation.xpath)
+    return (
+        elements
+        if operation.kind.startswith("delete")
+        else [element for element in elements if not is_comment(element)]
+    )
 
 
 def _no_match(operation: Operation) -> _Refused:
     return _Refused(ExitCode.NOSUCH, say("configuration.no-match", xpath=operation.xpath or ""))
 
 
-def _find(cib: Cib, start: Element, wanted: Element) -> Element | None:
+def _find(cib: Cib, start: Element, pattern: Element) -> Element | None:
     """Return the first element at or below `start` with the tag and ID of `pattern`. A pattern without an ID matches
     only elements without one.
     """
-    tag, id = str(wanted.tag), wanted.get("id")
+    tag, id = str(pattern.tag), pattern.get("id")
     if start.tag == tag and start.get("id") == id:
         return start
     if id is None:
-        found = _find_without_id(start, tag=tag)
-        return found[0] if found else None
+        matches = _find_without_id(start, tag=tag)
+        return matches[0] if matches else None
     for element in cib.ids().get(id, ()):
         if element.tag == tag and _is_below(element, start):
             return element
@@ -242,8 +248,8 @@ def _find(cib: Cib, start: Element, wanted: Element) -> Element | None:
             return child
     if start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCES:
         return None  # The index covers all IDs of this section.
-    found = _find_by_id(start, tag=tag, id=id)
-    return found[0] if found else None
+    matches = _find_by_id(start, tag=tag, id=id)
+    return matches[0] if matches else None
 
 
 # Elements whose `id` refers to another element.
@@ -267,9 +273,9 @@ class _Children:
     def __init__(self, parent: Element) -> None:
         self._first: dict[tuple[object, str | None], Element] = {}
         for child in parent:
-            self.note(child)
+            self.add(child)
 
-    def note(self, child: Element) -> None:
+    def add(self, child: Element) -> None:
         if is_comment(child):
             self._first.setdefault((etree.Comment, child.text), child)
             return
@@ -277,8 +283,10 @@ class _Children:
         self._first.setdefault((child.tag, None), child)
         self._first.setdefault((child.tag, child.get("id")), child)
 
-    def like(self, wanted: Element) -> Element | None:
-        return self._first.get((etree.Comment, wanted.text) if is_comment(wanted) else (wanted.tag, wanted.get("id")))
+    def find_match(self, pattern: Element) -> Element | None:
+        return self._first.get(
+            (etree.Comment, pattern.text) if is_comment(pattern) else (pattern.tag, pattern.get("id"))
+        )
 
 
 def _describe(element: Element) -> str:
@@ -287,7 +295,7 @@ def _describe(element: Element) -> str:
 
 
 def _create(edit: Edit, operation: Operation) -> None:
-    new = _input(operation)
+    new = _parse_input(operation)
     if operation.xpath is not None:
         matches = _matches(edit, operation)
         if not matches:
@@ -297,50 +305,54 @@ def _create(edit: Edit, operation: Operation) -> None:
     if operation.section in (None, "all", "cib") or new.tag == "cib":
         _modify(edit, operation)
         return
-    parent = _start(edit, operation) if operation.section not in OPTIONAL_SECTIONS else _made(edit, operation.section)
+    parent = (
+        _scope_element(edit, operation)
+        if operation.section not in OPTIONAL_SECTIONS
+        else _ensure_section(edit, operation.section)
+    )
     if parent is None:
-        parent = _made(edit, str(operation.section))
-    known = _Children(parent)
+        parent = _ensure_section(edit, str(operation.section))
+    children = _Children(parent)
     for child in list(new) if new.tag == operation.section else [new]:
-        _add(edit, parent, child, known)
+        _add(edit, parent, child, children)
 
 
-def _made(edit: Edit, section: str | None) -> Element:
+def _ensure_section(edit: Edit, section: str | None) -> Element:
     """Return a section of the configuration, creating it if it is missing."""
     assert section is not None
-    found = edit.cib.configuration.find(section)
-    if found is None:
-        found = etree.Element(section)
-        edit.insert(edit.cib.configuration, None, found)
-    return found
+    element = edit.cib.configuration.find(section)
+    if element is None:
+        element = etree.Element(section)
+        edit.insert(edit.cib.configuration, None, element)
+    return element
 
 
-def _add(edit: Edit, parent: Element, new: Element, known: _Children) -> None:
-    if not is_comment(new) and known.like(new) is not None:
-        report = Flaw(
+def _add(edit: Edit, parent: Element, new: Element, children: _Children) -> None:
+    if not is_comment(new) and children.find_match(new) is not None:
+        report = Diagnostic(
             code="cib-exists",
             what=say("configuration.exists", element=_describe(new)),
             exit_code=ExitCode.EXISTS,
-            place=ReportPlace(element=str(new.tag), id=new.get("id")),
+            place=Location(element=str(new.tag), id=new.get("id")),
             remedy=say("configuration.modify-it"),
         )
         raise _Refused(ExitCode.EXISTS, say("configuration.file-exists", element=_describe(new)), report)
-    made = copy.deepcopy(new)
-    edit.insert(parent, None, made)
-    known.note(made)
+    new_element = copy.deepcopy(new)
+    edit.insert(parent, None, new_element)
+    children.add(new_element)
 
 
 def _modify(edit: Edit, operation: Operation) -> None:
-    update = _input(operation)
+    update = _parse_input(operation)
     if operation.xpath is not None:
         matches = _matches(edit, operation)
         if not matches:
             raise _no_match(operation)
         start = matches[0]
-    elif (found := _start(edit, operation)) is not None:
-        start = found
+    elif (scope := _scope_element(edit, operation)) is not None:
+        start = scope
     elif operation.allow_create or update.tag == operation.section:
-        start = _made(edit, operation.section)
+        start = _ensure_section(edit, operation.section)
     else:
         raise _Refused(ExitCode.NOSUCH, say("configuration.section-absent", section=operation.section or ""))
     target = _find(edit.cib, start, update)
@@ -352,7 +364,7 @@ def _modify(edit: Edit, operation: Operation) -> None:
         raise _Refused(ExitCode.NOSUCH, say("configuration.absent", element=_describe(update)))
 
 
-def _merge(edit: Edit, target: Element, update: Element, known: dict[Element, _Children]) -> None:
+def _merge(edit: Edit, target: Element, update: Element, child_indexes: dict[Element, _Children]) -> None:
     """Merge an update into `target`: set its attributes, merge children with the same tag and ID, and append the
     others.
 
@@ -361,48 +373,48 @@ def _merge(edit: Edit, target: Element, update: Element, known: dict[Element, _C
     """
     for name, value in attributes_of(update):
         edit.set(target, name, expand_score(target.get(name), name, value))
-    if len(update) and target not in known:
-        known[target] = _Children(target)
+    if len(update) and target not in child_indexes:
+        child_indexes[target] = _Children(target)
     for child in update:
-        match = known[target].like(child)
+        match = child_indexes[target].find_match(child)
         if match is None:
-            made = copy.deepcopy(child)
-            edit.insert(target, None, made)
-            known[target].note(made)
+            new_element = copy.deepcopy(child)
+            edit.insert(target, None, new_element)
+            child_indexes[target].add(new_element)
         elif not is_comment(child):
-            _merge(edit, match, child, known)
+            _merge(edit, match, child, child_indexes)
 
 
 def _replace(edit: Edit, operation: Operation) -> None:
-    new = _input(operation)
+    new = _parse_input(operation)
     if operation.xpath is not None:
         matches = _matches(edit, operation)
         if not matches:
             raise _no_match(operation)
-        _exchange(edit, matches[0], new)
+        _replace_element(edit, matches[0], new)
         return
     if new.tag == "cib":
         _replace_from_cib(edit, operation, new)
         return
-    start = edit.cib.root if new.tag == operation.section else _start(edit, operation)
+    start = edit.cib.root if new.tag == operation.section else _scope_element(edit, operation)
     target = None if start is None else _find(edit.cib, start, new)
     if target is None and new.tag in OPTIONAL_SECTIONS and new.tag == (operation.section or new.tag):
-        target = _made(edit, str(new.tag))
+        target = _ensure_section(edit, str(new.tag))
     if target is None:
         raise _Refused(ExitCode.NOSUCH, say("configuration.absent", element=_describe(new)))
-    _exchange(edit, target, new)
+    _replace_element(edit, target, new)
 
 
-def _exchange(edit: Edit, old: Element, new: Element) -> None:
+def _replace_element(edit: Edit, old: Element, new: Element) -> None:
     if old.tag == new.tag and old.get("id") == new.get("id"):
         reconcile(edit, old, new)
         return
     parent = old.getparent()
     if parent is None:
         raise _Refused(ExitCode.CONFIG, say("configuration.root-replaced", element=_describe(new)))
-    place = parent.index(old)
+    position = parent.index(old)
     edit.remove(old)
-    edit.insert(parent, place, copy.deepcopy(new))
+    edit.insert(parent, position, copy.deepcopy(new))
 
 
 def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
@@ -417,12 +429,12 @@ def _replace_from_cib(edit: Edit, operation: Operation, new: Element) -> None:
         if part is None or operation.section not in (*CONFIGURATION_SECTIONS, "configuration", "status"):
             raise _Refused(ExitCode.NOSUCH, say("configuration.section-not-given", section=str(operation.section)))
         target = edit.cib.section(operation.section)
-        reconcile(edit, target if target is not None else _made(edit, operation.section), part)
+        reconcile(edit, target if target is not None else _ensure_section(edit, operation.section), part)
         return
     offered = Cib(new).version
-    have = edit.cib.version
-    if offered < have:
-        raise _Refused(ExitCode.OLD, say("configuration.older", offered=str(offered), present=str(have)))
+    current = edit.cib.version
+    if offered < current:
+        raise _Refused(ExitCode.OLD, say("configuration.older", offered=str(offered), present=str(current)))
     if new.find("configuration") is None:
         raise _Refused(ExitCode.CONFIG, say("configuration.bare"))
     if new.find("status") is None:
@@ -438,25 +450,25 @@ def _delete(edit: Edit, operation: Operation) -> None:
     if operation.xpath is not None:
         for element in _matches(edit, operation)[: None if operation.kind == "delete-all" else 1]:
             if edit.cib.contains(element):
-                _take_out(edit, element)
+                _delete_element(edit, element)
         return
-    criteria = _input(operation)
-    start = _start(edit, operation)
+    criteria = _parse_input(operation)
+    start = _scope_element(edit, operation)
     if start is None:
         return
     targets = list(criteria) if criteria.tag == operation.section else [criteria]
-    sought = _Sought(edit.cib, start, is_one=len(targets) == 1)
-    for wanted in targets:
-        if is_comment(wanted):
+    finder = _DeletionFinder(edit.cib, start, is_single=len(targets) == 1)
+    for pattern in targets:
+        if is_comment(pattern):
             continue
-        while (found := sought.next(wanted)) is not None:
-            _take_out(edit, found)
+        while (match := finder.next(pattern)) is not None:
+            _delete_element(edit, match)
             # The status section is emptied, not removed.
-            if operation.kind != "delete-all" or found is edit.cib.status:
+            if operation.kind != "delete-all" or match is edit.cib.status:
                 break
 
 
-def _take_out(edit: Edit, element: Element) -> None:
+def _delete_element(edit: Edit, element: Element) -> None:
     if element is edit.cib.root:
         raise _Refused(ExitCode.CONFIG, say("configuration.root-deleted"))
     if element is edit.cib.status:
@@ -466,59 +478,63 @@ def _take_out(edit: Edit, element: Element) -> None:
     edit.remove(element)
 
 
-class _Sought:
+class _DeletionFinder:
     """Finds, one at a time, the remaining elements that have a given tag and attributes.
 
     A deletion may name thousands of elements. The document is traversed once, and a repeated pattern continues where it
     left off.
     """
 
-    __slots__ = ("_cib", "_is_one", "_left", "_sorted", "_start")
+    __slots__ = ("_cib", "_is_single", "_remaining", "_by_attribute", "_start")
 
-    def __init__(self, cib: Cib, start: Element, *, is_one: bool) -> None:
-        self._cib, self._start, self._is_one = cib, start, is_one
-        self._left: dict[tuple[str, frozenset[tuple[str, str]]], Iterator[Element]] = {}
-        self._sorted: dict[
+    def __init__(self, cib: Cib, start: Element, *, is_single: bool) -> None:
+        self._cib, self._start, self._is_single = cib, start, is_single
+        self._remaining: dict[tuple[str, frozenset[tuple[str, str]]], Iterator[Element]] = {}
+        self._by_attribute: dict[
             str, dict[tuple[str, str] | None, list[Element]]
         ] = {}  # By tag, and then by attribute. The key None lists all elements with the tag.
 
-    def next(self, wanted: Element) -> Element | None:
-        attributes = attributes_of(wanted)
+    def next(self, pattern: Element) -> Element | None:
+        attributes = attributes_of(pattern)
         if (
             self._is_start_gone
-            and wanted.tag == self._start.tag
-            and "id" not in wanted.attrib
+            and pattern.tag == self._start.tag
+            and "id" not in pattern.attrib
             and _has(self._start, attributes)
         ):
             return self._start  # Deleting it again is refused. The outcome must be the same in every release.
-        key = (str(wanted.tag), frozenset(attributes))
-        if key not in self._left:
-            self._left[key] = self._having(str(wanted.tag), attributes, wanted.get("id"))
-        return next((each for each in self._left[key] if _is_below(each, self._start)), None)
+        key = (str(pattern.tag), frozenset(attributes))
+        if key not in self._remaining:
+            self._remaining[key] = self._matching_elements(str(pattern.tag), attributes, pattern.get("id"))
+        return next((element for element in self._remaining[key] if _is_below(element, self._start)), None)
 
     @property
     def _is_start_gone(self) -> bool:
         """Return whether a deletion within a section has deleted the section itself."""
         return self._start is not self._cib.root and self._start.getparent() is None
 
-    def _having(self, tag: str, attributes: list[tuple[str, str]], id: str | None) -> Iterator[Element]:
+    def _matching_elements(self, tag: str, attributes: list[tuple[str, str]], id: str | None) -> Iterator[Element]:
         if id is not None:
-            yield from [each for each in self._cib.ids().get(id, ()) if each.tag == tag and _has(each, attributes)]
+            yield from [
+                candidate
+                for candidate in self._cib.ids().get(id, ())
+                if candidate.tag == tag and _has(candidate, attributes)
+            ]
             if self._start.tag in CONFIGURATION_SECTIONS and tag not in _REFERENCES:
                 return
-        for each in list(self._start.iter(tag)) if self._is_one else self._fewest(tag, attributes):
-            if _has(each, attributes):
-                yield each
+        for element in list(self._start.iter(tag)) if self._is_single else self._candidates(tag, attributes):
+            if _has(element, attributes):
+                yield element
 
-    def _fewest(self, tag: str, attributes: list[tuple[str, str]]) -> list[Element]:
+    def _candidates(self, tag: str, attributes: list[tuple[str, str]]) -> list[Element]:
         """Return the elements with this tag that have the rarest of these attributes."""
-        if tag not in self._sorted:
-            found = self._sorted[tag] = {None: list(self._start.iter(tag))}
-            for each in found[None]:
-                for attribute in attributes_of(each):
-                    found.setdefault(attribute, []).append(each)
-        known = self._sorted[tag]
-        return min((known.get(attribute, []) for attribute in attributes), key=len, default=known[None])
+        if tag not in self._by_attribute:
+            new_index = self._by_attribute[tag] = {None: list(self._start.iter(tag))}
+            for element in new_index[None]:
+                for attribute in attributes_of(element):
+                    new_index.setdefault(attribute, []).append(element)
+        index = self._by_attribute[tag]
+        return min((index.get(attribute, []) for attribute in attributes), key=len, default=index[None])
 
 
 def _has(element: Element, attributes: list[tuple[str, str]]) -> bool:
@@ -530,9 +546,9 @@ def _patch(edit: Edit, operation: Operation) -> None:
         raise _Refused(ExitCode.USAGE, say("configuration.needs-xml", kind=operation.kind))
     problem = patch_edit(edit, operation.xml)
     if problem is not None:
-        refused = _Refused(problem.rc, problem.said)
-        refused.outcome = problem
-        raise refused
+        refusal = _Refused(problem.rc, problem.said)
+        refusal.outcome = problem
+        raise refusal
 
 
 def _bump(edit: Edit, operation: Operation) -> None:
@@ -602,10 +618,10 @@ def query_paths(cib: Cib, xpath: str) -> list[str]:
 
 
 def _shallow(element: Element) -> Element:
-    alone = etree.Element(element.tag)
+    bare = etree.Element(element.tag)
     for name, value in element.attrib.items():
-        alone.set(name, value)
-    return alone
+        bare.set(name, value)
+    return bare
 
 
 def _dump(element: Element, no_children: bool, pretty: bool) -> bytes:

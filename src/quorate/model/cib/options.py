@@ -21,13 +21,13 @@ def reading_at(cib: Cib, now: int, zone: Zone = UTC) -> Reading:
 
     A daemon asks a dozen times after every change.
     """
-    known, zone = (
+    cached, zone = (
         cib.options,
         zone_of(now) if isinstance(now, LocalTime) else zone,
     )  # The zone is part of the key, because times of different zones compare equal as numbers.
-    if known is None or known[0] != cib.configuration_changes or (known[2].has_rules and known[1] != (now, zone)):
-        known = cib.options = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
-    return known[2]
+    if cached is None or cached[0] != cib.configuration_changes or (cached[2].has_rules and cached[1] != (now, zone)):
+        cached = cib.options = (cib.configuration_changes, (now, zone), read_options(cib.root, now, zone))
+    return cached[2]
 
 
 def option_name(cib: Cib | None, name: str) -> str:
@@ -35,10 +35,10 @@ def option_name(cib: Cib | None, name: str) -> str:
     commands that change it.
     """
     section = None if cib is None else cib.section("crm_config")
-    found = (
+    set_names = (
         {pair.get("name") for pair in section.iterfind("cluster_property_set/nvpair")} if section is not None else set()
     )
-    return next((each for each in CLUSTER[name].names if each in found), name)
+    return next((alias for alias in CLUSTER[name].names if alias in set_names), name)
 
 
 def option_texts(cib: Cib, name: str) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.reports import Flaw
+from quorate.model.reports import Diagnostic
 from quorate.model.sentences import Said
 from quorate.model.words import in_words
 
@@ -18,7 +18,7 @@ class CibResult(msgspec.Struct, frozen=True, kw_only=True):
     # The configuration, its epochs or its schema changed, so it must be on disk before it is acknowledged.
     config_changed: bool = False
     changed: bool = False
-    reports: tuple[Flaw, ...] = ()
+    reports: tuple[Diagnostic, ...] = ()
 
     @property
     def message(self) -> str:
@@ -26,5 +26,5 @@ class CibResult(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-def failure(rc: int, said: Said, *reports: Flaw) -> CibResult:
-    return CibResult(rc=int(rc), said=said, reports=reports)
+def failure(rc: int, message: Said, *reports: Diagnostic) -> CibResult:
+    return CibResult(rc=int(rc), said=message, reports=reports)

@@ -18,17 +18,17 @@ from lxml import etree
 
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 from .document import Cib, CibError, CibVersion, Element, attributes_of, is_comment, line_of, parse_fragment
 from .edit import Edit, new_patchset
 from .outcome import CibResult, failure
-from .paths import Finder, displaced, displaced_attributes, keys_of
+from .paths import Finder, displaced_attributes, displaced_siblings, keys_of
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
 
 
-def diff(old: Cib, new: Cib, *, with_digest: bool = False, every_place: bool = False) -> bytes:
+def diff(old: Cib, new: Cib, *, with_digest: bool = False, all_moves: bool = False) -> bytes:
     """Return the patch set from `old` to `new`. Attributes keep their order from `old`, so the digest is valid only if
     the orders agree.
 
@@ -38,8 +38,8 @@ def diff(old: Cib, new: Cib, *, with_digest: bool = False, every_place: bool = F
     """
     work = old.copy()
     edit = Edit(work)
-    if every_place:
-        tell_places(edit, work.root, new.root, attributes=not with_digest)
+    if all_moves:
+        record_moves(edit, work.root, new.root, attributes=not with_digest)
     reconcile(edit, work.root, new.root)
     text = edit.patch(old.version)
     if not with_digest:
@@ -50,133 +50,143 @@ def diff(old: Cib, new: Cib, *, with_digest: bool = False, every_place: bool = F
     return signed
 
 
-class _Left(msgspec.Struct, frozen=True, eq=False):
+class _PendingWork(msgspec.Struct, frozen=True, eq=False):
     """The work that remains for an element after everything that `new` lacks has been removed from it."""
 
     old: Element
     new: Element
     matches: dict[int, Element]  # For each position among the new children, the old child that is kept for it.
-    inner: list[_Left]
+    inner: list[_PendingWork]
 
 
-def tell_places(edit: Edit, old: Element, new: Element, *, attributes: bool) -> None:
+def record_moves(edit: Edit, old: Element, new: Element, *, attributes: bool) -> None:
     """Make the edit list all children, and optionally attributes, that have another position in `new`. Call this before
     `reconcile`.
     """
     if attributes and (names := displaced_attributes(attributes_of(old), attributes_of(new))):
         edit.arrange(old, attributes_of(new), names)
     matches = _matches(list(old), list(new))
-    partners = {child: place for place, child in matches.items()}
-    after = [matches[place] for place in sorted(matches)]
+    partners = {child: position for position, child in matches.items()}
+    after = [matches[position] for position in sorted(matches)]
     before = [child for child in old if child in partners]
-    edit.moved.update(dict.fromkeys(child for child in displaced(after, before, after) if not is_comment(child)))
+    edit.moved.update(
+        dict.fromkeys(child for child in displaced_siblings(after, before, after) if not is_comment(child))
+    )
     for child in before:
         if not is_comment(child):
-            tell_places(edit, child, new[partners[child]], attributes=attributes)
+            record_moves(edit, child, new[partners[child]], attributes=attributes)
 
 
 def reconcile(edit: Edit, old: Element, new: Element) -> None:
     """Make `old` equal to `new` with few changes. `new` is not modified."""
-    left = _take_away(edit, old, new)
-    if left is not None:
-        _complete(edit, left)
+    pending = _remove_obsolete(edit, old, new)
+    if pending is not None:
+        _complete(edit, pending)
 
 
-def _take_away(edit: Edit, old: Element, new: Element) -> _Left | None:
+def _remove_obsolete(edit: Edit, old: Element, new: Element) -> _PendingWork | None:
     """Remove everything that `new` lacks, and return the remaining work, or None if the elements are equal.
 
     All removals come first and in document order, so that their paths are valid when the patch set is applied.
     """
     if etree.tostring(old) == etree.tostring(new):
         return None
-    before, wanted = list(old), list(new)
-    matches = _matches(before, wanted)
-    partners = {child: wanted[place] for place, child in matches.items()}
+    before, new_children = list(old), list(new)
+    matches = _matches(before, new_children)
+    partners = {child: new_children[position] for position, child in matches.items()}
     inner = []
     for child in before:
         partner = partners.get(child)
         if partner is None:
             edit.remove(child)
-        elif not is_comment(child) and (left := _take_away(edit, child, partner)) is not None:
-            inner.append(left)
-    return _Left(old, new, matches, inner)
+        elif not is_comment(child) and (pending := _remove_obsolete(edit, child, partner)) is not None:
+            inner.append(pending)
+    return _PendingWork(old, new, matches, inner)
 
 
-def _complete(edit: Edit, left: _Left) -> None:
-    old = left.old
-    _take_attributes(edit, old, left.new)
-    here = next(iter(old), None)  # The first child that is not in its final position yet.
-    for place, child in enumerate(left.new):
-        match = left.matches.get(place)
+def _complete(edit: Edit, pending: _PendingWork) -> None:
+    old = pending.old
+    _copy_attributes(edit, old, pending.new)
+    cursor = next(iter(old), None)  # The first child that is not in its final position yet.
+    for position, child in enumerate(pending.new):
+        match = pending.matches.get(position)
         if match is None:
-            edit.put(old, here, copy.deepcopy(child))
+            edit.put(old, cursor, copy.deepcopy(child))
             continue
         if is_comment(match):
             while (
-                here is not None and here is not match
+                cursor is not None and cursor is not match
             ):  # Only elements are in between, because the comments that are kept stay in order.
-                following = here.getnext()
-                edit.move(here, None)
-                here = following
-        elif here is not match:
-            edit.move(match, here)
+                following = cursor.getnext()
+                edit.move(cursor, None)
+                cursor = following
+        elif cursor is not match:
+            edit.move(match, cursor)
             continue
-        here = match.getnext()
-    for each in left.inner:
-        _complete(edit, each)
+        cursor = match.getnext()
+    for child_work in pending.inner:
+        _complete(edit, child_work)
 
 
-def _matches(before: list[Element], wanted: list[Element]) -> dict[int, Element]:
+def _matches(before: list[Element], new_children: list[Element]) -> dict[int, Element]:
     """Return the existing children that are kept, keyed by their positions among the new children."""
-    old_keys, new_keys = [(_key(child), child) for child in before], [(_key(child), child) for child in wanted]
+    old_keys, new_keys = [(_key(child), child) for child in before], [(_key(child), child) for child in new_children]
     ambiguous = _ambiguous(old_keys) | _ambiguous(new_keys)
     if ambiguous:
         ambiguous -= _equal_groups(old_keys, new_keys, ambiguous)
-    places: dict[tuple[str, str], deque[int]] = {}
-    for place, (key, child) in enumerate(new_keys):
+    positions: dict[tuple[str, str], deque[int]] = {}
+    for position, (key, child) in enumerate(new_keys):
         if not is_comment(child) and key not in ambiguous:
-            places.setdefault(key, deque()).append(place)
-    found = {places[key].popleft(): child for key, child in old_keys if not is_comment(child) and places.get(key)}
+            positions.setdefault(key, deque()).append(position)
+    matches = {
+        positions[key].popleft(): child for key, child in old_keys if not is_comment(child) and positions.get(key)
+    }
     if any(is_comment(child) for child in before):
-        found |= _staying_comments(before, wanted, found)
-    return found
+        matches |= _staying_comments(before, new_children, matches)
+    return matches
 
 
-def _staying_comments(before: list[Element], wanted: list[Element], staying: dict[int, Element]) -> dict[int, Element]:
+def _staying_comments(
+    before: list[Element], new_children: list[Element], staying: dict[int, Element]
+) -> dict[int, Element]:
     """Return the comments that are kept, keyed by their new positions.
 
     A comment stays with the element that it precedes, or else at its position, as long as the kept comments stay in
     order.
     """
-    places: dict[tuple[str, Element | None], deque[int]] = {}
-    next_one: Element | None = None
-    for place in range(len(wanted) - 1, -1, -1):
-        if is_comment(wanted[place]):
-            places.setdefault((wanted[place].text or "", next_one), deque()).appendleft(place)
-        next_one = staying.get(place, next_one)
+    positions: dict[tuple[str, Element | None], deque[int]] = {}
+    next_kept: Element | None = None
+    for position in range(len(new_children) - 1, -1, -1):
+        if is_comment(new_children[position]):
+            positions.setdefault((new_children[position].text or "", next_kept), deque()).appendleft(position)
+        next_kept = staying.get(position, next_kept)
     kept = set(staying.values())
     owners: list[tuple[Element, Element | None]] = []
-    next_one = None
+    next_kept = None
     for child in reversed(before):
         if is_comment(child):
-            owners.append((child, next_one))
+            owners.append((child, next_kept))
         elif child in kept:
-            next_one = child
-    found: dict[int, Element] = {}
-    stood = {child: place for place, child in enumerate(before)}
+            next_kept = child
+    kept_comments: dict[int, Element] = {}
+    old_positions = {child: position for position, child in enumerate(before)}
     last = -1
     for child, owner in reversed(owners):
-        offered = places.get((child.text or "", owner), deque())
-        while offered and offered[0] <= last:
-            offered.popleft()
-        place = offered.popleft() if offered else stood[child]
-        if last < place < len(wanted) and is_comment(wanted[place]) and wanted[place].text == child.text:
-            last = place
-            found[last] = child
-    return found
+        candidates = positions.get((child.text or "", owner), deque())
+        while candidates and candidates[0] <= last:
+            candidates.popleft()
+        position = candidates.popleft() if candidates else old_positions[child]
+        if (
+            last < position < len(new_children)
+            and is_comment(new_children[position])
+            and new_children[position].text == child.text
+        ):
+            last = position
+            kept_comments[last] = child
+    return kept_comments
 
 
-def _take_attributes(edit: Edit, target: Element, source: Element) -> None:
+def _copy_attributes(edit: Edit, target: Element, source: Element) -> None:
     for name, _ in attributes_of(target):
         if name not in source.attrib:
             edit.set(target, name, None)
@@ -200,22 +210,22 @@ def _ambiguous(children: list[tuple[tuple[str, str], Element]]) -> set[tuple[str
 
 def _equal_groups(
     before: list[tuple[tuple[str, str], Element]],
-    wanted: list[tuple[tuple[str, str], Element]],
+    new_children: list[tuple[tuple[str, str], Element]],
     keys: set[tuple[str, str]],
 ) -> set[tuple[str, str]]:
     """Return the keys of the groups of indistinguishable siblings that are equal in both documents, and so can be kept."""
-    old, new = _texts(before, keys), _texts(wanted, keys)
+    old, new = _texts(before, keys), _texts(new_children, keys)
     return {key for key in keys if old.get(key) == new.get(key)}
 
 
 def _texts(
     children: list[tuple[tuple[str, str], Element]], keys: set[tuple[str, str]]
 ) -> dict[tuple[str, str], list[bytes]]:
-    found: dict[tuple[str, str], list[bytes]] = {}
+    texts: dict[tuple[str, str], list[bytes]] = {}
     for key, child in children:
         if key in keys:
-            found.setdefault(key, []).append(etree.tostring(child))
-    return found
+            texts.setdefault(key, []).append(etree.tostring(child))
+    return texts
 
 
 def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: bool = True) -> CibResult:
@@ -234,7 +244,7 @@ def patch(cib: Cib, patch_xml: bytes, *, versioned: bool = True, takes_version: 
         rc=ExitCode.OK,
         patch=edit.patch(source),
         config_changed=edit.is_durable(source),
-        changed=edit.changed,
+        changed=edit.has_changes,
     )
 
 
@@ -292,14 +302,14 @@ def _check_source(cib: Cib, element: Element) -> CibResult | None:
     if source is None:
         return None
     try:
-        wanted = CibVersion(*(int(source.get(part, "0")) for part in _VERSION_PARTS))
+        expected = CibVersion(*(int(source.get(part, "0")) for part in _VERSION_PARTS))
     except ValueError:
         return failure(ExitCode.DATAERR, say("configuration.patch-version"))
-    have = CibVersion(*(getattr(cib.version, part) if part in source.attrib else 0 for part in _VERSION_PARTS))
-    if have > wanted:
-        return failure(ExitCode.OLD, say("configuration.patch-older", start=str(wanted), present=str(have)))
-    if have < wanted:
-        return failure(ExitCode.ERROR, say("configuration.patch-ahead", start=str(wanted), present=str(have)))
+    current = CibVersion(*(getattr(cib.version, part) if part in source.attrib else 0 for part in _VERSION_PARTS))
+    if current > expected:
+        return failure(ExitCode.OLD, say("configuration.patch-older", start=str(expected), present=str(current)))
+    if current < expected:
+        return failure(ExitCode.ERROR, say("configuration.patch-ahead", start=str(expected), present=str(current)))
     return None
 
 
@@ -318,7 +328,7 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
         target = finder.find(path, position if operation == "delete" else None)
         if operation == "delete":
             if target is not None and target is not edit.cib.root:
-                finder.leaves(target)
+                finder.on_remove(target)
                 edit.remove(target)
             continue
         if target is None:
@@ -326,102 +336,102 @@ def _apply_changes(edit: Edit, element: Element) -> CibResult | None:
         if operation == "modify":
             before = keys_of(target)
             _apply_attributes(edit, target, change)
-            finder.renamed(target, before)
+            finder.on_attributes_changed(target, before)
         elif operation in ("create", "move"):
             placing.append((position if position is not None else 1 << 30, order, change, target))
         else:
             return failure(
                 ExitCode.DATAERR, say("configuration.patch-operation", line=line_of(change) or 0, operation=operation)
             )
-    _place(edit, [entry[2:] for entry in sorted(placing, key=lambda entry: entry[:2])])
+    _create_and_move(edit, [entry[2:] for entry in sorted(placing, key=lambda entry: entry[:2])])
     return None
 
 
-def _place(edit: Edit, placing: list[tuple[Element, Element]]) -> None:
+def _create_and_move(edit: Edit, placing: list[tuple[Element, Element]]) -> None:
     """Apply the creations and moves, which are sorted by position.
 
     All elements that will move are first parked at the end, because the positions refer to the finished document.
     """
-    rows: dict[Element, _Row] = {}
+    child_lists: dict[Element, _ChildList] = {}
     placed: set[Element] = set()
     for change, target in placing:
         parent = target.getparent()
         if change.get("operation") == "move" and parent is not None:
             edit.move(target, None)
-            _row(rows, parent).aside += 1
+            _child_list(child_lists, parent).parked += 1
     for change, target in placing:
         position = _position(change)
         moving = change.get("operation") == "move"
         parent = target.getparent() if moving else target
         if parent is None:
             continue
-        row = _row(rows, parent)
-        place = row.settled if position is None else min(position, row.settled)
+        child_list = _child_list(child_lists, parent)
+        index = child_list.placed_count if position is None else min(position, child_list.placed_count)
         if moving:
-            row.aside -= 1
+            child_list.parked -= 1
             if (
-                target in placed or place < 0
+                target in placed or index < 0
             ):  # This happens only if an element is named twice. The outcome must be the same in every release.
-                others = [each for each in parent if each is not target]
-                edit.move(target, others[place] if -len(others) <= place < len(others) else None, always=place < 0)
-                row.note(None, 0)
+                others = [sibling for sibling in parent if sibling is not target]
+                edit.move(target, others[index] if -len(others) <= index < len(others) else None, always=index < 0)
+                child_list.remember(None, 0)
             else:
-                edit.move(target, row.at(place))
-                row.note(target, place)
+                edit.move(target, child_list.at(index))
+                child_list.remember(target, index)
             placed.add(target)
         else:
             for child in list(change)[:1]:
-                made = copy.deepcopy(child)
-                edit.put(parent, row.at(place), made)
-                row.count += 1
-                row.note(made, place)
+                new_element = copy.deepcopy(child)
+                edit.put(parent, child_list.at(index), new_element)
+                child_list.count += 1
+                child_list.remember(new_element, index)
 
 
-def _row(rows: dict[Element, _Row], parent: Element) -> _Row:
-    if parent not in rows:
-        rows[parent] = _Row(parent)
-    return rows[parent]
+def _child_list(child_lists: dict[Element, _ChildList], parent: Element) -> _ChildList:
+    if parent not in child_lists:
+        child_lists[parent] = _ChildList(parent)
+    return child_lists[parent]
 
 
-class _Row:
+class _ChildList:
     """The children of an element, for insertions at ascending positions. Each lookup continues from the previous one."""
 
-    __slots__ = ("_last", "_parent", "_place", "aside", "count")
+    __slots__ = ("_last", "_parent", "_last_position", "parked", "count")
 
     def __init__(self, parent: Element) -> None:
         self._parent = parent
         self._last: Element | None = None
-        self._place = 0
+        self._last_position = 0
         self.count = len(parent)
-        self.aside = 0  # The number of children that are parked at the end.
+        self.parked = 0  # The number of children that are parked at the end.
 
     @property
-    def settled(self) -> int:
-        return self.count - self.aside
+    def placed_count(self) -> int:
+        return self.count - self.parked
 
-    def at(self, place: int) -> Element | None:
-        if not -self.count <= place < self.count:
+    def at(self, position: int) -> Element | None:
+        if not -self.count <= position < self.count:
             return None
-        if self._last is None or place < self._place:
-            return self._parent[place]
-        found: Element | None = self._last
-        for _ in range(place - self._place):
-            found = found.getnext() if found is not None else None
-        return found
+        if self._last is None or position < self._last_position:
+            return self._parent[position]
+        child: Element | None = self._last
+        for _ in range(position - self._last_position):
+            child = child.getnext() if child is not None else None
+        return child
 
-    def note(self, element: Element | None, place: int) -> None:
-        self._last, self._place = element, place
+    def remember(self, element: Element | None, position: int) -> None:
+        self._last, self._last_position = element, position
 
 
 def _position(change: Element) -> int | None:
     text = change.get("position")
-    return whole(text) if text is not None and text.isdecimal() else None
+    return parse_digits(text) if text is not None and text.isdecimal() else None
 
 
 def _apply_attributes(edit: Edit, target: Element, change: Element) -> None:
     result = change.find("change-result")
     if result is not None and len(result):
-        _take_attributes(edit, target, result[0])
+        _copy_attributes(edit, target, result[0])
         return
     for entry in change.iterfind("change-list/change-attr"):
         name = entry.get("name")

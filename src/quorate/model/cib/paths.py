@@ -16,7 +16,7 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 
 from .document import Element, is_comment
-from .edit import element_path, quoted
+from .edit import element_path, xpath_literal
 
 # This part defines which searches are quick (`is_quick`). All other searches run in the client's process, where they
 # delay nobody else. A change names the elements that were found by their IDs, so that every node changes the same
@@ -40,8 +40,8 @@ _CONDITION = (
     rf"(?:@{_WHOLE_NAME}\s*(?:!?=\s*{_VALUE})?|(?:contains|starts-with)\(\s*@{_WHOLE_NAME}\s*,\s*{_VALUE}\)\s*)"
 )
 # The tests that `acl` allows.
-TESTS_OF_LISTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)
-_PLACE = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
+ACL_TESTS = lazy_pattern(rf"\s*(?:{_CONDITION}|not\(\s*{_CONDITION}\)\s*){_NEXT}", re.ASCII)
+_POSITION = lazy_pattern(r"\[\s*\d{1,6}\s*\]", re.ASCII)
 _ATTRIBUTE = lazy_pattern(rf"/@({_WHOLE_NAME})", re.ASCII)
 _TESTED = lazy_pattern(rf"@({_WHOLE_NAME})", re.ASCII)
 
@@ -61,7 +61,7 @@ def is_quick(search: str, tests: re.Pattern[str] = TESTS) -> bool:
     return _parts(search, tests) is not None
 
 
-def quick(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[Element] | None:
+def quick_search(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[Element] | None:
     """Return the matches of a quick search in document order. An attribute stands for its element.
 
     Return None for any other search, and if libxml2 refuses it, which has limits of its own.
@@ -69,17 +69,21 @@ def quick(root: Element, search: str, tests: re.Pattern[str] = TESTS) -> list[El
     parts = _parts(search, tests)
     if parts is None:
         return None
-    found: list[Element] = []
+    matches: list[Element] = []
     for number, part in enumerate(parts):
         try:
-            here = cast("list[Element]", etree.XPath(part.path, smart_strings=False)(root))
+            part_matches = cast("list[Element]", etree.XPath(part.path, smart_strings=False)(root))
         except etree.XPathError:
             return None
         if number:
-            above = set(found)
-            here = [each for each in here if not above.isdisjoint(islice(each.iterancestors(), part.below, None))]
-        found = here
-    return found
+            outer_matches = set(matches)
+            part_matches = [
+                element
+                for element in part_matches
+                if not outer_matches.isdisjoint(islice(element.iterancestors(), part.below, None))
+            ]
+        matches = part_matches
+    return matches
 
 
 def _parts(search: str, tests: re.Pattern[str] = TESTS) -> list[_Part] | None:
@@ -115,8 +119,8 @@ def _end_of_tests(search: str, at: int, tests: re.Pattern[str], *, is_child: boo
     A position counts within one parent, so it is not allowed after //.
     """
     while search.startswith("[", at):
-        if is_child and (place := _PLACE.match(search, at)) is not None:
-            at = place.end()
+        if is_child and (position := _POSITION.match(search, at)) is not None:
+            at = position.end()
             continue
         at += 1
         while (test := tests.match(search, at)) is not None and test[1] != "]":
@@ -133,21 +137,21 @@ def is_path(text: str) -> bool:
     return parts is not None and len(parts) == 1 and not text.startswith("//")
 
 
-def tested(search: str) -> list[str]:
+def tested_attributes(search: str) -> list[str]:
     """Return the names of the attributes that a search tests."""
     return list(dict.fromkeys(_TESTED.findall(search)))
 
 
-_OF_THE_FIRST = ("create", "modify", "replace", "delete")
+_FIRST_MATCH_KINDS = ("create", "modify", "replace", "delete")
 _VALUES_MAX = 8
 _VALUE_LENGTH_MAX = 200
 
 
-def chosen(kind: str, found: list[Element]) -> list[Element]:
+def affected_matches(kind: str, matches: list[Element]) -> list[Element]:
     """Return those matches of a search that an operation of this kind changes."""
     if not kind.startswith("delete"):
-        found = [each for each in found if not is_comment(each)]
-    return found[:1] if kind in _OF_THE_FIRST else found
+        matches = [element for element in matches if not is_comment(element)]
+    return matches[:1] if kind in _FIRST_MATCH_KINDS else matches
 
 
 def path_to(elements: list[Element], search: str) -> str | None:
@@ -175,9 +179,9 @@ def _path(element: Element, search: str) -> str:
     """
     if is_comment(element):
         return element_path(element)
-    values = [(name, element.get(name)) for name in tested(search)[:_VALUES_MAX] if name != "id"]
+    values = [(name, element.get(name)) for name in tested_attributes(search)[:_VALUES_MAX] if name != "id"]
     tests = [
-        f"[@{name}={quoted(value)}]"
+        f"[@{name}={xpath_literal(value)}]"
         for name, value in values
         if value is not None and len(value) <= _VALUE_LENGTH_MAX and not ("'" in value and '"' in value)
     ]
@@ -190,12 +194,12 @@ def _path(element: Element, search: str) -> str:
 # XPath.
 
 
-FEW = 8  # For up to this many paths, building an index does not pay.
+INDEX_THRESHOLD = 8  # For up to this many paths, building an index does not pay.
 _NAME = r"[A-Za-z_][\w.-]*"
 _TEST = rf"\[@({_NAME})=('[^']*'|\"[^\"]*\")\]"
 _STEP = lazy_pattern(rf"/({_NAME})((?:{_TEST})*)", re.ASCII)
 _TESTS = lazy_pattern(_TEST, re.ASCII)
-_SORTED_BY = ("id", "id-ref")
+_INDEXED_ATTRIBUTES = ("id", "id-ref")
 
 # (tag, one of _INDEXED_ATTRIBUTES, its value). A key like ("primitive", "", "") covers all elements with the tag.
 Key = tuple[str, str, str]
@@ -207,7 +211,9 @@ class _Step(msgspec.Struct):
 
     @property
     def key(self) -> Key:
-        return next(((self.tag, name, value) for name, value in self.tests if name in _SORTED_BY), (self.tag, "", ""))
+        return next(
+            ((self.tag, name, value) for name, value in self.tests if name in _INDEXED_ATTRIBUTES), (self.tag, "", "")
+        )
 
 
 class Finder:
@@ -216,11 +222,11 @@ class Finder:
     Report changes with `on_remove` and `on_attributes_changed`. Newly inserted elements are not found.
     """
 
-    __slots__ = ("_asked", "_children", "_root")
+    __slots__ = ("_lookup_count", "_children", "_root")
 
     def __init__(self, root: Element) -> None:
         self._root = root
-        self._asked = 0
+        self._lookup_count = 0
         self._children: dict[Element, dict[Key, dict[Element, None]]] = {}
 
     def find(self, path: str, position: int | None = None) -> Element | None:
@@ -229,10 +235,10 @@ class Finder:
             parent = self.find(path[: -len("/comment")])
             if parent is None or position is None or position >= len(parent):
                 return None
-            found = parent[position]
-            return found if is_comment(found) else None
-        self._asked += 1
-        steps = _steps(path) if self._asked > FEW else None
+            child = parent[position]
+            return child if is_comment(child) else None
+        self._lookup_count += 1
+        steps = _steps(path) if self._lookup_count > INDEX_THRESHOLD else None
         if steps is None:
             return _by_xpath(self._root, path)
         top = steps[0]
@@ -247,48 +253,51 @@ class Finder:
             yield parent
             return
         step = steps[at]
-        for child in self._sorted(parent).get(step.key, ()):
+        for child in self._child_index(parent).get(step.key, ()):
             if _has(child, step):
                 yield from self._matches(child, steps, at + 1)
 
-    def _sorted(self, parent: Element) -> dict[Key, dict[Element, None]]:
-        known = self._children.get(parent)
-        if known is None:
-            known = self._children[parent] = {}
+    def _child_index(self, parent: Element) -> dict[Key, dict[Element, None]]:
+        index = self._children.get(parent)
+        if index is None:
+            index = self._children[parent] = {}
             for child in parent.iterchildren(etree.Element):
                 for key in keys_of(child):
-                    known.setdefault(key, {})[child] = None
-        return known
+                    index.setdefault(key, {})[child] = None
+        return index
 
-    def leaves(self, element: Element) -> None:
+    def on_remove(self, element: Element) -> None:
         """Forget an element. Call this before the element is removed."""
         parent = element.getparent()
-        if parent is not None and (known := self._children.get(parent)) is not None and not is_comment(element):
+        if parent is not None and (index := self._children.get(parent)) is not None and not is_comment(element):
             for key in keys_of(element):
-                known[key].pop(element, None)
+                index[key].pop(element, None)
 
-    def renamed(self, element: Element, before: list[Key]) -> None:
+    def on_attributes_changed(self, element: Element, before: list[Key]) -> None:
         """Update the index after an element's attributes have changed. `before` holds its previous keys."""
         parent, keys = element.getparent(), keys_of(element)
-        if keys == before or parent is None or (known := self._children.get(parent)) is None:
+        if keys == before or parent is None or (index := self._children.get(parent)) is None:
             return
         for key in before[1:]:
-            known[key].pop(element, None)
+            index[key].pop(element, None)
         # The document order decides which comes first, so the index must be rebuilt.
-        if any(known.get(key) for key in keys[1:]):
+        if any(index.get(key) for key in keys[1:]):
             del self._children[parent]
             return
         for key in keys[1:]:
-            known[key] = {element: None}
+            index[key] = {element: None}
 
 
 def keys_of(element: Element) -> list[Key]:
     """Return the index keys of an element. The first is the key of all elements with its tag."""
     tag = str(element.tag)
-    return [(tag, "", ""), *((tag, name, value) for name in _SORTED_BY if (value := element.get(name)) is not None)]
+    return [
+        (tag, "", ""),
+        *((tag, name, value) for name in _INDEXED_ATTRIBUTES if (value := element.get(name)) is not None),
+    ]
 
 
-def is_looked_up(path: str) -> bool:
+def is_indexable(path: str) -> bool:
     """Return whether a path can be resolved without scanning all siblings."""
     return _steps(path.removesuffix("/comment")) is not None
 
@@ -326,7 +335,7 @@ def _by_xpath(root: Element, path: str) -> Element | None:
 T = TypeVar("T", bound=Hashable)
 
 
-def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
+def displaced_siblings(candidates: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
     """Return those of `candidates` whose position differs, examining them in order.
 
     Once a sibling is found to have moved to the front, its old position no longer counts for the others. For one that
@@ -335,19 +344,19 @@ def displaced(asked: Iterable[T], before: Sequence[T], after: Sequence[T]) -> li
     if before == after:
         return []
     left_old, left_new = list(before), list(after)
-    found = []
-    for each in asked:
-        old, new = left_old.index(each), left_new.index(each)
+    moved = []
+    for sibling in candidates:
+        old, new = left_old.index(sibling), left_new.index(sibling)
         if old == new:
             continue
-        found.append(each)
+        moved.append(sibling)
         (left_old if old > new else left_new).pop(max(old, new))
-    return found
+    return moved
 
 
 def displaced_attributes(before: list[tuple[str, str]], after: list[tuple[str, str]]) -> list[str]:
     """Return the names of the attributes that kept their value but changed position."""
     kept = dict(after)
-    return displaced(
+    return displaced_siblings(
         [name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after]
     )

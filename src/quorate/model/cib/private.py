@@ -16,7 +16,7 @@ from contextlib import contextmanager
 
 from lxml import etree
 
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 
 from . import status
 from .document import Cib, Element, detach
@@ -40,7 +40,7 @@ OWN_NAMES = frozenset(
     )
 )
 # Marks a member's pair that is private because a member requested it. Earlier releases did not record who had.
-_CHOSEN = "chosen"
+_REQUESTED_BY_MEMBER = "chosen"
 _PUBLIC = tuple(f"transient_attributes/{kind}" for kind in status.SET_TYPES)
 
 
@@ -82,15 +82,22 @@ def set_attribute(
     is_remote = _is_remote(cib, status.find_node_state(cib, node), node)
     hidden = _pairs_of_members(cib, (status.PRIVATE,), name)
     changed = False
-    if hidden and not (is_remote or asks_private or name in OWN_NAMES or any(pair.get(_CHOSEN) for pair in hidden)):
+    if hidden and not (
+        is_remote or asks_private or name in OWN_NAMES or any(pair.get(_REQUESTED_BY_MEMBER) for pair in hidden)
+    ):
         # An earlier release may have hidden it at a remote node's request.
         changed, hidden = _publish(cib, hidden), []
     stays_private = bool(hidden) or (is_remote and _pair(cib, node, name) is not None)
     if not stays_private and not (asks_private and (name in OWN_NAMES or not _pairs_of_members(cib, _PUBLIC, name))):
         return status.set_attribute(cib, node, name, value, set_type, set_id) or changed
     changed = set_private(cib, node, name, value) | status.set_attribute(cib, node, name, None, set_type)
-    if asks_private and not is_remote and (pair := _pair(cib, node, name)) is not None and not pair.get(_CHOSEN):
-        pair.set(_CHOSEN, "true")
+    if (
+        asks_private
+        and not is_remote
+        and (pair := _pair(cib, node, name)) is not None
+        and not pair.get(_REQUESTED_BY_MEMBER)
+    ):
+        pair.set(_REQUESTED_BY_MEMBER, "true")
         changed = True
     return changed
 
@@ -108,7 +115,7 @@ def publish_hidden_by_remotes(cib: Cib) -> None:
         for pair in state.iterfind(f"{status.PRIVATE}/nvpair"):
             hidden.setdefault(pair.get("name", ""), []).append(pair)
     for name in sorted(names & hidden.keys()):
-        if not any(pair.get(_CHOSEN) for pair in hidden[name]):
+        if not any(pair.get(_REQUESTED_BY_MEMBER) for pair in hidden[name]):
             _publish(cib, hidden[name])
 
 
@@ -157,47 +164,47 @@ def delete_private(cib: Cib, node: str, pattern: str) -> bool:
     matches nothing.
     """
     try:
-        expression = compiled(pattern)
+        expression = compile_pattern(pattern)
     except PatternError:
         return False
     state = status.find_node_state(cib, node)
     pairs = state.findall(f"{status.PRIVATE}/nvpair") if state is not None else []
-    doomed = [pair for pair in pairs if "value" in pair.attrib and expression.search(pair.get("name", ""))]
-    for pair in doomed:
+    matching = [pair for pair in pairs if "value" in pair.attrib and expression.search(pair.get("name", ""))]
+    for pair in matching:
         del pair.attrib["value"]
-    return bool(doomed)
+    return bool(matching)
 
 
 @contextmanager
-def private_aside(cib: Cib) -> Iterator[None]:
+def without_private(cib: Cib) -> Iterator[None]:
     """Hide the private attributes for the duration of the block. Afterwards they are restored on the nodes that still
     exist.
     """
-    own = [
+    hidden_parts = [
         (state.get("uname", ""), state.index(part), part)
         for state in cib.status
         for part in state.iterchildren(status.PRIVATE)
     ]
-    for _, _, part in own:
+    for _, _, part in hidden_parts:
         detach(part)
     try:
         yield
     finally:
         for part in [part for state in cib.status for part in state.iterchildren(status.PRIVATE)]:
             detach(part)
-        for node, place, part in own:
+        for node, position, part in hidden_parts:
             state = status.find_node_state(cib, node)
             if state is not None:
-                state.insert(place, part)
+                state.insert(position, part)
 
 
 def _pair(cib: Cib, node: str, name: str) -> Element | None:
     state = status.find_node_state(cib, node)
-    found = state.iterfind(f"{status.PRIVATE}/nvpair") if state is not None else ()
-    return next((pair for pair in found if pair.get("name") == status.xml_text(name)), None)
+    pairs = state.iterfind(f"{status.PRIVATE}/nvpair") if state is not None else ()
+    return next((pair for pair in pairs if pair.get("name") == status.xml_text(name)), None)
 
 
 def _holder(cib: Cib, node: str) -> Element:
-    state = status.made_node_state(cib, node)
-    found = state.find(status.PRIVATE)
-    return etree.SubElement(state, status.PRIVATE) if found is None else found
+    state = status.ensure_node_state(cib, node)
+    holder = state.find(status.PRIVATE)
+    return etree.SubElement(state, status.PRIVATE) if holder is None else holder

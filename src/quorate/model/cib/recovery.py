@@ -31,7 +31,7 @@ def mentions_events(cib: Cib) -> bool:
     return bool(cib.root.xpath("boolean(configuration//meta_attributes/nvpair[@name=$name])", name=EVENT_OPTION))
 
 
-def hears_events(cib: Cib, resource: str) -> bool:
+def is_monitored_on_event(cib: Cib, resource: str) -> bool:
     """Return whether an event may trigger the resource's monitor early."""
     return is_true(find_meta(cib, resource, EVENT_OPTION), True)
 
@@ -44,7 +44,7 @@ def restarts_on_failure(request: ActionRequest) -> bool:
 def predict_recovery(cib: Cib, monitor: ActionRequest) -> Recovery:
     """Return the recovery that follows if this recurring monitor fails once more."""
     resource = monitor.resource
-    if not hears_events(cib, resource):
+    if not is_monitored_on_event(cib, resource):
         return "polled"
     if monitor.target_rc == _PROMOTED_RC or not restarts_on_failure(monitor):
         return "lasting"

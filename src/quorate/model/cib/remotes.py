@@ -11,14 +11,14 @@ from quorate.model.entries import BUNDLES, REMOTE_NODES
 
 from .bundles import has_nodes, nodes_in
 from .document import Cib, Element
-from .status import find_node_state, made_node_state
+from .status import ensure_node_state, find_node_state
 
 _KEY = "remote-names"
 CONNECTION = ("ocf", "pacemaker", "remote")
 GUEST = "remote-node"  # The meta attribute of a resource that provides a guest node.
 
 
-class _Of(Protocol):
+class _HasAgent(Protocol):
     """An action request or result, which names its agent."""
 
     @property
@@ -29,9 +29,9 @@ class _Of(Protocol):
     def agent(self) -> str: ...
 
 
-def is_connection(what: _Of) -> bool:
+def is_connection(action: _HasAgent) -> bool:
     """Return whether an action belongs to a connection to a remote or guest node."""
-    return (what.agent_class, what.provider, what.agent) == CONNECTION
+    return (action.agent_class, action.provider, action.agent) == CONNECTION
 
 
 def is_connection_element(element: Element) -> bool:
@@ -44,15 +44,15 @@ def is_connection_element(element: Element) -> bool:
 
 def remote_names(cib: Cib) -> frozenset[str]:
     """Return the names of the configured remote and guest nodes. The result is cached until the configuration changes."""
-    known = cib.derived.get(_KEY)
-    if known is None or known[0] != cib.configuration_changes:
+    cached = cib.derived.get(_KEY)
+    if cached is None or cached[0] != cib.configuration_changes:
         resources = cib.section("resources")
-        known = cib.derived[_KEY] = (
+        cached = cib.derived[_KEY] = (
             cib.configuration_changes,
             frozenset(names_in(resources) if resources is not None else ()),
         )
-    assert isinstance(known[1], frozenset)
-    return known[1]
+    assert isinstance(cached[1], frozenset)
+    return cached[1]
 
 
 def least_rules(cib: Cib) -> int:
@@ -62,10 +62,12 @@ def least_rules(cib: Cib) -> int:
 
 def connected_in(resources: Element) -> list[str]:
     """Return only the remote nodes, which a fence device can power off, without guest nodes."""
-    templates = {each.get("id") for each in resources.iter("template") if is_connection_element(each)}
+    templates = {template.get("id") for template in resources.iter("template") if is_connection_element(template)}
     primitives = resources.iter("primitive")
     return [
-        each.get("id", "") for each in primitives if is_connection_element(each) or each.get("template") in templates
+        primitive.get("id", "")
+        for primitive in primitives
+        if is_connection_element(primitive) or primitive.get("template") in templates
     ]
 
 
@@ -80,10 +82,10 @@ def names_in(resources: Element) -> list[str]:
 
     `resources` is the resources section or any ancestor.
     """
-    found = connected_in(resources)
+    remotes = connected_in(resources)
     pairs = resources.iterfind(".//meta_attributes/nvpair")
     return (
-        found
+        remotes
         + [value for pair in pairs if pair.get("name") == GUEST and (value := pair.get("value"))]
         + nodes_in(resources)
     )
@@ -94,7 +96,7 @@ def mark_connected(cib: Cib, name: str) -> None:
     _mark(cib, name, in_ccm="true", fenced="0")
 
 
-def mark_away(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
+def mark_disconnected(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
     """Mark a remote node as not connected. `is_fenced` says that it has just been fenced, which stays marked until it
     reconnects.
     """
@@ -102,7 +104,7 @@ def mark_away(cib: Cib, name: str, *, is_fenced: bool = False) -> None:
 
 
 def _mark(cib: Cib, name: str, *, in_ccm: str, fenced: str | None) -> None:
-    state = made_node_state(cib, name)
+    state = ensure_node_state(cib, name)
     state.set("remote_node", "true")
     state.set("in_ccm", in_ccm)
     if fenced is not None:

@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER
 from quorate.model.patterns import lazy_pattern
-from quorate.model.reports import ExitCode, Flaw, ReportPlace
+from quorate.model.reports import Diagnostic, ExitCode, Location
 from quorate.model.sentences import Sentence, say
 
 from .document import SCHEMA_DEFAULT, Cib, Element, attributes_of, identity, line_of
@@ -24,7 +24,7 @@ from .grammar import ELEMENTS, OUTSIDE_IDS, ROOT, SCHEMA_NAMES, Shape
 REPORTS_MAX = 200
 
 
-def validate(cib: Cib) -> list[Flaw]:
+def validate(cib: Cib) -> list[Diagnostic]:
     """Return the errors of the document in document order, at most REPORTS_MAX."""
     if _is_unchecked(cib):
         return []
@@ -36,14 +36,14 @@ def validate(cib: Cib) -> list[Flaw]:
     return reports[:REPORTS_MAX]
 
 
-def validate_edit(edit: Edit) -> list[Flaw]:
+def validate_edit(edit: Edit) -> list[Diagnostic]:
     """Return the errors in the parts that an edit touched. If the document was valid before and there are none, it is
     still valid.
     """
     cib = edit.cib
     if _is_unchecked(cib):
         return []
-    reports: list[Flaw] = []
+    reports: list[Diagnostic] = []
     parents, ids = dict(edit.parents), _Ids(cib)
     if cib.root in edit.modified or cib.root in parents:
         reports += _check_root(cib)
@@ -67,21 +67,21 @@ class _Ids:
     up.
     """
 
-    __slots__ = ("_index", "_known")
+    __slots__ = ("_index", "_cache")
 
     def __init__(self, cib: Cib) -> None:
         self._index = cib.ids()
-        self._known: dict[str, tuple[Element, ...]] = {}
+        self._cache: dict[str, tuple[Element, ...]] = {}
 
     def owners(self, id: str) -> tuple[Element, ...]:
         """Return the first two elements that define an ID. Elements in `OUTSIDE_IDS` do not count, because their IDs
         need not be unique.
         """
-        known = self._known.get(id)
-        if known is None:
+        cached = self._cache.get(id)
+        if cached is None:
             owners = (element for element in self._index.get(id, ()) if element.tag not in OUTSIDE_IDS)
-            known = self._known[id] = tuple(islice(owners, 2))
-        return known
+            cached = self._cache[id] = tuple(islice(owners, 2))
+        return cached
 
 
 def _is_unchecked(cib: Cib) -> bool:
@@ -97,26 +97,26 @@ def _in_configuration(cib: Cib, element: Element) -> bool:
     return False
 
 
-def _report(element: Element, code: str, what: Sentence, remedy: Sentence) -> Flaw:
-    place = ReportPlace(element=str(element.tag), id=element.get("id"), line=line_of(element))
-    return Flaw(code=code, what=what, place=place, remedy=remedy, exit_code=ExitCode.CONFIG)
+def _report(element: Element, code: str, message: Sentence, remedy: Sentence) -> Diagnostic:
+    location = Location(element=str(element.tag), id=element.get("id"), line=line_of(element))
+    return Diagnostic(code=code, what=message, place=location, remedy=remedy, exit_code=ExitCode.CONFIG)
 
 
-def _check_root(cib: Cib) -> list[Flaw]:
+def _check_root(cib: Cib) -> list[Diagnostic]:
     root = cib.root
     reports = _check_shape(root, ROOT)
     schema = root.get("validate-with")
     if schema is None or SCHEMA_NAMES.fullmatch(schema) is None:
-        what = (
+        message = (
             say("configuration.schema-missing")
             if schema is None
             else say("configuration.schema-unknown", schema=schema)
         )
-        reports.append(_report(root, "cib-schema", what, say("configuration.set-schema")))
+        reports.append(_report(root, "cib-schema", message, say("configuration.set-schema")))
     return reports
 
 
-def _check_element(ids: _Ids, element: Element, *, new: bool = False) -> list[Flaw]:
+def _check_element(ids: _Ids, element: Element, *, new: bool = False) -> list[Diagnostic]:
     shape = ELEMENTS.get(str(element.tag))
     if shape is None:
         return []  # The check of its parent reports the unknown element.
@@ -126,8 +126,8 @@ def _check_element(ids: _Ids, element: Element, *, new: bool = False) -> list[Fl
     return reports
 
 
-def _check_shape(element: Element, shape: Shape) -> list[Flaw]:
-    reports: list[Flaw] = []
+def _check_shape(element: Element, shape: Shape) -> list[Diagnostic]:
+    reports: list[Diagnostic] = []
     for name, value in attributes_of(element):
         if len(reports) >= REPORTS_MAX:
             break
@@ -144,37 +144,42 @@ def _check_shape(element: Element, shape: Shape) -> list[Flaw]:
             reports.append(_report(element, "cib-value", say("configuration.value", name=name, value=value), remedy))
     for name in shape.required:
         if name not in element.attrib:
-            what = say("configuration.attribute-missing", name=name)
-            reports.append(_report(element, "cib-missing", what, say("configuration.add-attribute", name=name)))
+            message = say("configuration.attribute-missing", name=name)
+            reports.append(_report(element, "cib-missing", message, say("configuration.add-attribute", name=name)))
     reports += _check_children(element, shape)
-    if shape.check is not None and (complaint := shape.check(element)) is not None:
-        reports.append(_report(element, "cib-condition", complaint, say("configuration.correct-element")))
+    if shape.check is not None and (problem := shape.check(element)) is not None:
+        reports.append(_report(element, "cib-condition", problem, say("configuration.correct-element")))
     return reports
 
 
-def _check_children(element: Element, shape: Shape) -> list[Flaw]:
+def _check_children(element: Element, shape: Shape) -> list[Diagnostic]:
     reports = []
     counts: Counter[str] = Counter()
     for child in element.iterchildren(etree.Element):
         tag = str(child.tag)
         if tag not in shape.children:
-            where = f"<{element.tag} id={element.get('id')!r}>" if element.get("id") is not None else f"<{element.tag}>"
+            parent_text = (
+                f"<{element.tag} id={element.get('id')!r}>" if element.get("id") is not None else f"<{element.tag}>"
+            )
             remedy = say("configuration.allowed-none")
             if shape.children:
                 remedy = say("configuration.allowed", elements=tuple(shape.children))
-            reports.append(_report(child, "cib-element", say("configuration.misplaced", element=where), remedy))
+            reports.append(_report(child, "cib-element", say("configuration.misplaced", element=parent_text), remedy))
         counts[tag] += 1
-    for tag, (least, most) in shape.children.items():
-        if counts[tag] < least:
-            what, remedy = say("configuration.child-missing", element=tag), say("configuration.add-child", element=tag)
-            reports.append(_report(element, "cib-missing", what, remedy))
-        elif counts[tag] > most:
-            what = say("configuration.too-many", count=counts[tag], element=tag, most=most)
-            reports.append(_report(element, "cib-element", what, say("configuration.merge")))
+    for tag, (minimum, maximum) in shape.children.items():
+        if counts[tag] < minimum:
+            message, remedy = (
+                say("configuration.child-missing", element=tag),
+                say("configuration.add-child", element=tag),
+            )
+            reports.append(_report(element, "cib-missing", message, remedy))
+        elif counts[tag] > maximum:
+            message = say("configuration.too-many", count=counts[tag], element=tag, most=maximum)
+            reports.append(_report(element, "cib-element", message, say("configuration.merge")))
     return reports
 
 
-def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Flaw]:
+def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Diagnostic]:
     """Report a duplicate ID. The later element is at fault, or the `new` one regardless of its position."""
     id = element.get("id")
     if id is None or element.tag in OUTSIDE_IDS:
@@ -182,43 +187,47 @@ def _check_id(ids: _Ids, element: Element, *, new: bool) -> Iterable[Flaw]:
     owners = ids.owners(id)
     first = next((other for other in owners if other is not element), None)
     if first is not None and (new or owners[0] is not element):
-        what, line = say("configuration.id-twice", element=str(first.tag)), line_of(first)
+        message, line = say("configuration.id-twice", element=str(first.tag)), line_of(first)
         if line:
-            what = say("configuration.id-twice-at", element=str(first.tag), line=line)
-        yield _report(element, "cib-id-twice", what, say("configuration.other-id"))
+            message = say("configuration.id-twice-at", element=str(first.tag), line=line)
+        yield _report(element, "cib-id-twice", message, say("configuration.other-id"))
 
 
-def _check_references(ids: _Ids, element: Element, shape: Shape) -> Iterable[Flaw]:
+def _check_references(ids: _Ids, element: Element, shape: Shape) -> Iterable[Diagnostic]:
     for name, kind in shape.attributes.items():
         target = element.get(name) if kind.is_reference else None
         if target is not None and not ids.owners(target):
-            what = say("configuration.reference", name=name, id=target)
-            yield _report(element, "cib-reference", what, say("configuration.define-first", id=target))
+            message = say("configuration.reference", name=name, id=target)
+            yield _report(element, "cib-reference", message, say("configuration.define-first", id=target))
 
 
-def _check_dangling(ids: _Ids, edit: Edit) -> Iterable[Flaw]:
+def _check_dangling(ids: _Ids, edit: Edit) -> Iterable[Diagnostic]:
     """Report the references to IDs that the edit has removed or renamed."""
-    gone: dict[str, None] = {}
+    removed_ids: dict[str, None] = {}
     for path, _, top in edit.removed:
         if path.startswith("/cib/configuration"):
             for element in top.iter(etree.Element):
                 id, _targets = identity(element)
                 if id is not None:
-                    gone[id] = None
+                    removed_ids[id] = None
     for element, before in edit.modified.items():
-        was = dict(before).get("id")
-        if was is not None and was != element.get("id"):
-            gone[was] = None
-    for id in gone:
+        old_id = dict(before).get("id")
+        if old_id is not None and old_id != element.get("id"):
+            removed_ids[old_id] = None
+    for id in removed_ids:
         if not ids.owners(id):
-            yield from (_dangling(each, id) for each in edit.cib.references().get(id, ()) if each.tag not in _LOOSE)
+            yield from (
+                _dangling(referrer, id)
+                for referrer in edit.cib.references().get(id, ())
+                if referrer.tag not in _MAY_DANGLE
+            )
 
 
-def _dangling(referrer: Element, id: str) -> Flaw:
+def _dangling(referrer: Element, id: str) -> Diagnostic:
     return _report(referrer, "cib-reference", say("configuration.dangling", id=id), say("configuration.keep-it", id=id))
 
 
-_LOOSE = frozenset({"obj_ref"})
+_MAY_DANGLE = frozenset({"obj_ref"})
 
 
 # The rest of this file upgrades a configuration to the newest schema that quorate writes. Old spellings that the
@@ -240,10 +249,10 @@ def generation(schema: str | None) -> tuple[int, int] | None:
 def upgrade(edit: Edit) -> None:
     """Upgrade the document to the newest schema. Do nothing if it is already that new, or if its schema has no version."""
     root = edit.cib.root
-    have, newest = generation(root.get("validate-with")), generation(SCHEMA_DEFAULT)
-    if have is None or newest is None or have >= newest:
+    current, newest = generation(root.get("validate-with")), generation(SCHEMA_DEFAULT)
+    if current is None or newest is None or current >= newest:
         return
-    if have < (2, 0):
+    if current < (2, 0):
         _upgrade_access(edit)
     _rename_options(edit)
     for operation in list(edit.cib.configuration.iter("op")):
@@ -268,7 +277,9 @@ def _move_requirement(edit: Edit, operation: Element) -> None:
     if resource is None or resource.find("meta_attributes/nvpair[@name='requires']") is not None:
         return
     set_id = f"{resource.get('id')}-meta_attributes"
-    pairs = next((each for each in resource.iterchildren("meta_attributes") if each.get("id") == set_id), None)
+    pairs = next(
+        (pair_set for pair_set in resource.iterchildren("meta_attributes") if pair_set.get("id") == set_id), None
+    )
     if pairs is None:
         pairs = etree.Element("meta_attributes", id=set_id)
         edit.insert(resource, None, pairs)
@@ -282,19 +293,23 @@ def _upgrade_access(edit: Edit) -> None:
         return
     for role in list(acls.iterchildren("acl_role")):
         for rule in list(role.iterchildren("read", "write", "deny")):
-            made = _permission(rule)
-            place = role.index(rule)
+            permission = _convert_permission(rule)
+            position = role.index(rule)
             edit.remove(rule)
-            if made is not None:
-                edit.insert(role, place, made)
+            if permission is not None:
+                edit.insert(role, position, permission)
     for user in list(acls.iterchildren("acl_user")):
         name = user.get("id", "")
         target = etree.Element("acl_target", id=name)
-        own = [made for rule in user.iterchildren("read", "write", "deny") if (made := _permission(rule)) is not None]
+        permissions = [
+            permission
+            for rule in user.iterchildren("read", "write", "deny")
+            if (permission := _convert_permission(rule)) is not None
+        ]
         edit.remove(user)  # The IDs of its rules move to the role.
-        if own:
+        if permissions:
             role = etree.Element("acl_role", id=f"auto-{name}")
-            role.extend(own)
+            role.extend(permissions)
             etree.SubElement(target, "role", id=f"auto-{name}")
             edit.insert(acls, None, role)
         for reference in user.iterchildren("role_ref"):
@@ -302,24 +317,24 @@ def _upgrade_access(edit: Edit) -> None:
         edit.insert(acls, None, target)
 
 
-def _permission(rule: Element) -> Element | None:
+def _convert_permission(rule: Element) -> Element | None:
     """Return an acl_permission for a <read>, <write> or <deny>, or None if the rule must be dropped.
 
     Newer schemas allow a single attribute only together with an element type. In other cases a denial is widened to the
     whole element and a grant is dropped, so that no user gains permissions.
     """
-    made = etree.Element("acl_permission", id=rule.get("id", ""), kind=str(rule.tag))
+    permission = etree.Element("acl_permission", id=rule.get("id", ""), kind=str(rule.tag))
     xpath, reference, tag, attribute = (rule.get(name) for name in ("xpath", "ref", "tag", "attribute"))
     if attribute is not None and (xpath, reference) != (None, None) and rule.tag != "deny":
         return None
     if xpath is not None:
-        made.set("xpath", xpath)
+        permission.set("xpath", xpath)
     elif reference is not None and tag is not None:
-        made.set("xpath", f"//{tag}[@id='{reference}']")
+        permission.set("xpath", f"//{tag}[@id='{reference}']")
     elif reference is not None:
-        made.set("reference", reference)
+        permission.set("reference", reference)
     else:
-        made.set("object-type", tag or "*")
+        permission.set("object-type", tag or "*")
         if attribute is not None:
-            made.set("attribute", attribute)
-    return made
+            permission.set("attribute", attribute)
+    return permission

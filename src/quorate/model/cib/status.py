@@ -22,14 +22,14 @@ from lxml import etree
 from quorate.model.entries import ActionCancel, ActionRequest, ActionResult
 from quorate.model.options import operation_value
 from quorate.model.patterns import lazy_pattern
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.time import parse_interval_ms
 
 from . import bundles, status_marks
 from .digests import META_TIMEOUT, operation_digest
 from .document import Cib, Element, detach, parse_fragment
 from .options import options_at
-from .status_marks import ORIGIN, is_sought, note_record, seek
+from .status_marks import ORIGIN, clear_sought, is_sought, mark_sought
 
 FEATURE_SET = "3.16.1"  # That of Pacemaker 2.1.5. Agents see it, and it is stored with each operation.
 
@@ -52,9 +52,9 @@ _MIGRATIONS = frozenset({"migrate_to", "migrate_from"})
 _RELOADS = frozenset({"reload", "reload-agent"})
 
 
-def _elements(path: str) -> Callable[..., list[Element]]:
-    found = cast("Callable[..., list[Element]]", etree.XPath(path, smart_strings=False))
-    return lambda top, **names: found(top, **{name: xml_text(value) for name, value in names.items()})
+def _compile_query(path: str) -> Callable[..., list[Element]]:
+    xpath = cast("Callable[..., list[Element]]", etree.XPath(path, smart_strings=False))
+    return lambda top, **names: xpath(top, **{name: xml_text(value) for name, value in names.items()})
 
 
 _not_xml = lazy_pattern("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
@@ -65,11 +65,11 @@ def xml_text(text: str) -> str:
     return _not_xml.sub("?", text)
 
 
-_resource_by_id = _elements("lrm/lrm_resources/lrm_resource[@id=$id]")
-_operation_by_id = _elements("lrm_rsc_op[@id=$id]")
-_pair_by_name = _elements("transient_attributes/*[local-name()=$set]/nvpair[@name=$name]")
-_sets_by_tag = _elements("transient_attributes/*[local-name()=$set]")
-_configured_node = _elements("configuration/nodes/node[@uname=$name]")
+_resource_by_id = _compile_query("lrm/lrm_resources/lrm_resource[@id=$id]")
+_operation_by_id = _compile_query("lrm_rsc_op[@id=$id]")
+_pair_by_name = _compile_query("transient_attributes/*[local-name()=$set]/nvpair[@name=$name]")
+_sets_by_tag = _compile_query("transient_attributes/*[local-name()=$set]")
+_configured_node = _compile_query("configuration/nodes/node[@uname=$name]")
 
 
 def find_node_state(cib: Cib, name: str) -> Element | None:
@@ -98,14 +98,14 @@ def set_node_state(
     down.
     """
     state, changed = _node_state(cib, name, id)
-    wanted = (
+    new_values = (
         ("in_ccm", None if in_ccm is None else ("true" if in_ccm else "false")),
         ("crmd", crmd),
         ("crm-debug-origin", origin),
         ("join", join),
         ("expected", expected),
     )
-    for attribute, value in wanted:
+    for attribute, value in new_values:
         changed |= _set(state, attribute, value)
     return changed
 
@@ -152,7 +152,7 @@ def _own_parts(state: Element) -> list[Element]:
     return [part for part in state if part.tag in _OWN_PARTS]
 
 
-def made_node_state(cib: Cib, name: str) -> Element:
+def ensure_node_state(cib: Cib, name: str) -> Element:
     return _node_state(cib, name)[0]
 
 
@@ -172,8 +172,8 @@ def _node_state(cib: Cib, name: str, id: str | None = None) -> tuple[Element, bo
 
 def _configured_id(cib: Cib, name: str) -> str:
     """Return a node's ID. That of a cluster node is in the configuration, and that of a remote node is its name."""
-    found = _configured_node(cib.root, name=name)
-    return (found[0].get("id") if found else None) or name
+    nodes = _configured_node(cib.root, name=name)
+    return (nodes[0].get("id") if nodes else None) or name
 
 
 def _set(element: Element, attribute: str, value: str | None) -> bool:
@@ -221,7 +221,7 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     """
     if request.operation in _NOT_RECORDED:
         return False
-    if request.agent_class == "" or request.operation == "" or _is_beside_the_search(cib, request):
+    if request.agent_class == "" or request.operation == "" or _is_monitor_of_sought(cib, request):
         return False
     digest = request_digest(request)
     values = _operation_values(
@@ -241,13 +241,15 @@ def record_pending(cib: Cib, request: ActionRequest, feature_set: str = FEATURE_
     values |= {"exec-time": "0", "queue-time": "0"}
     values |= _migration(request.operation, request.meta.get("migrate_source"), request.meta.get("migrate_target"))
     values |= {"op-digest": digest}
-    resource = _resource(cib, request.node, request.resource, request.agent_class, request.provider, request.agent)
+    resource = _ensure_history(
+        cib, request.node, request.resource, request.agent_class, request.provider, request.agent
+    )
     if (
         bundles.NODE in request.meta and "container" in request.meta
     ):  # Once the replica is deleted, nothing else shows which container the connection led to.
         resource.set("container", request.meta["container"])
-    identity = _plain_id(request.resource, request.operation, request.interval_ms)
-    return _write_operation(resource, identity, values)
+    record_id = _plain_id(request.resource, request.operation, request.interval_ms)
+    return _write_operation(resource, record_id, values)
 
 
 def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET) -> bool:
@@ -256,7 +258,7 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
         return _forget_recurring(cib, result.node, result.resource, result.operation, result.interval_ms)
     if result.operation in _NOT_RECORDED:
         return False
-    if _is_beside_the_search(cib, result):
+    if _is_monitor_of_sought(cib, result):
         return False
     if result.rc == RC_REFUSED:
         return _forget_pending(cib, result.node, result.resource, result.key)
@@ -287,13 +289,15 @@ def record_result(cib: Cib, result: ActionResult, feature_set: str = FEATURE_SET
     if result.restart_digest is not None:
         values |= {"op-force-restart": result.restart_parameters or "", "op-restart-digest": result.restart_digest}
     if failed:
-        values |= {name: xml_text(value) for name, value in status_marks.said_attribute(result.said).items()}
+        values |= {
+            name: xml_text(value) for name, value in status_marks.localized_reason_attribute(result.said).items()
+        }
     if result.secure_digest is not None:
         values |= {"op-secure-params": result.secure_parameters or "", "op-secure-digest": result.secure_digest}
-    resource = _resource(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
+    resource = _ensure_history(cib, result.node, result.resource, result.agent_class, result.provider, result.agent)
     changed = False
-    for identity in _record_ids(result.resource, operation, interval_ms, failed):
-        changed |= _write_operation(resource, identity, values)
+    for record_id in _record_ids(result.resource, operation, interval_ms, failed):
+        changed |= _write_operation(resource, record_id, values)
     if failed and interval_ms:
         changed |= _drop_pending(resource, _plain_id(result.resource, operation, interval_ms))
     return changed
@@ -327,7 +331,7 @@ def _forget_record(record: Element) -> None:
     """
     resource = record.getparent()
     if resource is not None and record.get("id", "").endswith("_last_0"):
-        seek(resource)
+        mark_sought(resource)
     else:
         detach(record)
 
@@ -408,37 +412,37 @@ def _record_ids(resource: str, operation: str, interval_ms: int, failed: bool) -
     return (failure,) if interval_ms else (failure, plain)
 
 
-def _write_operation(resource: Element, identity: str, values: dict[str, str]) -> bool:
+def _write_operation(resource: Element, record_id: str, values: dict[str, str]) -> bool:
     """Write a record, replacing all attributes of an existing one. Return whether anything changed."""
-    found = _operation_by_id(resource, id=identity)
-    record = found[0] if found else etree.SubElement(resource, "lrm_rsc_op")
-    wanted = {"id": identity, **values}
-    if found:
-        if dict(record.items()) == wanted:
+    existing = _operation_by_id(resource, id=record_id)
+    record = existing[0] if existing else etree.SubElement(resource, "lrm_rsc_op")
+    new_attributes = {"id": record_id, **values}
+    if existing:
+        if dict(record.items()) == new_attributes:
             return False
         record.attrib.clear()
-    for name, value in wanted.items():
+    for name, value in new_attributes.items():
         record.set(name, value)
     return True
 
 
-def _resource(cib: Cib, node: str, id: str, agent_class: str, provider: str | None, agent: str) -> Element:
+def _ensure_history(cib: Cib, node: str, id: str, agent_class: str, provider: str | None, agent: str) -> Element:
     state, _ = _node_state(cib, node)
     resource = _resource_in(cib, state, node, id)
     if resource is not None:
-        note_record(resource)
+        clear_sought(resource)
         _set(resource, "type", agent)
         _set(resource, "class", agent_class)
         _set(resource, "provider", provider)
         return resource
-    resource = etree.SubElement(_resources(state, node), "lrm_resource", id=id, type=agent)
+    resource = etree.SubElement(_ensure_lrm_resources(state, node), "lrm_resource", id=id, type=agent)
     resource.set("class", agent_class)
     if provider:
         resource.set("provider", provider)
     return resource
 
 
-def _resources(state: Element, node: str) -> Element:
+def _ensure_lrm_resources(state: Element, node: str) -> Element:
     lrm = state.find("lrm")
     if lrm is None:
         lrm = etree.Element("lrm", id=state.get("id", node))
@@ -450,10 +454,10 @@ def _resources(state: Element, node: str) -> Element:
 def put_history(cib: Cib, node: str, history: Element) -> Element:
     """Replace a node's history of a resource with `history`, an `lrm_resource`."""
     state, _ = _node_state(cib, node)
-    former = _resource_in(cib, state, node, history.get("id", ""))
-    if former is not None:
-        detach(former)
-    _resources(state, node).append(history)
+    existing = _resource_in(cib, state, node, history.get("id", ""))
+    if existing is not None:
+        detach(existing)
+    _ensure_lrm_resources(state, node).append(history)
     return history
 
 
@@ -467,23 +471,23 @@ def _resource_in(cib: Cib, state: Element, node: str, id: str) -> Element | None
     """Return a node's history of a resource from the cache if that is still valid, or else by searching the node's
     resources.
     """
-    known = cib.histories.get((node, id))
-    if known is not None and known.get("id") == id:
-        resources = known.getparent()
+    cached = cib.histories.get((node, id))
+    if cached is not None and cached.get("id") == id:
+        resources = cached.getparent()
         lrm = resources.getparent() if resources is not None else None
         if lrm is not None and lrm.getparent() is state:
-            return known
-    found = _resource_by_id(state, id=id)
-    if not found:
+            return cached
+    matches = _resource_by_id(state, id=id)
+    if not matches:
         cib.histories.pop((node, id), None)
         return None
     if len(cib.histories) >= HISTORIES_MAX:
         cib.histories.clear()
-    cib.histories[(node, id)] = found[0]
-    return found[0]
+    cib.histories[(node, id)] = matches[0]
+    return matches[0]
 
 
-def _is_beside_the_search(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
+def _is_monitor_of_sought(cib: Cib, operation: ActionRequest | ActionResult) -> bool:
     """Return whether this is a recurring monitor of a sought resource.
 
     Such a monitor was requested before the history was cleared, and does not show with which parameters the resource
@@ -497,12 +501,12 @@ def _forget_recurring(cib: Cib, node: str, resource: str, operation: str, interv
     element = find_history(cib, node, resource)
     if element is None or not interval_ms:
         return False
-    found = _operation_by_id(element, id=f"{resource}_{operation}_{interval_ms}")
-    for record in found:
+    records = _operation_by_id(element, id=f"{resource}_{operation}_{interval_ms}")
+    for record in records:
         element.remove(record)
-    if found and len(element) == 0:
-        seek(element)
-    return bool(found)
+    if records and len(element) == 0:
+        mark_sought(element)
+    return bool(records)
 
 
 def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
@@ -512,11 +516,11 @@ def _forget_pending(cib: Cib, node: str, resource: str, key: str) -> bool:
     element = find_history(cib, node, resource)
     if element is None:
         return False
-    found = [record for record in element if record.get("transition-key") == key]
-    found = [record for record in found if record.get("op-status") == str(PENDING)]
-    for record in found:
+    records = [record for record in element if record.get("transition-key") == key]
+    records = [record for record in records if record.get("op-status") == str(PENDING)]
+    for record in records:
         _forget_record(record)
-    return bool(found)
+    return bool(records)
 
 
 def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
@@ -527,19 +531,19 @@ def drop_pending_monitors(cib: Cib, node: str, resource: str) -> None:
             detach(record)
 
 
-def _drop_pending(resource: Element, identity: str) -> bool:
-    found = [r for r in _operation_by_id(resource, id=identity) if r.get("op-status") == str(PENDING)]
-    for record in found:
+def _drop_pending(resource: Element, record_id: str) -> bool:
+    records = [r for r in _operation_by_id(resource, id=record_id) if r.get("op-status") == str(PENDING)]
+    for record in records:
         resource.remove(record)
-    return bool(found)
+    return bool(records)
 
 
-def knows_failure(cib: Cib, result: ActionResult) -> bool:
+def is_known_failure(cib: Cib, result: ActionResult) -> bool:
     """Return whether this failure of a recurring operation is already recorded, and differs only in its message."""
     resource = find_history(cib, result.node, result.resource) if result.interval_ms else None
-    found = [] if resource is None else _operation_by_id(resource, id=f"{result.resource}_last_failure_0")
+    records = [] if resource is None else _operation_by_id(resource, id=f"{result.resource}_last_failure_0")
     magic = f"{result.status}:{result.rc};{xml_text(result.key)}"
-    return any((r.get("transition-magic"), r.get("last-rc-change")) == (magic, str(result.changed_at)) for r in found)
+    return any((r.get("transition-magic"), r.get("last-rc-change")) == (magic, str(result.changed_at)) for r in records)
 
 
 def count_failure(cib: Cib, result: ActionResult) -> bool:
@@ -590,25 +594,25 @@ def _score_text(score: int) -> str:
 
 def _on_fail(cib: Cib, result: ActionResult) -> str | None:
     """Return the configured on-fail of an operation: its own, or else its template's, or else the operation default."""
-    primitive = _configured(cib, result.resource)
+    primitive = _configured_primitive(cib, result.resource)
     while primitive is not None:
         for operation in primitive.iterfind("operations/op"):
             if operation.get("name") == result.operation and _same_interval(operation, result.interval_ms):
-                value = operation.get("on-fail") or _pair(operation.iterfind("meta_attributes/nvpair"), "on-fail")
+                value = operation.get("on-fail") or _pair_value(operation.iterfind("meta_attributes/nvpair"), "on-fail")
                 if value is not None:
                     return value
         template = primitive.get("template")
         primitive = cib.find_id(template) if template else None
     defaults = cib.section("op_defaults")
-    return None if defaults is None else _pair(defaults.iterfind("meta_attributes/nvpair"), "on-fail")
+    return None if defaults is None else _pair_value(defaults.iterfind("meta_attributes/nvpair"), "on-fail")
 
 
-def _configured(cib: Cib, resource: str) -> Element | None:
-    found = next(iter(cib.ids().get(resource) or cib.ids().get(resource.rpartition(":")[0]) or ()), None)
-    return found if found is not None and found.tag == "primitive" else None
+def _configured_primitive(cib: Cib, resource: str) -> Element | None:
+    element = next(iter(cib.ids().get(resource) or cib.ids().get(resource.rpartition(":")[0]) or ()), None)
+    return element if element is not None and element.tag == "primitive" else None
 
 
-def _pair(pairs: Iterator[Element], name: str) -> str | None:
+def _pair_value(pairs: Iterator[Element], name: str) -> str | None:
     return next((pair.get("value") for pair in pairs if pair.get("name") == name), None)
 
 
@@ -621,8 +625,8 @@ def _same_interval(operation: Element, interval_ms: int) -> bool:
 
 def get_attribute(cib: Cib, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
     state = find_node_state(cib, node)
-    found = _pair_by_name(state, set=set_type, name=name) if state is not None else []
-    return found[0].get("value") if found else None
+    pairs = _pair_by_name(state, set=set_type, name=name) if state is not None else []
+    return pairs[0].get("value") if pairs else None
 
 
 def attributes(cib: Cib, node: str, set_type: str = "instance_attributes") -> dict[str, str]:
@@ -645,13 +649,13 @@ def set_attribute(
         state = find_node_state(cib, node)
         return state is not None and _delete_pairs(state, set_type, lambda other: other == name)
     state, _ = _node_state(cib, node)
-    found = _pair_by_name(state, set=set_type, name=name)
-    if found:
-        return _set(found[0], "value", xml_text(value))
+    pairs = _pair_by_name(state, set=set_type, name=name)
+    if pairs:
+        return _set(pairs[0], "value", xml_text(value))
     if set_type not in SET_TYPES:
         return False
     parent = _attribute_set(state, set_type, set_id)
-    pair = etree.SubElement(parent, "nvpair", id=_sanitized(f"{parent.get('id')}-{name}"), name=xml_text(name))
+    pair = etree.SubElement(parent, "nvpair", id=_sanitize_id(f"{parent.get('id')}-{name}"), name=xml_text(name))
     pair.set("value", xml_text(value))
     return True
 
@@ -659,7 +663,7 @@ def set_attribute(
 def delete_attributes(cib: Cib, node: str, pattern: str, set_type: str = "instance_attributes") -> bool:
     """Delete the attributes whose names match a regular expression anywhere. A malformed expression matches nothing."""
     try:
-        expression = compiled(pattern)
+        expression = compile_pattern(pattern)
     except PatternError:
         return False
     state = find_node_state(cib, node)
@@ -674,20 +678,20 @@ def _attribute_set(state: Element, set_type: str, set_id: str | None) -> Element
         if set_id is None or part.get("id") == set_id:
             return part
     plain = f"status-{state.get('id')}"
-    own = plain if set_type == "instance_attributes" else f"{plain}-{set_type}"
-    return etree.SubElement(top, set_type, id=_sanitized(set_id or own))
+    default_id = plain if set_type == "instance_attributes" else f"{plain}-{set_type}"
+    return etree.SubElement(top, set_type, id=_sanitize_id(set_id or default_id))
 
 
-def _sanitized(id: str) -> str:
+def _sanitize_id(id: str) -> str:
     """Make an ID valid for XML as Pacemaker does, by replacing forbidden characters with dots."""
     return xml_text(id).replace(":", ".").replace("#", ".")
 
 
-def _delete_pairs(state: Element, set_type: str, is_doomed: Callable[[str], bool]) -> bool:
+def _delete_pairs(state: Element, set_type: str, should_delete: Callable[[str], bool]) -> bool:
     changed = False
     for part in _sets_by_tag(state, set=set_type):
         for pair in part.findall("nvpair"):
-            if is_doomed(pair.get("name", "")):
+            if should_delete(pair.get("name", "")):
                 part.remove(pair)
                 changed = True
     return changed

@@ -10,7 +10,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 from quorate.model.sentences import Said, Sentence
-from quorate.model.words import readable
+from quorate.model.words import message_or_fallback
 
 from .document import Element
 
@@ -56,15 +56,17 @@ def mark_of(record: Element) -> str | None:
     return record.get(UNSEEN) or record.get(RESTING)
 
 
-def never_seen(history: Element) -> bool:
+def is_never_seen(history: Element) -> bool:
     """Return whether all that is known of a resource on a node is that its agent failed. `history` is an
     `lrm_resource`.
     """
     return len(history) > 0 and all(UNSEEN in record.attrib for record in history.iterchildren("lrm_rsc_op"))
 
 
-def served_elsewhere(history: Element) -> bool:
-    return never_seen(history) and any(record.get(UNSEEN) == ELSEWHERE for record in history.iterchildren("lrm_rsc_op"))
+def is_served_elsewhere(history: Element) -> bool:
+    return is_never_seen(history) and any(
+        record.get(UNSEEN) == ELSEWHERE for record in history.iterchildren("lrm_rsc_op")
+    )
 
 
 # The mark of a resource whose history on a node was cleared although it may run there. A configured resource is probed
@@ -74,21 +76,21 @@ def served_elsewhere(history: Element) -> bool:
 # (`core/scheduler/actions/probes`).
 
 SOUGHT = "sought"  # An attribute of an `lrm_resource`: it may run there, and nothing else is known.
-_WHAT_IT_IS = frozenset({"id", "class", "provider", "type", "container"})
+_IDENTITY_ATTRIBUTES = frozenset({"id", "class", "provider", "type", "container"})
 
 
-def seek(resource: Element) -> None:
+def mark_sought(resource: Element) -> None:
     """Mark a resource as sought on a node, and clear the rest of its history. `resource` is an `lrm_resource`.
 
     A resource that was never seen there is removed entirely.
     """
     parent = resource.getparent()
-    if never_seen(resource) and parent is not None:
+    if is_never_seen(resource) and parent is not None:
         parent.remove(resource)
         return
     for record in list(resource):
         resource.remove(record)
-    for name in [name for name in resource.attrib if name not in _WHAT_IT_IS]:
+    for name in [name for name in resource.attrib if name not in _IDENTITY_ATTRIBUTES]:
         del resource.attrib[name]
     resource.set(SOUGHT, "true")
 
@@ -97,7 +99,7 @@ def is_sought(resource: Element) -> bool:
     return SOUGHT in resource.attrib
 
 
-def note_record(resource: Element) -> None:
+def clear_sought(resource: Element) -> None:
     """Remove the sought mark of a resource, because an operation is being recorded for it."""
     if SOUGHT in resource.attrib:
         del resource.attrib[SOUGHT]
@@ -108,23 +110,23 @@ def note_record(resource: Element) -> None:
 # nor has text from earlier releases or from Pacemaker.
 
 REASON = "exit-reason"
-SAID = "exit-reason-said"  # The localized message (a `Sentence`) as JSON.
+LOCALIZED_REASON = "exit-reason-said"  # The localized message (a `Sentence`) as JSON.
 
 _decoder: msgspec.json.Decoder[Sentence] = msgspec.json.Decoder(Sentence)
 
 
-def said_attribute(said: Sentence | msgspec.UnsetType) -> dict[str, str]:
-    return {SAID: msgspec.json.encode(said).decode()} if isinstance(said, Sentence) else {}
+def localized_reason_attribute(reason: Sentence | msgspec.UnsetType) -> dict[str, str]:
+    return {LOCALIZED_REASON: msgspec.json.encode(reason).decode()} if isinstance(reason, Sentence) else {}
 
 
 def exit_reason(record: Element) -> Said:
     """Return why the operation of an `lrm_rsc_op` failed: as a localized message, or as plain text if that cannot be
     decoded.
     """
-    text, said = record.get(REASON) or "", record.get(SAID)
-    if not text or said is None:
+    text, encoded = record.get(REASON) or "", record.get(LOCALIZED_REASON)
+    if not text or encoded is None:
         return text
     try:
-        return readable(decoded(_decoder, said.encode()), text)
+        return message_or_fallback(decoded(_decoder, encoded.encode()), text)
     except (msgspec.MsgspecError, ValueError):
         return text

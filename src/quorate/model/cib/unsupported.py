@@ -31,19 +31,27 @@ def objection(cib: Cib, xml: bytes | None) -> tuple[Sentence, bool] | None:
         top = parse_fragment(xml)
     except CibError:
         return None  # The code that applies the change reports the error.
-    known = {id for id, _ in (*_found(cib.configuration), *dlm_daemons(cib.configuration))}
-    found = [*((id, what, True) for id, what in _found(top)), *((id, what, False) for id, what in dlm_daemons(top))]
+    existing_ids = {id for id, _ in (*_rkt_resources(cib.configuration), *dlm_daemons(cib.configuration))}
+    problems = [
+        *((id, problem, True) for id, problem in _rkt_resources(top)),
+        *((id, problem, False) for id, problem in dlm_daemons(top)),
+    ]
     return next(
-        ((say("flaws.at", place=id, problem=what), rests) for id, what, rests in found if id not in known), None
+        (
+            (say("flaws.at", place=id, problem=problem), stays_inactive)
+            for id, problem, stays_inactive in problems
+            if id not in existing_ids
+        ),
+        None,
     )
 
 
-def unsupported(cib: Cib) -> tuple[tuple[str, Sentence], ...]:
+def unsupported_resources(cib: Cib) -> tuple[tuple[str, Sentence], ...]:
     """Return (ID, problem) for each configured resource that is not run because it is unsupported."""
-    return tuple(dict.fromkeys(_found(cib.configuration)))
+    return tuple(dict.fromkeys(_rkt_resources(cib.configuration)))
 
 
-def _found(top: Element) -> Iterator[tuple[str, Sentence]]:
+def _rkt_resources(top: Element) -> Iterator[tuple[str, Sentence]]:
     for primitive in top.iter("primitive"):
         parent = primitive.getparent()
         if parent is not None and parent.tag == "bundle" and parent.find("rkt") is not None:
@@ -70,26 +78,26 @@ def dlm_users(top: Element) -> Iterator[tuple[str, Sentence]]:
     configuration does not show.
     """
     for resource in top.iter("primitive", "template"):
-        if resource.get("class") == "ocf" and (what := _need(resource)):
-            yield resource.get("id", ""), say("configuration.needs-dlm", what=what)
+        if resource.get("class") == "ocf" and (setting := _dlm_setting(resource)):
+            yield resource.get("id", ""), say("configuration.needs-dlm", what=setting)
 
 
 def dlm_resources(top: Element) -> list[tuple[str, Sentence]]:
     return [*dlm_daemons(top), *dlm_users(top)]
 
 
-def _need(resource: Element) -> str:
+def _dlm_setting(resource: Element) -> str:
     """Return the setting that shows that a resource needs the DLM, or "" if there is none."""
     agent = resource.get("type", "")
-    given = {pair.get("name"): pair.get("value", "") for pair in resource.iterfind("instance_attributes/nvpair")}
+    parameters = {pair.get("name"): pair.get("value", "") for pair in resource.iterfind("instance_attributes/nvpair")}
     if (
         agent == "Filesystem"
-        and given.get("fstype") in ("gfs2", "ocfs2")
-        and "lock_nolock" not in given.get("options", "")
+        and parameters.get("fstype") in ("gfs2", "ocfs2")
+        and "lock_nolock" not in parameters.get("options", "")
     ):
-        return f"fstype={given['fstype']}"
-    if agent == "LVM-activate" and given.get("vg_access_mode") in ("lvmlockd", "clvmd"):
-        return f"vg_access_mode={given['vg_access_mode']}"
-    if agent in _RAID_SETS and is_true(given.get("force_clones"), False):
+        return f"fstype={parameters['fstype']}"
+    if agent == "LVM-activate" and parameters.get("vg_access_mode") in ("lvmlockd", "clvmd"):
+        return f"vg_access_mode={parameters['vg_access_mode']}"
+    if agent in _RAID_SETS and is_true(parameters.get("force_clones"), False):
         return "force_clones"
     return agent if agent == "lvmlockd" else ""

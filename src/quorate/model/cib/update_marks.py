@@ -20,29 +20,29 @@ from quorate.model.update import Updates
 from .document import Cib, Element
 
 SET = "quorate-update"
-PLACE = "quorate-update"  # The name of the preference in the scheduler's explanations.
+PREFERENCE_NAME = "quorate-update"  # The name of the preference in the scheduler's explanations.
 # Usually more than stickiness and preferences, but less than INFINITY, so that mandatory constraints still win.
 SCORE = 500_000
 _EMPTIED, _PREFERRED = "update-emptied", "update-preferred"
 _NOTHING = Updates()
 
 
-def holder(updates: Updates | None) -> bytes:
+def property_set_xml(updates: Updates | None) -> bytes:
     """Return the XML of the property set for a CIB change. If `updates` is None, return the XML for deleting the set."""
-    made = etree.Element("cluster_property_set", id=SET)
+    element = etree.Element("cluster_property_set", id=SET)
     if updates is not None:
         run = updates.run
-        preferred = " ".join(f"{service}={node}" for service, node in run.preferred) if run is not None else ""
+        preferred = " ".join(f"{service}={node}" for service, node in run.trial_placements) if run is not None else ""
         for name, value in (
             (SET, updates.text),
             (_EMPTIED, run.emptied if run is not None else ""),
             (_PREFERRED, preferred),
         ):
-            etree.SubElement(made, "nvpair", id=f"{SET}-{name}", name=name, value=value)
-    return etree.tostring(made)
+            etree.SubElement(element, "nvpair", id=f"{SET}-{name}", name=name, value=value)
+    return etree.tostring(element)
 
 
-def proposed(xml: bytes | None) -> Updates | None:
+def proposed_updates(xml: bytes | None) -> Updates | None:
     """Return the update state that a CIB change contains, or None. Raises msgspec.MsgspecError."""
     if not xml or SET.encode() not in xml:
         return None
@@ -54,11 +54,11 @@ def updates_in(cib: Cib) -> Updates | None:
     """Return the update state in the CIB, or None if a later release wrote it. The result is cached until the
     configuration changes.
     """
-    known = cib.derived.get(SET)
-    if known is None or known[0] != cib.configuration_changes:
-        known = cib.derived[SET] = (cib.configuration_changes, _read(_value(cib.section("crm_config"), SET)))
-    assert known[1] is None or isinstance(known[1], Updates)
-    return known[1]
+    cached = cib.derived.get(SET)
+    if cached is None or cached[0] != cib.configuration_changes:
+        cached = cib.derived[SET] = (cib.configuration_changes, _read(_value(cib.section("crm_config"), SET)))
+    assert cached[1] is None or isinstance(cached[1], Updates)
+    return cached[1]
 
 
 def _read(text: str) -> Updates | None:
@@ -69,37 +69,37 @@ def _read(text: str) -> Updates | None:
 
 
 def _value(options: Element | None, name: str) -> str:
-    for each in options.iterchildren("cluster_property_set") if options is not None else ():
-        if each.get("id") == SET:
-            return next((pair.get("value", "") for pair in each if pair.get("name") == name), "")
+    for pair_set in options.iterchildren("cluster_property_set") if options is not None else ():
+        if pair_set.get("id") == SET:
+            return next((pair.get("value", "") for pair in pair_set if pair.get("name") == name), "")
     return ""
 
 
-def emptied(root: Element) -> str:
+def drained_node(root: Element) -> str:
     """Return the node that must not run services, or "". `root` may be that of the cluster's own document or of a
     client's copy.
     """
-    told = (state.get("uname", "") for state in root.iterfind(f"status/node_state[@{_EMPTIED}]"))
-    return _value(root.find("configuration/crm_config"), _EMPTIED) or next(told, "")
+    marked_nodes = (state.get("uname", "") for state in root.iterfind(f"status/node_state[@{_EMPTIED}]"))
+    return _value(root.find("configuration/crm_config"), _EMPTIED) or next(marked_nodes, "")
 
 
-def preferred(root: Element) -> list[tuple[str, str]]:
+def preferred_nodes(root: Element) -> list[tuple[str, str]]:
     """Return (service, node) for each node that an update prefers for a service, from either kind of document."""
-    own = [pair.partition("=")[::2] for pair in _value(root.find("configuration/crm_config"), _PREFERRED).split()]
+    from_set = [pair.partition("=")[::2] for pair in _value(root.find("configuration/crm_config"), _PREFERRED).split()]
     states = root.iterfind(f"status/node_state[@{_PREFERRED}]")
-    return own or [
+    return from_set or [
         (service, state.get("uname", "")) for state in states for service in state.get(_PREFERRED, "").split()
     ]
 
 
 @contextmanager
-def marks_shown(cib: Cib) -> Iterator[None]:
+def with_update_marks(cib: Cib) -> Iterator[None]:
     """Put the marks of an update on the `node_state` of their nodes for the duration of the block."""
     options = cib.section("crm_config")
     if not _value(options, _EMPTIED) and not _value(options, _PREFERRED):
         yield
         return
-    node, pairs = emptied(cib.root), preferred(cib.root)
+    node, pairs = drained_node(cib.root), preferred_nodes(cib.root)
     for state in cib.status.iterchildren("node_state"):
         if node and state.get("uname") == node:
             state.set(_EMPTIED, "true")

@@ -115,7 +115,7 @@ class Left(_Enveloped, frozen=True, array_like=True, gc=False, tag=3):
     member: int
 
 
-class Said(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
+class MemberMessage(_Enveloped, frozen=True, array_like=True, gc=False, tag=4):
     """A message that a member has sent to its group."""
 
     settlement: Settlement
@@ -130,7 +130,7 @@ class Wrapped(_Enveloped, frozen=True, array_like=True, gc=False, tag=5):
     payload: bytes
 
 
-Enveloped = Union[Roster, Joined, Left, Said, Wrapped]
+Enveloped = Union[Roster, Joined, Left, MemberMessage, Wrapped]
 
 _encoder = msgspec.msgpack.Encoder()
 _enveloped: msgspec.msgpack.Decoder[Enveloped] = msgspec.msgpack.Decoder(Enveloped)

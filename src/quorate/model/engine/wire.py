@@ -159,7 +159,7 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
     # not report it.
     token_ms: int = 0
 
-    def is_heard_here(self, node: int) -> bool:
+    def hears_on_this_link(self, node: int) -> bool:
         """Return whether the sender hears the node on this link."""
         return node in (self.hears if self.hears_here is None else self.hears_here)
 
@@ -167,7 +167,8 @@ class Beat(_Packet, frozen=True, array_like=True, gc=False, tag=1):
         """Return (node, since) for each node of `alike`."""
         nodes = self.hears if self.alike is None else self.alike
         return [
-            (node, self.since + more) for node, more in zip(nodes, self.alike_since or (0,) * len(nodes), strict=False)
+            (node, self.since + offset)
+            for node, offset in zip(nodes, self.alike_since or (0,) * len(nodes), strict=False)
         ]
 
 

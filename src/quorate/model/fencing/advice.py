@@ -17,12 +17,12 @@ import msgspec
 from quorate.model.cib import Cib, options_at, reading_at
 from quorate.model.cib.remotes import connected_in
 from quorate.model.node_names import ByNodeName
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
-from .agents import Lack, lack_of, lack_of_agent, may_end, told
+from .agents import Lack, can_stop_node, format_device_problem, lack_of, lack_of_agent
 from .devices import (
     CHECK_TIMEOUT_MS,
     DELAYS,
@@ -62,7 +62,7 @@ def fencing_findings(cib: Cib, now: int) -> list[Sentence]:
     unfenceable = unfenceable_nodes(cib, now, has_watchdogs=options_at(cib, now).watchdog_wait_ms > 0)
     return [
         *option_findings(cib, now),
-        *(say("devices.unfenceable", node=each.node, why=each.why, remedy=each.remedy) for each in unfenceable),
+        *(say("devices.unfenceable", node=entry.node, why=entry.why, remedy=entry.remedy) for entry in unfenceable),
     ]
 
 
@@ -72,14 +72,14 @@ def option_findings(cib: Cib, now: int) -> list[Sentence]:
     if not options_at(cib, now).stonith_enabled:
         return []
     nodes = _members(cib)
-    found = [*_watchdog(cib, now)]
+    findings = [*_watchdog_findings(cib, now)]
     if not devices:
-        return found
+        return findings
     for device in devices:
-        found += _options(device)
-        found += _strangers(cib, device, nodes)
-    found += (told(device, lack) for device, lack in ending_nobody(cib, devices))
-    return [*found, *_levels(cib, {device.id: device for device in devices})]
+        findings += _device_option_findings(device)
+        findings += _unknown_host_findings(cib, device, nodes)
+    findings += (format_device_problem(device, lack) for device, lack in ineffective_devices(cib, devices))
+    return [*findings, *_level_findings(cib, {device.id: device for device in devices})]
 
 
 def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenceable]:
@@ -91,9 +91,9 @@ def unfenceable_nodes(cib: Cib, now: int, *, has_watchdogs: bool) -> list[Unfenc
     if not devices or not options_at(cib, now).stonith_enabled:
         return []
     members = _members(cib)
-    found = [_unfenceable(cib, node, devices, members, has_watchdogs) for node in members]
-    found += [_unfenceable(cib, node, devices, members, False) for node in connected_in(cib.configuration)]
-    return [each for each in found if each is not None]
+    results = [_unfenceable(cib, node, devices, members, has_watchdogs) for node in members]
+    results += [_unfenceable(cib, node, devices, members, False) for node in connected_in(cib.configuration)]
+    return [result for result in results if result is not None]
 
 
 def ways_to_fence(
@@ -106,36 +106,36 @@ def ways_to_fence(
     """
     return [
         way
-        for way in _named_ways(cib, node, devices, has_watchdogs=has_watchdogs)
-        if not way or may_end(way, cib, node)
+        for way in _configured_ways(cib, node, devices, has_watchdogs=has_watchdogs)
+        if not way or can_stop_node(way, cib, node)
     ]
 
 
-def ending_nobody(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lack]]:
+def ineffective_devices(cib: Cib, devices: Sequence[Device]) -> list[tuple[Device, Lack]]:
     """Return the devices that are configured for a node but would not stop it, alone or together with the rest of their
     level.
     """
-    found: dict[str, tuple[Device, Lack]] = {}
+    by_id: dict[str, tuple[Device, Lack]] = {}
     if all(lack_of_agent(device.agent) is None for device in devices):
         return []
     for node in _members(cib):
-        ways = [way for way in _named_ways(cib, node, devices) if way]
-        has_end = any(may_end(way, cib, node) for way in ways)
-        for device in (device for way in ways if not may_end(way, cib, node) for device in way):
+        ways = [way for way in _configured_ways(cib, node, devices) if way]
+        has_effective_way = any(can_stop_node(way, cib, node) for way in ways)
+        for device in (device for way in ways if not can_stop_node(way, cib, node) for device in way):
             lack = lack_of(device, cib, node)
-            if lack is not None and not (lack is Lack.CRASH and has_end):
-                found.setdefault(device.id, (device, lack))
-    return list(found.values())
+            if lack is not None and not (lack is Lack.CRASH and has_effective_way):
+                by_id.setdefault(device.id, (device, lack))
+    return list(by_id.values())
 
 
-def _named_ways(
+def _configured_ways(
     cib: Cib, node: str, devices: Sequence[Device], *, has_watchdogs: bool = False
 ) -> list[tuple[Device, ...]]:
     """Return the configured ways to fence a node, including ineffective ones. An empty way is the node's own watchdog."""
-    known = {device.id: device for device in devices}
-    there = {*known, _WATCHDOG} if has_watchdogs else set(known)
+    by_id = {device.id: device for device in devices}
+    available = {*by_id, _WATCHDOG} if has_watchdogs else set(by_id)
     levels = topology(cib, node, node_attributes(cib, node))
-    ways = [tuple(known[name] for name in names if name in known) for names in levels if there.issuperset(names)]
+    ways = [tuple(by_id[name] for name in names if name in by_id) for names in levels if available.issuperset(names)]
     return [
         way
         for way in (ways if levels else [(device,) for device in devices])
@@ -150,7 +150,7 @@ def _members(cib: Cib) -> list[str]:
     return [e.get("uname", "") for e in elements if e.get("uname") and e.get("type", "member") in ("member", "normal")]
 
 
-def _watchdog(cib: Cib, now: int) -> Iterator[Sentence]:
+def _watchdog_findings(cib: Cib, now: int) -> Iterator[Sentence]:
     reading = reading_at(cib, now)
     wait_ms, text = reading.options.stonith_watchdog_timeout_ms, reading.given.get("stonith-watchdog-timeout", "")
     if wait_ms < 0:
@@ -174,8 +174,8 @@ def _unfenceable(
     levels = topology(cib, node, node_attributes(cib, node))
     if has_watchdogs and not levels:
         return None
-    if named := [way for way in _named_ways(cib, node, devices) if way]:
-        names = tuple(sorted({device.id for way in named for device in way}))
+    if configured := [way for way in _configured_ways(cib, node, devices) if way]:
+        names = tuple(sorted({device.id for way in configured for device in way}))
         return Unfenceable(
             node=node,
             why=say("devices.ends-nobody", devices=names),
@@ -199,12 +199,12 @@ def _may_fence(device: Device, node: str) -> bool:
     """Return whether the device may be able to fence the node. This is certain only for a static host list; otherwise
     the device must be asked.
     """
-    given = device.options.get("pcmk_host_check", "")
-    static = given == HostCheck.STATIC.value or (not given and bool(device.hosts))
+    host_check = device.options.get("pcmk_host_check", "")
+    static = host_check == HostCheck.STATIC.value or (not host_check and bool(device.hosts))
     return not static or node in device.hosts
 
 
-def _strangers(cib: Cib, device: Device, nodes: Sequence[str]) -> Iterator[Sentence]:
+def _unknown_host_findings(cib: Cib, device: Device, nodes: Sequence[str]) -> Iterator[Sentence]:
     section = cib.section("resources")
     guests = {
         pair.get("value", "")
@@ -221,34 +221,34 @@ def _strangers(cib: Cib, device: Device, nodes: Sequence[str]) -> Iterator[Sente
         yield say("devices.no-node", device=device.id, node=name)
 
 
-def _levels(cib: Cib, known: dict[str, Device]) -> Iterator[Sentence]:
+def _level_findings(cib: Cib, devices: dict[str, Device]) -> Iterator[Sentence]:
     section = cib.section("fencing-topology")
     for level in section.iterchildren("fencing-level") if section is not None else ():
-        place = level.get("id") or "fencing-level"
+        level_id = level.get("id") or "fencing-level"
         for name in (part.strip() for part in (level.get("devices") or "").split(",")):
-            if name and name not in known and name != "watchdog":
-                yield say("devices.level-passed", level=place, device=name)
+            if name and name not in devices and name != "watchdog":
+                yield say("devices.level-passed", level=level_id, device=name)
         index = level.get("index") or ""
-        if not index.isdecimal() or not 1 <= whole(index) <= LEVEL_INDEX_MAX:
-            yield say("devices.level-index", level=place, index=index, most=LEVEL_INDEX_MAX)
+        if not index.isdecimal() or not 1 <= parse_digits(index) <= LEVEL_INDEX_MAX:
+            yield say("devices.level-index", level=level_id, index=index, most=LEVEL_INDEX_MAX)
         if (pattern := level.get("target-pattern")) is not None:
             try:
-                compiled(pattern)
+                compile_pattern(pattern)
             except PatternError as error:
-                yield say("devices.level-pattern", level=place, pattern=pattern, error=error.said)
+                yield say("devices.level-pattern", level=level_id, pattern=pattern, error=error.said)
     for node in _members(cib):
         for name in dict.fromkeys(name for names in topology(cib, node, node_attributes(cib, node)) for name in names):
-            if name in known and not _may_fence(known[name], node):
+            if name in devices and not _may_fence(devices[name], node):
                 yield say("devices.level-fails", device=name, node=node)
 
 
-def _options(device: Device) -> Iterator[Sentence]:
+def _device_option_findings(device: Device) -> Iterator[Sentence]:
     options = device.options
     for action in ACTIONS:
         name = f"pcmk_{action}_timeout"
         if name in options and (parse_interval_ms(options[name], None) or 0) <= 0:
-            instead = _TIMEOUTS.get(action, "stonith-timeout")
-            yield say("devices.no-time", device=device.id, option=name, value=options[name], instead=instead)
+            fallback = _TIMEOUTS.get(action, "stonith-timeout")
+            yield say("devices.no-time", device=device.id, option=name, value=options[name], instead=fallback)
         name = f"pcmk_{action}_retries"
         if name in options and not options[name].isdecimal():
             yield say("devices.no-number", device=device.id, option=name, value=options[name], instead=2)
@@ -258,8 +258,8 @@ def _options(device: Device) -> Iterator[Sentence]:
             if part and parse_interval_ms(value, None) is None:
                 yield say("devices.no-delay", device=device.id, option=name, value=part)
     check = options.get("pcmk_host_check")
-    if check is not None and check not in {each.value for each in HostCheck}:
-        yield say("devices.host-check", device=device.id, value=check, values=tuple(each.value for each in HostCheck))
+    if check is not None and check not in {mode.value for mode in HostCheck}:
+        yield say("devices.host-check", device=device.id, value=check, values=tuple(mode.value for mode in HostCheck))
     if check == HostCheck.STATIC.value and not device.hosts:
         yield say("devices.fences-nobody", device=device.id)
     limit = options.get("pcmk_action_limit")

@@ -68,10 +68,10 @@ def lack_of(device: Device, cib: Cib, node: str) -> Lack | None:
     A node that reports nothing about its disk guard is assumed to have one, because earlier releases report nothing,
     and nor does a configuration without a status.
     """
-    found = lack_of_agent(device.agent)
-    if found is Lack.DISK and device.agent not in (status.get_attribute(cib, node, UNGUARDED) or "").split():
+    lack = lack_of_agent(device.agent)
+    if lack is Lack.DISK and device.agent not in (status.get_attribute(cib, node, UNGUARDED) or "").split():
         return None
-    return found
+    return lack
 
 
 def lack_of_agent(agent: str) -> Lack | None:
@@ -86,17 +86,17 @@ def is_proof(devices: Iterable[Device], cib: Cib, node: str) -> bool:
     return any(lack_of(device, cib, node) in (None, Lack.CRASH) for device in devices)
 
 
-def may_end(devices: Iterable[Device], cib: Cib, node: str) -> bool:
+def can_stop_node(devices: Iterable[Device], cib: Cib, node: str) -> bool:
     """Return whether these devices together can stop a running node."""
     return any(lack_of(device, cib, node) is None for device in devices)
 
 
-def told(device: Device, lack: Lack) -> Sentence:
+def format_device_problem(device: Device, lack: Lack) -> Sentence:
     """Return a message that says what is wrong with the device, and the remedy."""
-    return say("devices.of-device", device=device.id, what=said_of(device.agent, lack))
+    return say("devices.of-device", device=device.id, what=format_agent_problem(device.agent, lack))
 
 
-def said_of(agent: str, lack: Lack) -> Sentence:
+def format_agent_problem(agent: str, lack: Lack) -> Sentence:
     return say(lack.value, agent=agent)
 
 
@@ -115,13 +115,13 @@ AGENTS = tuple(
     sanbox2 sbd scsi serial shelly_gen2 skalar vbox virsh virt vmware vmware_rest vmware_soap vmware_vcloud wti xenapi xvm zvmip
     """.split()
 )
-_LIKE = 0.85
+_SIMILARITY_CUTOFF = 0.85
 
 
-def meant_by(agent: str, installed: Collection[str] = ()) -> str:
+def suggest_agent(agent: str, installed: Collection[str] = ()) -> str:
     """Return the agent that a misspelt name probably means, or "" if it is correct or resembles none. `installed` lists
     further agents.
     """
     if agent in AGENTS:
         return ""
-    return next(iter(difflib.get_close_matches(agent, (*AGENTS, *installed), n=1, cutoff=_LIKE)), "")
+    return next(iter(difflib.get_close_matches(agent, (*AGENTS, *installed), n=1, cutoff=_SIMILARITY_CUTOFF)), "")

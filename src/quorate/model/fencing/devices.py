@@ -16,15 +16,15 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.agents import causes, likeliest, parse_metadata
+from quorate.model.agents import causes, likeliest_cause, parse_metadata
 from quorate.model.cib import Cib, node_names, status
 from quorate.model.cib.nvpairs import ordered_sets
-from quorate.model.node_names import ByNodeName, as_known, same
+from quorate.model.node_names import ByNodeName, canonical_name, is_same_name
 from quorate.model.patterns import lazy_pattern
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Sentence, say
 from quorate.model.time import parse_interval_ms
-from quorate.model.values import parse_integer, whole
+from quorate.model.values import parse_digits, parse_integer
 
 if TYPE_CHECKING:
     from quorate.model.cib.document import Element
@@ -33,7 +33,7 @@ RETRIES_DEFAULT = 2  # The total number of attempts of an action, as in Pacemake
 CHECK_TIMEOUT_MS = 20_000  # The timeout of list and status, which is Pacemaker's default action timeout.
 LEVEL_INDEX_MAX = 9
 # The library of fence-agents prints this for a wrong password, a wrong address and a missing program alike.
-_VAGUE = "Unable to obtain correct plug status or plug is not available"
+_GENERIC_ERROR = "Unable to obtain correct plug status or plug is not available"
 DELAYS = ("pcmk_delay_base", "pcmk_delay_max")
 _SEPARATORS = lazy_pattern(r"[\s,;]+")
 
@@ -88,9 +88,9 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
         """
         if self.wait_ms:
             return HostCheck.STATIC if self.hosts else HostCheck.NONE
-        given = self.options.get("pcmk_host_check", "")
+        configured = self.options.get("pcmk_host_check", "")
         for check in HostCheck:
-            if given == check.value:
+            if configured == check.value:
                 return check
         if self.hosts:
             return HostCheck.STATIC
@@ -118,7 +118,7 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
 
     def tries(self, action: str) -> int:
         text = self.options.get(f"pcmk_{action}_retries", "")
-        return max(1, min(10, whole(text))) if text.isdecimal() else RETRIES_DEFAULT
+        return max(1, min(10, parse_digits(text))) if text.isdecimal() else RETRIES_DEFAULT
 
     @property
     def action_limit(self) -> int:
@@ -134,45 +134,45 @@ class Device(msgspec.Struct, frozen=True, kw_only=True):
     def delay_bounds_ms(self, node: str) -> tuple[int, int]:
         """Return the minimum and maximum delay before this device fences `node`."""
         base = _delay_ms(self.options.get("pcmk_delay_base"), node)
-        most = _delay_ms(self.options.get("pcmk_delay_max"), node)
-        return base, max(base, most)
+        maximum = _delay_ms(self.options.get("pcmk_delay_max"), node)
+        return base, max(base, maximum)
 
     def agent_parameters(
         self, facts: AgentFacts, action: str, node: str | None, node_id: int, boot_id: str = ""
     ) -> dict[str, str]:
         """Return everything that is passed on the agent's standard input, including the action."""
-        given = dict(self.parameters)
-        given["action"] = self.action_name(action)
+        parameters = dict(self.parameters)
+        parameters["action"] = self.action_name(action)
         if node is not None:
-            given["nodename"] = node
+            parameters["nodename"] = node
             if node_id:
-                given["nodeid"] = str(node_id)
+                parameters["nodeid"] = str(node_id)
             if boot_id and facts.takes_boot_id:
-                given["boot_id"] = boot_id
+                parameters["boot_id"] = boot_id
             argument = self.options.get("pcmk_host_argument", "")
             if argument != "none" and (argument or facts.port_parameter):
                 name = argument or facts.port_parameter
                 if (
                     self.parameters.get(name, "dynamic").lower() == "dynamic"
                 ):  # A fixed port= means that the device is for one node.
-                    given[name] = self.alias(node)
-        return given
+                    parameters[name] = self.alias(node)
+        return parameters
 
 
-def last_words(errors: str) -> str:
+def failure_reason(errors: str) -> str:
     """Return why a fence agent failed, in one line, or "" if its output does not say."""
-    said = likeliest(errors)
-    if said != _VAGUE:
-        return said
-    more = [line for line in causes(errors)[1] if "error" in line.lower()]
-    return f"{said}: {more[-1]}" if more else f"{said}; with verbose=1 the agent says why"
+    reason = likeliest_cause(errors)
+    if reason != _GENERIC_ERROR:
+        return reason
+    details = [line for line in causes(errors)[1] if "error" in line.lower()]
+    return f"{reason}: {details[-1]}" if details else f"{reason}; with verbose=1 the agent says why"
 
 
-def too_late(action: str, timeout_ms: int, errors: str = "") -> Sentence:
+def timeout_message(action: str, timeout_ms: int, errors: str = "") -> Sentence:
     """Return the message for a fence agent that was killed at its timeout. It names the option that gives the agent
     more time.
     """
-    why, option, seconds = last_words(errors), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
+    why, option, seconds = failure_reason(errors), f"pcmk_{action}_timeout", f"{timeout_ms / 1000:g}"
     if why:
         return say("reasons.late-after-why", seconds=seconds, why=why, option=option)
     return say("reasons.late-after", seconds=seconds, option=option)
@@ -181,33 +181,33 @@ def too_late(action: str, timeout_ms: int, errors: str = "") -> Sentence:
 def read_devices(cib: Cib) -> tuple[Device, ...]:
     """Return all enabled devices, by descending priority and then by ID."""
     resources = cib.section("resources")
-    found: list[Device] = []
+    devices: list[Device] = []
     for primitive in resources.iter("primitive") if resources is not None else ():
         device = _device(cib, primitive)
         if device is not None:
-            found.append(device)
-    return tuple(sorted(found, key=lambda device: (-device.priority, device.id)))
+            devices.append(device)
+    return tuple(sorted(devices, key=lambda device: (-device.priority, device.id)))
 
 
 def agents(cib: Cib) -> frozenset[str]:
     """Return the agents of all devices, including disabled ones."""
     resources = cib.section("resources")
-    found = set()
+    names = set()
     for primitive in resources.iter("primitive") if resources is not None else ():
-        source = _source(cib, primitive)
+        source = _template_or_self(cib, primitive)
         if (primitive.get("class") or source.get("class")) == "stonith":
-            found.add(primitive.get("type") or source.get("type") or "")
-    return frozenset(found)
+            names.add(primitive.get("type") or source.get("type") or "")
+    return frozenset(names)
 
 
-def _source(cib: Cib, primitive: Element) -> Element:
+def _template_or_self(cib: Cib, primitive: Element) -> Element:
     """Return the element that defines a primitive's agent: its template if it has one, else the primitive itself."""
     template = primitive.get("template")
-    found = cib.find_id(template) if template else None
-    return primitive if found is None else found
+    element = cib.find_id(template) if template else None
+    return primitive if element is None else element
 
 
-def is_of_every_device(name: str) -> bool:
+def is_cluster_parameter(name: str) -> bool:
     """Return whether a parameter is read by the cluster itself, and is unknown to the agent."""
     return name.startswith("pcmk_") or name in ("provides", "stonith-timeout")
 
@@ -217,14 +217,14 @@ def for_agent(pairs: Mapping[str, str]) -> dict[str, str]:
     return {
         name: value
         for name, value in pairs.items()
-        if not is_of_every_device(name)
+        if not is_cluster_parameter(name)
         and not name.startswith("CRM_meta_")
         and name not in ("crm_feature_set", "action", "priority")
     }
 
 
 def _device(cib: Cib, primitive: Element) -> Device | None:
-    source = _source(cib, primitive)
+    source = _template_or_self(cib, primitive)
     template = None if source is primitive else source
     if (primitive.get("class") or source.get("class")) != "stonith":
         return None
@@ -232,26 +232,26 @@ def _device(cib: Cib, primitive: Element) -> Device | None:
     if _role(cib, primitive, meta) == "Stopped":
         return None
     pairs = _pairs(primitive, template, "instance_attributes")
-    identity = primitive.get("id", "")
+    device_id = primitive.get("id", "")
     return Device(
-        id=identity,
+        id=device_id,
         agent=primitive.get("type") or source.get("type") or "",
         priority=_integer(meta.get("priority") or pairs.get("priority")),
         options={name: value for name, value in pairs.items() if name.startswith("pcmk_")},
         parameters=for_agent(pairs),
         hosts=_hosts(pairs),
-        banned=_banned(cib, identity),
+        banned=_banned_nodes(cib, device_id),
     )
 
 
 def _pairs(primitive: Element, template: Element | None, tag: str) -> dict[str, str]:
-    found: dict[str, str] = {}
+    values: dict[str, str] = {}
     for holder in (primitive, template):
-        for each in ordered_sets(holder, tag) if holder is not None else ():
-            for pair in each.iterchildren("nvpair"):
+        for pair_set in ordered_sets(holder, tag) if holder is not None else ():
+            for pair in pair_set.iterchildren("nvpair"):
                 if pair.get("name") and pair.get("value") is not None:
-                    found.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return found
+                    values.setdefault(pair.get("name", ""), pair.get("value", ""))
+    return values
 
 
 def _role(cib: Cib, primitive: Element, meta: Mapping[str, str]) -> str:
@@ -276,20 +276,20 @@ def _hosts(pairs: Mapping[str, str]) -> dict[str, str]:
     return mapped | {node: name for node, name in listed.items() if node not in mapped}
 
 
-def _banned(cib: Cib, device: str) -> frozenset[str]:
+def _banned_nodes(cib: Cib, device: str) -> frozenset[str]:
     """Return the nodes from which a plain location constraint bans the device, with their names spelt as the cluster
     does.
     """
     constraints = cib.section("constraints")
-    found = set()
+    names = set()
     for location in constraints.iterchildren("rsc_location") if constraints is not None else ():
         if location.get("rsc") == device and location.get("node") and location.get("score", "").upper() == "-INFINITY":
-            found.add(location.get("node", ""))
-    if not found:
+            names.add(location.get("node", ""))
+    if not names:
         return frozenset()
     nodes = cib.section("nodes")
     known = [node.get("uname", "") for node in nodes.iterchildren("node")] if nodes is not None else []
-    return frozenset(as_known(name, known) for name in found)
+    return frozenset(canonical_name(name, known) for name in names)
 
 
 def _delay_ms(text: str | None, node: str) -> int:
@@ -299,7 +299,7 @@ def _delay_ms(text: str | None, node: str) -> int:
     if ":" in text:
         for part in re.split(r"[\s;]+", text):
             name, _, value = part.partition(":")
-            if same(name, node):
+            if is_same_name(name, node):
                 return max(0, parse_interval_ms(value, 0) or 0)
         return 0
     return max(0, parse_interval_ms(text, 0) or 0)
@@ -330,8 +330,8 @@ def topology(cib: Cib, target: str, attributes: Mapping[str, str]) -> tuple[tupl
         by_kind.setdefault(kind, {}).setdefault(index, devices)
     if not by_kind:
         return ()
-    chosen = by_kind[min(by_kind)]
-    return tuple(chosen[index] for index in sorted(chosen))
+    levels = by_kind[min(by_kind)]
+    return tuple(levels[index] for index in sorted(levels))
 
 
 def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -> int | None:
@@ -340,7 +340,7 @@ def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -
     pattern = level.get("target-pattern")
     if pattern is not None:
         try:
-            return 1 if compiled(pattern, any_case=True).search(target) else None
+            return 1 if compile_pattern(pattern, any_case=True).search(target) else None
         except PatternError:
             return None
     name = level.get("target-attribute")
@@ -352,12 +352,12 @@ def _level_matches(level: Element, target: str, attributes: Mapping[str, str]) -
 
 def node_attributes(cib: Cib, node: str) -> dict[str, str]:
     """Return the configured and transient attributes of a node. Transient ones take precedence."""
-    found: dict[str, str] = {}
+    configured: dict[str, str] = {}
     nodes = cib.section("nodes")
     for element in nodes.iterchildren("node") if nodes is not None else ():
         if element.get("uname") == node:
-            found |= _pairs(element, None, "instance_attributes")
-    return found | status.attributes(cib, node)
+            configured |= _pairs(element, None, "instance_attributes")
+    return configured | status.attributes(cib, node)
 
 
 def running_on(cib: Cib, device: str) -> tuple[str, ...]:
@@ -379,7 +379,7 @@ def is_starting(cib: Cib, device: str) -> bool:
 
 def _is_started(cib: Cib, node: str, device: str) -> bool:
     state = status.find_node_state(cib, node)
-    return _runs(_records(state, device)) != ""
+    return _run_state(_records(state, device)) != ""
 
 
 def started_resources(cib: Cib, node: str) -> tuple[tuple[str, bool], ...]:
@@ -388,32 +388,36 @@ def started_resources(cib: Cib, node: str) -> tuple[tuple[str, bool], ...]:
     """
     state = status.find_node_state(cib, node)
     histories = state.iterfind("lrm/lrm_resources/lrm_resource") if state is not None else ()
-    return tuple((each.get("id", ""), how == "promoted") for each in histories if (how := service_state(each)))
+    return tuple(
+        (history.get("id", ""), run_state == "promoted")
+        for history in histories
+        if (run_state := service_state(history))
+    )
 
 
 def service_state(history: Element) -> str:
     """Return "started", "promoted" or "" for an `lrm_resource`. It is always "" for a fence device."""
-    how = _runs(history.iterchildren("lrm_rsc_op"))
-    return how if history.get("class") != "stonith" else ""
+    run_state = _run_state(history.iterchildren("lrm_rsc_op"))
+    return run_state if history.get("class") != "stonith" else ""
 
 
-def _runs(records: Iterator[Element]) -> str:
+def _run_state(records: Iterator[Element]) -> str:
     """Return "started", "promoted" or "", according to the last operation that shows the state."""
-    best, how = -1, ""
+    last_call, run_state = -1, ""
     for record in records:
         call = _integer(record.get("call-id"))
         operation, rc = record.get("operation"), record.get("rc-code")
-        if call < best:
+        if call < last_call:
             continue
         if operation in ("start", "demote", "migrate_from"):
-            best, how = call, "started" if rc == "0" else ""
+            last_call, run_state = call, "started" if rc == "0" else ""
         elif operation == "promote":
-            best, how = call, "promoted" if rc == "0" else "started"
+            last_call, run_state = call, "promoted" if rc == "0" else "started"
         elif operation in ("stop", "migrate_to"):
-            best, how = call, "" if rc == "0" else "started"
+            last_call, run_state = call, "" if rc == "0" else "started"
         elif operation == "monitor":
-            best, how = call, {"0": "started", "8": "promoted"}.get(rc or "", "")
-    return how
+            last_call, run_state = call, {"0": "started", "8": "promoted"}.get(rc or "", "")
+    return run_state
 
 
 def _records(state: Element | None, device: str) -> Iterator[Element]:

@@ -66,14 +66,14 @@ def parse(text: str, source: str) -> tuple[AuthKey, ...]:
     """Return all keys of the file, newest first."""
     keys: list[AuthKey] = []
     for number, line in enumerate(text.splitlines(), start=1):
-        words = line.split()
-        if not words or words[0].startswith("#"):
+        fields = line.split()
+        if not fields or fields[0].startswith("#"):
             continue
-        key, place = _parse_line(words), say("flaws.line-of", element=source, line=number)
+        key, location = _parse_line(fields), say("flaws.line-of", element=source, line=number)
         if key is None:
-            raise AuthKeyError(place, with_remedy(say("keys.damaged"), say("keys.copy-again")))
+            raise AuthKeyError(location, with_remedy(say("keys.damaged"), say("keys.copy-again")))
         if any(other.epoch == key.epoch for other in keys):
-            raise AuthKeyError(place, with_remedy(say("keys.epoch-twice", epoch=key.epoch), say("keys.remove-one")))
+            raise AuthKeyError(location, with_remedy(say("keys.epoch-twice", epoch=key.epoch), say("keys.remove-one")))
         keys.append(key)
     if not keys:
         raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.make")))
@@ -90,9 +90,9 @@ def next_epoch(epoch: int) -> int:
     return epoch % EPOCH_MAX + 1
 
 
-def is_newer(one: int, other: int) -> bool:
+def is_newer(epoch: int, other: int) -> bool:
     """Return whether `epoch` is newer than `other`. Epochs wrap around, so it must be less than half the range ahead."""
-    return 0 < (one - other) % EPOCH_MAX <= EPOCH_MAX // 2
+    return 0 < (epoch - other) % EPOCH_MAX <= EPOCH_MAX // 2
 
 
 def fingerprint(key: AuthKey) -> str:
@@ -103,22 +103,22 @@ def fingerprint(key: AuthKey) -> str:
 def render(keys: Sequence[AuthKey]) -> str:
     lines = ["# Key of a quorate cluster. Keep it secret: owner root, mode 0600, the same file on all nodes."]
     for key in keys:
-        lines.append(f"key {key.epoch} {base64.b64encode(key.secret).decode()} {_check(key.epoch, key.secret)}")
+        lines.append(f"key {key.epoch} {base64.b64encode(key.secret).decode()} {_checksum(key.epoch, key.secret)}")
     return "\n".join(lines) + "\n"
 
 
-def _parse_line(words: Sequence[str]) -> AuthKey | None:
-    if len(words) != 4 or words[0] != "key" or not words[1].isascii() or not words[1].isdecimal():
+def _parse_line(fields: Sequence[str]) -> AuthKey | None:
+    if len(fields) != 4 or fields[0] != "key" or not fields[1].isascii() or not fields[1].isdecimal():
         return None
-    epoch = int(words[1][:6])
+    epoch = int(fields[1][:6])
     try:
-        secret = base64.b64decode(words[2], validate=True)
+        secret = base64.b64decode(fields[2], validate=True)
     except (binascii.Error, ValueError):
         return None
-    if len(secret) != SECRET_BYTES or not 1 <= epoch <= EPOCH_MAX or _check(epoch, secret) != words[3]:
+    if len(secret) != SECRET_BYTES or not 1 <= epoch <= EPOCH_MAX or _checksum(epoch, secret) != fields[3]:
         return None
     return AuthKey(epoch=epoch, secret=secret)
 
 
-def _check(epoch: int, secret: bytes) -> str:
+def _checksum(epoch: int, secret: bytes) -> str:
     return hashlib.sha256(b"quorate key file" + bytes([epoch]) + secret).hexdigest()[:8]

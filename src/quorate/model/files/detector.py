@@ -93,10 +93,10 @@ class DetectorFile(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 def parse(data: bytes, source: str) -> DetectorFile:
     """Parse detect.toml. Raises SettingsError."""
-    return toml_file.read(data, source, DetectorFile, _examine, remedy=say("detector.print-example"))
+    return toml_file.read(data, source, DetectorFile, _validate, remedy=say("detector.print-example"))
 
 
-def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
+def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
     if not 1 <= len(file.nodes) <= NODES_MAX:
         yield ("nodes",), say("detector.many-nodes", count=len(file.nodes)), say("detector.list-nodes", most=NODES_MAX)
     if len(file.addresses) > ADDRESSES_MAX:
@@ -109,58 +109,62 @@ def _examine(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield ("alarm",), say("detector.no-path", value=file.alarm[0]), say("detector.begin-without-shell")
     names: set[str] = set()
     for number, node in enumerate(file.nodes):
-        place: mistakes.Path = ("nodes", number)
+        key_path: mistakes.Path = ("nodes", number)
         if not NAME_PATTERN.fullmatch(node.name):
-            yield (*place, "name"), say("detector.no-name", value=node.name), say("detector.use-letters")
+            yield (*key_path, "name"), say("detector.no-name", value=node.name), say("detector.use-letters")
         if node.name in names:
-            yield (*place, "name"), say("detector.twice", name=node.name), say("detector.list-node-once")
+            yield (*key_path, "name"), say("detector.twice", name=node.name), say("detector.list-node-once")
         names.add(node.name)
-        yield from _examine_node(node, place)
+        yield from _validate_node(node, key_path)
     seen: set[str] = set()
-    for number, floating in enumerate(file.addresses):
-        place = ("addresses", number)
-        if not _is_address(floating.address):
+    for number, virtual_ip in enumerate(file.addresses):
+        key_path = ("addresses", number)
+        if not _is_address(virtual_ip.address):
             yield (
-                (*place, "address"),
-                say("detector.no-address", value=floating.address),
+                (*key_path, "address"),
+                say("detector.no-address", value=virtual_ip.address),
                 say("detector.without-prefix"),
             )
-        if floating.primary and floating.primary not in names:
-            yield (*place, "primary"), say("detector.no-node", node=floating.primary), say("detector.name-node")
-        if floating.address in seen:
-            yield (*place, "address"), say("detector.twice", name=floating.address), say("detector.list-once")
-        seen.add(floating.address)
-    sees = any(node.keepalived or node.services or node.commands for node in file.nodes)
-    if file.nodes and not file.addresses and not sees:
+        if virtual_ip.primary and virtual_ip.primary not in names:
+            yield (*key_path, "primary"), say("detector.no-node", node=virtual_ip.primary), say("detector.name-node")
+        if virtual_ip.address in seen:
+            yield (*key_path, "address"), say("detector.twice", name=virtual_ip.address), say("detector.list-once")
+        seen.add(virtual_ip.address)
+    has_checks = any(node.keepalived or node.services or node.commands for node in file.nodes)
+    if file.nodes and not file.addresses and not has_checks:
         yield (), say("detector.nothing"), say("detector.add-something")
 
 
-def _examine_node(node: WatchedNode, place: mistakes.Path) -> Iterator[toml_file.Finding]:
+def _validate_node(node: WatchedNode, key_path: mistakes.Path) -> Iterator[toml_file.Finding]:
     if not _is_address(node.address):
-        yield (*place, "address"), say("detector.no-address", value=node.address), say("detector.write-address")
+        yield (*key_path, "address"), say("detector.no-address", value=node.address), say("detector.write-address")
     for mac in node.macs:
         if not _is_mac(mac):
-            yield (*place, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
+            yield (*key_path, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
     services: set[str] = set()
     for number, service in enumerate(node.services):
-        there: mistakes.Path = (*place, "services", number)
+        item_path: mistakes.Path = (*key_path, "services", number)
         if service.name in services:
-            yield (*there, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
+            yield (*item_path, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
         services.add(service.name)
         if service.kind == "tcp" and service.port is None:
-            yield there, say("detector.no-port", service=service.name), say("detector.add-port")
+            yield item_path, say("detector.no-port", service=service.name), say("detector.add-port")
         if service.address and not _is_address(service.address):
-            yield (*there, "address"), say("detector.no-address", value=service.address), say("detector.write-address")
+            yield (
+                (*item_path, "address"),
+                say("detector.no-address", value=service.address),
+                say("detector.write-address"),
+            )
         if not service.path.startswith("/") or not _is_one_word(service.path):
-            yield (*there, "path"), say("detector.no-url-path", value=service.path), say("detector.encode-blanks")
+            yield (*item_path, "path"), say("detector.no-url-path", value=service.path), say("detector.encode-blanks")
         if not _is_one_word(service.host):
-            yield (*there, "host"), say("detector.no-host", value=service.host), say("detector.write-host")
+            yield (*item_path, "host"), say("detector.no-host", value=service.host), say("detector.write-host")
     for number, command in enumerate(node.commands):
-        there = (*place, "commands", number)
+        item_path = (*key_path, "commands", number)
         if not command.argv or not command.argv[0]:
-            yield (*there, "argv"), say("detector.no-program"), say("detector.list-program")
+            yield (*item_path, "argv"), say("detector.no-program"), say("detector.list-program")
         if command.what == "lock" and not command.name:
-            yield there, say("detector.no-lock-name"), say("detector.add-lock-name")
+            yield item_path, say("detector.no-lock-name"), say("detector.add-lock-name")
 
 
 def _is_one_word(text: str) -> bool:

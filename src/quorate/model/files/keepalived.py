@@ -21,7 +21,7 @@ from ipaddress import ip_interface
 
 import msgspec
 
-from quorate.model.harmless import unseen
+from quorate.model.harmless import invisible_names
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 
@@ -37,7 +37,7 @@ _WORD = lazy_pattern(r'"([^"]*)"|([{}"])|([^\s{}"]+)', re.ASCII)
 _REPEATED = lazy_pattern(r"~(SEQx?|LST)\(([^)]*)\)\s*(.*)", re.DOTALL)
 _LISTED = lazy_pattern(r"\{([^{}]*)\}|([^,\s{}]+)")
 _USES_MAX = 16  # The nesting limit for definitions within definitions.
-_MARK = "\ufeff"
+_BOM = "\ufeff"
 _ADDRESS_BLOCKS = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 _INCLUDES = ("include", "includer", "includem", "includew", "includeb", "includea")
 
@@ -88,16 +88,16 @@ class _Statement(msgspec.Struct):
     block: list[_Statement] | None = None
 
 
-class _Reading(msgspec.Struct):
+class _ParserState(msgspec.Struct):
     configuration_id: str
     include: Include | None
     defined: dict[str, str] = msgspec.field(default_factory=dict)
     problems: list[ParseProblem] = msgspec.field(default_factory=list)
     size: int = 0  # The total size of everything that was read.
 
-    def problem(self, line: _Line, what: Sentence) -> None:
+    def add_problem(self, line: _Line, message: Sentence) -> None:
         if len(self.problems) < 64:
-            self.problems.append(ParseProblem(file=line.file, line=line.number, what=what))
+            self.problems.append(ParseProblem(file=line.file, line=line.number, what=message))
 
 
 def parse(text: str, configuration_id: str = "", *, file: str = "", include: Include | None = None) -> KeepalivedConf:
@@ -106,8 +106,8 @@ def parse(text: str, configuration_id: str = "", *, file: str = "", include: Inc
     `configuration_id` selects the lines with `@ID`; keepalived's default is the host name. `file` is the name of the
     text.
     """
-    reading = _Reading(configuration_id, include, {"_INSTANCE": configuration_id})
-    statements = _statements(_lines(text, file, 0, reading), reading)
+    parser = _ParserState(configuration_id, include, {"_INSTANCE": configuration_id})
+    statements = _statements(_lines(text, file, 0, parser), parser)
     version = 2  # The default for all instances, wherever in the file it is set.
     for statement in statements:
         if statement.words[0] == "global_defs":
@@ -116,35 +116,35 @@ def parse(text: str, configuration_id: str = "", *, file: str = "", include: Inc
     for statement in statements:
         if statement.words[0] == "vrrp_instance":
             if len(instances) == INSTANCES_MAX:
-                reading.problem(statement.line, say("vrrp.many-instances", most=INSTANCES_MAX))
+                parser.add_problem(statement.line, say("vrrp.many-instances", most=INSTANCES_MAX))
                 break
-            instance = _instance(statement, version, reading)
-            if any(each.name == instance.name for each in instances):
-                reading.problem(statement.line, say("vrrp.instance-twice", instance=instance.name))
+            instance = _instance(statement, version, parser)
+            if any(other.name == instance.name for other in instances):
+                parser.add_problem(statement.line, say("vrrp.instance-twice", instance=instance.name))
             instances.append(instance)
-    return KeepalivedConf(instances=tuple(instances), problems=tuple(reading.problems))
+    return KeepalivedConf(instances=tuple(instances), problems=tuple(parser.problems))
 
 
-def _lines(text: str, file: str, depth: int, reading: _Reading) -> Iterator[_Line]:
+def _lines(text: str, file: str, depth: int, parser: _ParserState) -> Iterator[_Line]:
     """Yield the lines for this configuration ID, without comments, and with definitions and includes expanded."""
-    reading.size += len(text)
-    for line in _own_lines(text, file, reading):
-        for repeated, defined in _copies(line, line.text, reading.defined, reading):
-            whole = _put_in(repeated, defined)
-            reading.size += max(0, len(whole) - len(line.text))
-            if reading.size > FILE_BYTES_MAX:
-                reading.problem(line, say("vrrp.too-long", most=FILE_BYTES_MAX))
+    parser.size += len(text)
+    for line in _own_lines(text, file, parser):
+        for repeated, defined in _expand_repeats(line, line.text, parser.defined, parser):
+            expanded = _substitute(repeated, defined)
+            parser.size += max(0, len(expanded) - len(line.text))
+            if parser.size > FILE_BYTES_MAX:
+                parser.add_problem(line, say("vrrp.too-long", most=FILE_BYTES_MAX))
                 return
-            for part in whole.split("\n"):
+            for part in expanded.split("\n"):
                 words = part.split(None, 1)
                 if len(words) == 2 and words[0] in _INCLUDES:
-                    yield from _included(words[1].strip('"'), _Line(file, line.number), depth + 1, reading)
+                    yield from _included_lines(words[1].strip('"'), _Line(file, line.number), depth + 1, parser)
                 elif words:
                     yield _Line(file, line.number, part)
 
 
-def _copies(
-    line: _Line, text: str, defined: dict[str, str], reading: _Reading, depth: int = 0
+def _expand_repeats(
+    line: _Line, text: str, defined: dict[str, str], parser: _ParserState, depth: int = 0
 ) -> Iterator[tuple[str, dict[str, str]]]:
     """Yield the text after `~SEQ(...)` or `~LST(...)` once per value of its variable, with the definitions. Yield any
     other line once.
@@ -153,27 +153,31 @@ def _copies(
     if repeated is None:
         yield text, defined
         return
-    kind, given, rest = repeated.groups()
+    kind, arguments, rest = repeated.groups()
     try:
         if depth == _DEPTH_MAX:
             raise ValueError(text)
-        found = _listed(given) if kind == "LST" else _counted(_put_in(given, defined), is_hexadecimal=kind == "SEQx")
+        bindings = (
+            _list_values(arguments)
+            if kind == "LST"
+            else _sequence_values(_substitute(arguments, defined), is_hexadecimal=kind == "SEQx")
+        )
     except ValueError:
-        reading.problem(line, say("vrrp.no-sequence", text=text[:60]))
+        parser.add_problem(line, say("vrrp.no-sequence", text=text[:60]))
         return
-    for values in found:
-        reading.size += len(rest) + 1
-        yield from _copies(line, rest, {**defined, **values}, reading, depth + 1)
-        if reading.size > FILE_BYTES_MAX:
+    for values in bindings:
+        parser.size += len(rest) + 1
+        yield from _expand_repeats(line, rest, {**defined, **values}, parser, depth + 1)
+        if parser.size > FILE_BYTES_MAX:
             return
 
 
-def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
+def _sequence_values(arguments: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
     """Return the variable's values for `VARIABLE, [START, [STEP,]] END`. Raises ValueError."""
-    name, *numbers = (each.strip() for each in given.split(","))
-    values = [int(each, 0) for each in numbers]
+    name, *numbers = (part.strip() for part in arguments.split(","))
+    values = [int(number, 0) for number in numbers]
     if not name or not 1 <= len(values) <= 3:
-        raise ValueError(given)
+        raise ValueError(arguments)
     end = values[-1]
     start = values[0] if len(values) > 1 else (1 if end > 0 else -1)
     step = values[1] if len(values) == 3 else (1 if end >= start else -1)
@@ -183,41 +187,43 @@ def _counted(given: str, *, is_hexadecimal: bool) -> Iterator[dict[str, str]]:
     )
 
 
-def _listed(given: str) -> Iterator[dict[str, str]]:
+def _list_values(arguments: str) -> Iterator[dict[str, str]]:
     """Return the values for `VARIABLE, VALUE, ...`, or for several variables and their values, each in braces. Raises
     ValueError.
     """
-    names, *rows = ([each.strip() for each in (several or one).split(",")] for several, one in _LISTED.findall(given))
+    names, *rows = (
+        [item.strip() for item in (group or single).split(",")] for group, single in _LISTED.findall(arguments)
+    )
     if any(len(row) != len(names) for row in rows):
-        raise ValueError(given)
+        raise ValueError(arguments)
     return (dict(zip(names, row, strict=True)) for row in rows)
 
 
-def _own_lines(text: str, file: str, reading: _Reading) -> Iterator[_Line]:
+def _own_lines(text: str, file: str, parser: _ParserState) -> Iterator[_Line]:
     """Yield the lines of one file that apply to this configuration ID. Definitions are recorded, not yielded."""
     if "\0" in text:
-        reading.problem(_Line(file, 1), say("vrrp.no-utf8"))
+        parser.add_problem(_Line(file, 1), say("vrrp.no-utf8"))
         return
-    defined = reading.defined
-    goes_on = ""  # The name of a definition whose value continues on the next line.
-    for number, raw in enumerate(text.removeprefix(_MARK).split("\n"), start=1):
+    defined = parser.defined
+    continued_name = ""  # The name of a definition whose value continues on the next line.
+    for number, raw in enumerate(text.removeprefix(_BOM).split("\n"), start=1):
         bare = _without_comment(raw)
-        if number == 1 and bare and text.startswith(_MARK):
-            what = say("vrrp.marked")
-            reading.problem(_Line(file, 1), what)
-            bare = _MARK + bare
-        elif characters := unseen(bare):
-            reading.problem(_Line(file, number), say("vrrp.unseen", characters=characters))
-        if goes_on:
-            defined[goes_on] = f"{defined[goes_on]}\n{_value(bare)}"[:_LINE_MAX]
-            goes_on = goes_on if bare.endswith("\\") else ""
+        if number == 1 and bare and text.startswith(_BOM):
+            message = say("vrrp.marked")
+            parser.add_problem(_Line(file, 1), message)
+            bare = _BOM + bare
+        elif characters := invisible_names(bare):
+            parser.add_problem(_Line(file, number), say("vrrp.unseen", characters=characters))
+        if continued_name:
+            defined[continued_name] = f"{defined[continued_name]}\n{_value(bare)}"[:_LINE_MAX]
+            continued_name = continued_name if bare.endswith("\\") else ""
             continue
         if only := _ONLY_FOR.match(bare):
-            bare = only[3] if (only[2] == reading.configuration_id) != bool(only[1]) else ""
+            bare = only[3] if (only[2] == parser.configuration_id) != bool(only[1]) else ""
         if definition := _DEFINITION.match(bare):
             if len(defined) < _WORDS_MAX:
                 defined[definition[1]] = _value(definition[2])
-                goes_on = definition[1] if bare.endswith("\\") else ""
+                continued_name = definition[1] if bare.endswith("\\") else ""
         elif bare:
             yield _Line(file, number, bare)
 
@@ -226,18 +232,18 @@ def _without_comment(raw: str) -> str:
     if "#" not in raw and "!" not in raw:
         return raw.strip()
     kept: list[str] = []
-    is_quoted, place = False, 0
-    while place < len(raw):
-        letter, following = raw[place], raw[place + 1 : place + 2]
-        if letter == "\\" and following:
-            kept.append(following if following in "#!" and not is_quoted else letter + following)
-            place += 2
+    is_quoted, index = False, 0
+    while index < len(raw):
+        character, following = raw[index], raw[index + 1 : index + 2]
+        if character == "\\" and following:
+            kept.append(following if following in "#!" and not is_quoted else character + following)
+            index += 2
             continue
-        if letter in "#!" and not is_quoted:
+        if character in "#!" and not is_quoted:
             break
-        is_quoted ^= letter == '"'
-        kept.append(letter)
-        place += 1
+        is_quoted ^= character == '"'
+        kept.append(character)
+        index += 1
     return "".join(kept).strip()
 
 
@@ -246,36 +252,36 @@ def _value(text: str) -> str:
     return text.removesuffix("\\").strip()
 
 
-def _included(pattern: str, line: _Line, depth: int, reading: _Reading) -> Iterator[_Line]:
+def _included_lines(pattern: str, line: _Line, depth: int, parser: _ParserState) -> Iterator[_Line]:
     if depth > _DEPTH_MAX:
-        reading.problem(line, say("vrrp.includes-itself", file=pattern))
+        parser.add_problem(line, say("vrrp.includes-itself", file=pattern))
         return
-    if reading.size > FILE_BYTES_MAX:
+    if parser.size > FILE_BYTES_MAX:
         return
-    files = reading.include(pattern, line.file) if reading.include is not None else ()
-    if not files and (reading.include is None or not set(pattern) & set("*?[")):
-        reading.problem(line, say("vrrp.not-here", file=pattern))
+    files = parser.include(pattern, line.file) if parser.include is not None else ()
+    if not files and (parser.include is None or not set(pattern) & set("*?[")):
+        parser.add_problem(line, say("vrrp.not-here", file=pattern))
     for file, text in files:
-        yield from _lines(text, file, depth, reading)
+        yield from _lines(text, file, depth, parser)
 
 
-def _put_in(text: str, defined: dict[str, str]) -> str:
-    room = _LINE_MAX
+def _substitute(text: str, defined: dict[str, str]) -> str:
+    budget = _LINE_MAX
 
     def value(use: re.Match[str]) -> str:
-        nonlocal room
-        found = defined.get(use[1] or use[2], use[0])
-        room -= len(found)
-        return found if room > 0 else ""
+        nonlocal budget
+        replacement = defined.get(use[1] or use[2], use[0])
+        budget -= len(replacement)
+        return replacement if budget > 0 else ""
 
     for _ in range(_USES_MAX):
-        former, text = text, _USE.sub(value, text)
-        if text == former:
+        previous, text = text, _USE.sub(value, text)
+        if text == previous:
             break
     return text
 
 
-def _statements(lines: Iterator[_Line], reading: _Reading) -> list[_Statement]:
+def _statements(lines: Iterator[_Line], parser: _ParserState) -> list[_Statement]:
     top: list[_Statement] = []
     open_blocks: list[tuple[_Line, list[_Statement]]] = [(_Line("", 0), top)]
     for line in lines:
@@ -283,7 +289,7 @@ def _statements(lines: Iterator[_Line], reading: _Reading) -> list[_Statement]:
         for match in list(_WORD.finditer(line.text))[:_WORDS_MAX]:
             quoted, sign, word = match.groups()
             if sign == '"':
-                reading.problem(line, say("vrrp.lone-quote"))
+                parser.add_problem(line, say("vrrp.lone-quote"))
                 break
             if sign == "{":
                 opened: list[_Statement] = []
@@ -293,28 +299,28 @@ def _statements(lines: Iterator[_Line], reading: _Reading) -> list[_Statement]:
                 elif into and into[-1].block is None:
                     into[-1].block = opened  # The brace is on a line of its own.
                 else:
-                    reading.problem(line, say("vrrp.nameless-block"))
+                    parser.add_problem(line, say("vrrp.nameless-block"))
                 if len(open_blocks) > _DEPTH_MAX:
-                    reading.problem(line, say("vrrp.too-deep"))
+                    parser.add_problem(line, say("vrrp.too-deep"))
                     return top
                 open_blocks.append((line, opened))
                 words = []
             elif sign == "}":
-                _end(words, line, open_blocks[-1][1])
+                _end_statement(words, line, open_blocks[-1][1])
                 words = []
                 if len(open_blocks) == 1:
-                    reading.problem(line, say("vrrp.lone-end"))
+                    parser.add_problem(line, say("vrrp.lone-end"))
                 else:
                     open_blocks.pop()
             else:
                 words.append(word or quoted or "")
-        _end(words, line, open_blocks[-1][1])
+        _end_statement(words, line, open_blocks[-1][1])
     for line, _ in open_blocks[1:]:
-        reading.problem(line, say("vrrp.lone-begin"))
+        parser.add_problem(line, say("vrrp.lone-begin"))
     return top
 
 
-def _end(words: list[str], line: _Line, into: list[_Statement]) -> None:
+def _end_statement(words: list[str], line: _Line, into: list[_Statement]) -> None:
     if words:
         into.append(_Statement(line, words))
 
@@ -326,10 +332,10 @@ def _vrrp_version(statement: _Statement, version: int) -> int:
     return version
 
 
-def _instance(statement: _Statement, version: int, reading: _Reading) -> Instance:
+def _instance(statement: _Statement, version: int, parser: _ParserState) -> Instance:
     name = statement.words[1] if len(statement.words) > 1 else ""
     if not name or statement.block is None:
-        reading.problem(statement.line, say("vrrp.nameless-instance"))
+        parser.add_problem(statement.line, say("vrrp.nameless-instance"))
     interface, state, router_id, priority, advertisement = "", "BACKUP", None, 100, 1.0
     kind = secret = ""
     preempts = True
@@ -338,11 +344,11 @@ def _instance(statement: _Statement, version: int, reading: _Reading) -> Instanc
     for inner in statement.block or ():
         keyword, value = inner.words[0], (inner.words[1] if len(inner.words) > 1 else "")
         if keyword == "virtual_router_id":
-            router_id = _number(value, 1, 255, inner, reading)
+            router_id = _number(value, 1, 255, inner, parser)
         elif keyword == "priority":
-            priority = _number(value, 1, 255, inner, reading) or priority
+            priority = _number(value, 1, 255, inner, parser) or priority
         elif keyword == "advert_int":
-            advertisement = _seconds(value, inner, reading) or advertisement
+            advertisement = _seconds(value, inner, parser) or advertisement
         elif keyword == "preempt":
             preempts = True
         elif keyword == "nopreempt" or (keyword == "preempt_delay" and value.strip("0.")):
@@ -350,19 +356,19 @@ def _instance(statement: _Statement, version: int, reading: _Reading) -> Instanc
         elif keyword == "interface":
             interface = value
         elif keyword == "state":
-            state = _state(value, state, inner, reading)
+            state = _state(value, state, inner, parser)
         elif keyword == "version" and value in ("2", "3"):
             version = int(value)
         elif keyword == "authentication":
-            said = {each.words[0]: each.words[1] for each in inner.block or () if len(each.words) > 1}
+            options = {option.words[0]: option.words[1] for option in inner.block or () if len(option.words) > 1}
             # Only the first eight characters count.
-            kind, secret = said.get("auth_type", ""), said.get("auth_pass", "")[:8]
+            kind, secret = options.get("auth_type", ""), options.get("auth_pass", "")[:8]
         elif keyword in _ADDRESS_BLOCKS:
-            addresses += _addresses(inner, reading)
+            addresses += _addresses(inner, parser)
         elif keyword == "unicast_peer":
-            peers += _addresses(inner, reading)
+            peers += _addresses(inner, parser)
     if router_id is None:
-        reading.problem(statement.line, say("vrrp.no-router-id", instance=name))
+        parser.add_problem(statement.line, say("vrrp.no-router-id", instance=name))
     return Instance(
         name=name,
         line=statement.line.number,
@@ -379,37 +385,37 @@ def _instance(statement: _Statement, version: int, reading: _Reading) -> Instanc
     )
 
 
-def _state(value: str, former: str, statement: _Statement, reading: _Reading) -> str:
-    if value == "BACKUP" and former == "MASTER":
-        reading.problem(statement.line, say("vrrp.two-states"))
-        return former
+def _state(value: str, previous: str, statement: _Statement, parser: _ParserState) -> str:
+    if value == "BACKUP" and previous == "MASTER":
+        parser.add_problem(statement.line, say("vrrp.two-states"))
+        return previous
     if value not in ("MASTER", "BACKUP"):
-        reading.problem(statement.line, say("vrrp.no-state", value=value))
+        parser.add_problem(statement.line, say("vrrp.no-state", value=value))
         return "BACKUP"
     return value
 
 
-def _number(value: str, lowest: int, highest: int, statement: _Statement, reading: _Reading) -> int | None:
+def _number(value: str, lowest: int, highest: int, statement: _Statement, parser: _ParserState) -> int | None:
     if value.isascii() and value.isdecimal() and lowest <= int(value[:6]) <= highest:
         return int(value)
-    reading.problem(
+    parser.add_problem(
         statement.line, say("vrrp.out-of-range", name=statement.words[0], value=value, least=lowest, most=highest)
     )
     return None
 
 
-def _seconds(value: str, statement: _Statement, reading: _Reading) -> float | None:
+def _seconds(value: str, statement: _Statement, parser: _ParserState) -> float | None:
     if re.fullmatch(r"[0-9]{1,4}(\.[0-9]{1,6})?", value):
         return float(value)
-    reading.problem(statement.line, say("vrrp.no-seconds", name=statement.words[0], value=value))
+    parser.add_problem(statement.line, say("vrrp.no-seconds", name=statement.words[0], value=value))
     return None
 
 
-def _addresses(statement: _Statement, reading: _Reading) -> list[str]:
-    found = []
-    for each in statement.block or ():
+def _addresses(statement: _Statement, parser: _ParserState) -> list[str]:
+    addresses = []
+    for entry in statement.block or ():
         try:
-            found.append(str(ip_interface(each.words[0]).ip))
+            addresses.append(str(ip_interface(entry.words[0]).ip))
         except ValueError:
-            reading.problem(each.line, say("vrrp.no-address", value=each.words[0]))
-    return found
+            parser.add_problem(entry.line, say("vrrp.no-address", value=entry.words[0]))
+    return addresses

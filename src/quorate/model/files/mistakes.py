@@ -36,10 +36,10 @@ class Mistake(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def said(self) -> Sentence:
         """Return the complete localized message, including the location."""
-        place = say("flaws.line-of", element=self.source, line=self.line) if self.line else self.source
+        location = say("flaws.line-of", element=self.source, line=self.line) if self.line else self.source
         return say(
             "flaws.at",
-            place=place,
+            place=location,
             problem=say("flaws.at", place=self.key, problem=self.advice) if self.key else self.advice,
         )
 
@@ -64,22 +64,22 @@ def lines_of(text: str) -> dict[Path, int]:
     """Return the line number of each table and key, counted from 1."""
     lines: dict[Path, int] = {}
     counts: dict[Path, int] = {}
-    place: Path = ()
+    table_path: Path = ()
     for number, line in enumerate(text.splitlines(), start=1):
         if header := _HEADER.match(line):
-            place = _place(
+            table_path = _table_path(
                 tuple(part.strip('" ') for part in header[2].split(".", _DEPTH_MAX)), header[1] == "[[", counts
             )
-            lines.setdefault(place, number)
+            lines.setdefault(table_path, number)
         elif entry := _ENTRY.match(line):
-            lines.setdefault((*place, entry[1]), number)
+            lines.setdefault((*table_path, entry[1]), number)
     return lines
 
 
 def line_of(path: Path, lines: Mapping[Path, int]) -> int:
     """Return the line of a key, or else that of its table, or 0 if neither is found."""
-    near = (place for length in range(len(path), 0, -1) for place in (path[:length], (*path[:length], 0)))
-    return next((lines[place] for place in near if place in lines), 0)
+    candidates = (candidate for length in range(len(path), 0, -1) for candidate in (path[:length], (*path[:length], 0)))
+    return next((lines[candidate] for candidate in candidates if candidate in lines), 0)
 
 
 def key_text(path: Path) -> str:
@@ -90,12 +90,12 @@ def key_text(path: Path) -> str:
     return text
 
 
-def _place(names: tuple[str, ...], is_array: bool, counts: dict[Path, int]) -> Path:
-    place: Path = ()
+def _table_path(names: tuple[str, ...], is_array: bool, counts: dict[Path, int]) -> Path:
+    path: Path = ()
     for depth, name in enumerate(names):
-        place = (*place, name)
+        path = (*path, name)
         if is_array and depth == len(names) - 1:
-            counts[place] = counts.get(place, -1) + 1
-        if place in counts:
-            place = (*place, counts[place])
-    return place
+            counts[path] = counts.get(path, -1) + 1
+        if path in counts:
+            path = (*path, counts[path])
+    return path

@@ -32,68 +32,68 @@ class RemoteKey(msgspec.Struct, frozen=True, kw_only=True):
     keys: tuple[AuthKey, ...]  # Newest first.
 
 
-def derived(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
+def derive(keys: Iterable[AuthKey], cluster: str, node: str) -> RemoteKey:
     """Derive the keys of a remote node from the cluster's keys.
 
     This is HKDF-Expand (RFC 5869) with one block. The extract step is not needed, because the cluster's secret is
     already random.
     """
     info = _LABEL + len(cluster.encode()).to_bytes(2, "big") + cluster.encode() + node.encode() + b"\1"
-    made = (AuthKey(epoch=key.epoch, secret=hmac.digest(key.secret, info, "sha256")) for key in keys)
-    return RemoteKey(node=node, keys=tuple(made))
+    node_keys = (AuthKey(epoch=key.epoch, secret=hmac.digest(key.secret, info, "sha256")) for key in keys)
+    return RemoteKey(node=node, keys=tuple(node_keys))
 
 
 def render(key: RemoteKey) -> str:
     lines = [f"# Key of the remote node {key.node}. Keep it secret: owner root, mode 0600, on that machine only."]
     lines += [
-        f"remote {key.node} {each.epoch} {base64.b64encode(each.secret).decode()} {_check(key.node, each)}"
-        for each in key.keys
+        f"remote {key.node} {auth_key.epoch} {base64.b64encode(auth_key.secret).decode()} {_checksum(key.node, auth_key)}"
+        for auth_key in key.keys
     ]
     return "\n".join(lines) + "\n"
 
 
 def parse(text: str, source: str) -> RemoteKey:
     """Parse the key file of a remote node. Raises AuthKeyError with the location, the problem and the remedy."""
-    found: list[tuple[str, AuthKey]] = []
+    entries: list[tuple[str, AuthKey]] = []
     for number, line in enumerate(text.splitlines(), start=1):
-        words = line.split()
-        if not words or words[0].startswith("#"):
+        fields = line.split()
+        if not fields or fields[0].startswith("#"):
             continue
-        key = _parse_line(words)
+        key = _parse_line(fields)
         if key is None:
-            problem = say("keys.of-cluster" if words[0] == "key" else "keys.not-of-remote")
+            problem = say("keys.of-cluster" if fields[0] == "key" else "keys.not-of-remote")
             raise AuthKeyError(
                 say("flaws.line-of", element=source, line=number), with_remedy(problem, say("keys.make-remote-anew"))
             )
-        found.append(key)
-    if not found:
+        entries.append(key)
+    if not entries:
         raise AuthKeyError(source, with_remedy(say("keys.none"), say("keys.make-remote")))
-    if len(found) > KEYS_MAX or len({node for node, _ in found}) > 1:
+    if len(entries) > KEYS_MAX or len({node for node, _ in entries}) > 1:
         raise AuthKeyError(source, with_remedy(say("keys.several-remotes"), say("keys.make-one-remote")))
-    return RemoteKey(node=found[0][0], keys=tuple(key for _, key in found))
+    return RemoteKey(node=entries[0][0], keys=tuple(key for _, key in entries))
 
 
-def _parse_line(words: list[str]) -> tuple[str, AuthKey] | None:
+def _parse_line(fields: list[str]) -> tuple[str, AuthKey] | None:
     if (
-        len(words) != 5
-        or words[0] != "remote"
-        or not words[2].isascii()
-        or not words[2].isdecimal()
-        or len(words[1]) > NAME_MAX
+        len(fields) != 5
+        or fields[0] != "remote"
+        or not fields[2].isascii()
+        or not fields[2].isdecimal()
+        or len(fields[1]) > NAME_MAX
     ):
         return None
-    if not words[1].isprintable():
+    if not fields[1].isprintable():
         return None
     try:
-        secret = base64.b64decode(words[3], validate=True)
+        secret = base64.b64decode(fields[3], validate=True)
     except (binascii.Error, ValueError):
         return None
-    epoch = int(words[2][:6])
+    epoch = int(fields[2][:6])
     if len(secret) != SECRET_BYTES or not 1 <= epoch <= EPOCH_MAX:
         return None
     key = AuthKey(epoch=epoch, secret=secret)
-    return (words[1], key) if _check(words[1], key) == words[4] else None
+    return (fields[1], key) if _checksum(fields[1], key) == fields[4] else None
 
 
-def _check(node: str, key: AuthKey) -> str:
+def _checksum(node: str, key: AuthKey) -> str:
     return hashlib.sha256(b"quorate remote key file" + node.encode() + bytes([key.epoch]) + key.secret).hexdigest()[:8]

@@ -39,7 +39,7 @@ class NotText(SaidError):
 
 def text_of(data: bytes) -> str:
     """Decode a TOML configuration. Raises NotText."""
-    text = decoded(data)
+    text = decode_text(data)
     return text if text.isascii() else _KEPT.sub(lambda part: part[0] if part["kept"] else visible(part[0]), text)
 
 
@@ -47,10 +47,10 @@ def secret_in(data: bytes) -> str:
     """Return the secret in a file that holds nothing else, without the byte order mark and line breaks that editors
     add. Raises NotText.
     """
-    return decoded(data).strip(SECRET_EDGES)
+    return decode_text(data).strip(SECRET_EDGES)
 
 
-def decoded(data: bytes, *, errors: str = "strict") -> str:
+def decode_text(data: bytes, *, errors: str = "strict") -> str:
     """Decode any text without altering it. Raises NotText. `errors` handles bytes that are not UTF-8, as in
     `bytes.decode`.
     """
@@ -62,5 +62,5 @@ def decoded(data: bytes, *, errors: str = "strict") -> str:
     try:
         return data.decode(encoding, errors)
     except UnicodeDecodeError as error:
-        what = encoding.removesuffix("-sig").upper()
-        raise NotText(say("mistakes.no-encoding", place=error.start, encoding=what)) from None
+        encoding_name = encoding.removesuffix("-sig").upper()
+        raise NotText(say("mistakes.no-encoding", place=error.start, encoding=encoding_name)) from None

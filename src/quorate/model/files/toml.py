@@ -25,7 +25,7 @@ from . import saved_text
 from .mistakes import Path, key_text, line_of, lines_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
-MISTAKES_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.
+ERRORS_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.
 CORRECT_IT = say("mistakes.correct-it")
 NAME_THE_FILE = say("mistakes.name-file")
 
@@ -48,11 +48,11 @@ class TooDeep(NotToml):
 def text_of(data: bytes, source: str, if_too_long: Said = NAME_THE_FILE) -> str:
     """Decode the content of a file, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises SettingsError."""
     if len(data) > FILE_BYTES_MAX:
-        raise SettingsError([_without_key(source, say("mistakes.too-long", most=FILE_BYTES_MAX), if_too_long)])
+        raise SettingsError([_file_error(source, say("mistakes.too-long", most=FILE_BYTES_MAX), if_too_long)])
     try:
         return saved_text.text_of(data)
     except saved_text.NotText as error:
-        raise SettingsError([_without_key(source, error.said, saved_text.REMEDY)]) from None
+        raise SettingsError([_file_error(source, error.said, saved_text.REMEDY)]) from None
 
 
 def values_of(text: str, source: str = "") -> dict[str, Any]:
@@ -60,19 +60,19 @@ def values_of(text: str, source: str = "") -> dict[str, Any]:
     try:
         return tomllib.loads(text)
     except RecursionError as error:
-        raise TooDeep(str(error), _without_key(source, say("mistakes.too-deep"), NAME_THE_FILE)) from None
+        raise TooDeep(str(error), _file_error(source, say("mistakes.too-deep"), NAME_THE_FILE)) from None
     except ValueError as error:  # A TOMLDecodeError, or a number with thousands of digits.
-        where = re.search(r"at line (\d+), column (\d+)", str(error))
-        line = int(where[1]) if where else text.count("\n") + 1
-        what = say("mistakes.no-toml", error=re.sub(r"(?<!\s)\s*+\(at [^()]*\)", "", str(error)))
-        raise NotToml(str(error), _without_key(source, what, say("mistakes.correct-line"), line)) from None
+        position = re.search(r"at line (\d+), column (\d+)", str(error))
+        line = int(position[1]) if position else text.count("\n") + 1
+        problem = say("mistakes.no-toml", error=re.sub(r"(?<!\s)\s*+\(at [^()]*\)", "", str(error)))
+        raise NotToml(str(error), _file_error(source, problem, say("mistakes.correct-line"), line)) from None
 
 
 def read(
     data: bytes,
     source: str,
     kind: type[_T],
-    examine: Callable[[_T], Iterable[Finding]],
+    validate: Callable[[_T], Iterable[Finding]],
     *,
     remedy: Said = CORRECT_IT,
 ) -> _T:
@@ -83,8 +83,8 @@ def read(
     text = text_of(data, source)
     lines = lines_of(text)
 
-    def mistake(path: Path, what: Said, todo: Said) -> Mistake:
-        return Mistake(source=source, line=line_of(path, lines), key=key_text(path), what=what, remedy=todo)
+    def make_error(path: Path, problem: Said, advice: Said) -> Mistake:
+        return Mistake(source=source, line=line_of(path, lines), key=key_text(path), what=problem, remedy=advice)
 
     try:
         raw = values_of(text, source)
@@ -92,25 +92,25 @@ def read(
         raise SettingsError([error.mistake]) from None
     except NotToml as error:
         raise SettingsError(
-            [mistake((), say("mistakes.other-than-toml", error=str(error)), say("mistakes.correct-text"))]
+            [make_error((), say("mistakes.other-than-toml", error=str(error)), say("mistakes.correct-text"))]
         ) from None
     try:
         value = msgspec.convert(raw, kind)
     except msgspec.ValidationError as error:
-        raise SettingsError([mistake(*_explained(str(error), kind, remedy))]) from None
-    found = [mistake(path, what, todo) for path, what, todo in islice(examine(value), MISTAKES_MAX + 1)]
-    if len(found) > MISTAKES_MAX:
-        found[-1] = _without_key(source, say("mistakes.many", most=MISTAKES_MAX), say("mistakes.correct-first"))
-    if found:
-        raise SettingsError(found)
+        raise SettingsError([make_error(*_explain_error(str(error), kind, remedy))]) from None
+    errors = [make_error(path, problem, advice) for path, problem, advice in islice(validate(value), ERRORS_MAX + 1)]
+    if len(errors) > ERRORS_MAX:
+        errors[-1] = _file_error(source, say("mistakes.many", most=ERRORS_MAX), say("mistakes.correct-first"))
+    if errors:
+        raise SettingsError(errors)
     return value
 
 
-def _without_key(source: str, what: Said, remedy: Said, line: int = 0) -> Mistake:
-    return Mistake(source=source, line=line, key="", what=what, remedy=remedy)
+def _file_error(source: str, problem: Said, remedy: Said, line: int = 0) -> Mistake:
+    return Mistake(source=source, line=line, key="", what=problem, remedy=remedy)
 
 
-_WORDS = {  # For each type: the message for finding such a value, and the advice for writing one.
+_TYPE_MESSAGES = {  # For each type: the message for finding such a value, and the advice for writing one.
     "int": (say("mistakes.is-whole"), say("mistakes.write-number")),
     "float": (say("mistakes.is-number"), say("mistakes.write-any-number")),
     "str": (say("mistakes.is-text"), say("mistakes.write-quoted")),
@@ -123,45 +123,51 @@ _BOUND = lazy_pattern(r"[Ee]xpected `(?:int|float)` (>=|<=|>|<) (-?[\d.]+)")
 _BOUNDS = {">=": "mistakes.use-least", "<=": "mistakes.use-most", ">": "mistakes.use-above", "<": "mistakes.use-below"}
 
 
-def _explained(error: str, kind: Any, remedy: Said) -> Finding:
+def _explain_error(error: str, kind: Any, remedy: Said) -> Finding:
     """Translate a msgspec validation error into a message for users, with the values that would be allowed."""
-    what, _, where = error.partition(" - at `$")
-    path: Path = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", where))
-    meant = _meant(inspect.type_info(kind), path)
-    if unknown := re.search(r"unknown field `(.*)`", what):
-        known = [field.encode_name for field in meant.fields] if isinstance(meant, inspect.StructType) else []
+    problem, _, path_text = error.partition(" - at `$")
+    path: Path = tuple(int(part) if part.isdecimal() else part for part in re.findall(r"[A-Za-z0-9_-]+", path_text))
+    expected_type = _type_at(inspect.type_info(kind), path)
+    if unknown := re.search(r"unknown field `(.*)`", problem):
+        known = (
+            [field.encode_name for field in expected_type.fields]
+            if isinstance(expected_type, inspect.StructType)
+            else []
+        )
         return (
             (*path, unknown[1]),
             say("mistakes.no-key"),
-            _one_of(unknown[1], known) or say("mistakes.correct-spelling"),
+            _suggestion(unknown[1], known) or say("mistakes.correct-spelling"),
         )
-    if missing := re.search(r"missing required field `(.*)`", what):
+    if missing := re.search(r"missing required field `(.*)`", problem):
         name = missing[1]
-        todo = (
+        advice = (
             say("mistakes.add-table", name=name)
-            if _is_table(_meant(meant, (name,)))
+            if _is_table_array(_type_at(expected_type, (name,)))
             else say("mistakes.add-key", name=name)
         )
-        return path, say("mistakes.key-missing", name=name), todo
-    if value := re.search(r"(?s)[Ii]nvalid enum value '?(.*?)'?$", what):
-        known = [str(each) for each in meant.values] if isinstance(meant, inspect.LiteralType) else []
-        return path, say("mistakes.no-value", value=repr(value[1])), _one_of(value[1], known) or remedy
-    if bound := _BOUND.search(what):
+        return path, say("mistakes.key-missing", name=name), advice
+    if value := re.search(r"(?s)[Ii]nvalid enum value '?(.*?)'?$", problem):
+        known = (
+            [str(choice) for choice in expected_type.values] if isinstance(expected_type, inspect.LiteralType) else []
+        )
+        return path, say("mistakes.no-value", value=repr(value[1])), _suggestion(value[1], known) or remedy
+    if bound := _BOUND.search(problem):
         return path, say("mistakes.beyond"), say(_BOUNDS[bound[1]], limit=bound[2])
-    if (kinds := _KINDS.search(what)) and kinds[1] in _WORDS and kinds[2] in _WORDS:
+    if (kinds := _KINDS.search(problem)) and kinds[1] in _TYPE_MESSAGES and kinds[2] in _TYPE_MESSAGES:
         if kinds[1] == "array" and kinds[2] == "object":
             return path, say("mistakes.one-table"), say("mistakes.write-list", name=str(path[-1]) if path else "")
-        return path, _WORDS[kinds[2]][0], _WORDS[kinds[1]][1]
-    return path, what[:1].lower() + what[1:], remedy
+        return path, _TYPE_MESSAGES[kinds[2]][0], _TYPE_MESSAGES[kinds[1]][1]
+    return path, problem[:1].lower() + problem[1:], remedy
 
 
-def _one_of(given: str, known: list[str]) -> Sentence | None:
-    if near := difflib.get_close_matches(given, known, n=1, cutoff=0.6):
-        return say("mistakes.perhaps", name=near[0])
+def _suggestion(text: str, known: list[str]) -> Sentence | None:
+    if matches := difflib.get_close_matches(text, known, n=1, cutoff=0.6):
+        return say("mistakes.perhaps", name=matches[0])
     return say("mistakes.use-one", names=tuple(known)) if known else None
 
 
-def _meant(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
+def _type_at(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
     """Return the type that the schema has at a path, or None if it has none."""
     for part in path:
         if isinstance(kind, inspect.StructType):
@@ -171,11 +177,11 @@ def _meant(kind: inspect.Type | None, path: Path) -> inspect.Type | None:
         else:
             return None
         if isinstance(kind, inspect.UnionType):
-            kind = next((each for each in kind.types if not isinstance(each, inspect.NoneType)), None)
+            kind = next((member for member in kind.types if not isinstance(member, inspect.NoneType)), None)
     return kind
 
 
-def _is_table(kind: inspect.Type | None) -> bool:
+def _is_table_array(kind: inspect.Type | None) -> bool:
     """Return whether a type is an array of tables."""
     return isinstance(kind, inspect.VarTupleType | inspect.ListType) and isinstance(kind.item_type, inspect.StructType)
 

@@ -15,11 +15,11 @@ import msgspec
 from quorate.model.decoding import decoded
 from quorate.model.readiness import CouldStart
 from quorate.model.secrets import Secret
-from quorate.model.sentences import Said, Sentence, halves, say, with_remedy
+from quorate.model.sentences import Said, Sentence, say, unpack_remedy, with_remedy
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state.drills import KeepDrills
-from quorate.model.state.durations import Took
-from quorate.model.state.fencings import Tried
+from quorate.model.state.durations import ActionStats
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.state.history import TakeFork
 from quorate.model.words import in_words
 
@@ -81,24 +81,24 @@ class MachineProblem(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def reason(self) -> str:
         """Return the message code of the problem, or "" for plain text."""
-        what, _ = halves(self.said)
-        return what.code if isinstance(what, Sentence) else ""
+        problem, _ = unpack_remedy(self.said)
+        return problem.code if isinstance(problem, Sentence) else ""
 
     @property
-    def whole(self) -> Said:
+    def full_message(self) -> Said:
         """Return the problem together with its commands, as one message."""
         if not self.lines:
             return self.said or self.text
-        if len(self.lines) == 1 and not halves(self.said)[1]:
+        if len(self.lines) == 1 and not unpack_remedy(self.said)[1]:
             return with_remedy(self.said, self.lines[0])
         return say("flaws.so", problem=self.said, remedy="; ".join(self.lines))
 
     def __str__(self) -> str:
-        return f"{self.severity}: {in_words(self.place)}: {in_words(self.whole)}"
+        return f"{self.severity}: {in_words(self.place)}: {in_words(self.full_message)}"
 
     def for_any_release(self) -> MachineProblem:
         """Return the problem with English texts, so that a node of any release can read it."""
-        return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.whole))
+        return msgspec.structs.replace(self, place=in_words(self.place), text=in_words(self.full_message))
 
 
 class Examined(msgspec.Struct, frozen=True, kw_only=True):
@@ -109,10 +109,10 @@ class Examined(msgspec.Struct, frozen=True, kw_only=True):
     wall_ms: int  # Its clock at the end of the check.
     took_ms: int = 0  # How long the check took.
     problems: tuple[MachineProblem, ...] = ()
-    tried: dict[str, Tried] = {}  # The fencing attempts that it knows of.
+    tried: dict[str, FencingAttempts] = {}  # The fencing attempts that it knows of.
     zone: str = ""  # Its time zone.
     offsets: tuple[int, ...] = ()  # The zone's offsets from UTC in the coming year.
-    took: dict[str, Took] = {}  # How long its agents have taken.
+    took: dict[str, ActionStats] = {}  # How long its agents have taken.
     is_virtual: bool = False
     watchdog_identity: str = ""  # As its driver reports it.
     renewal_gap_ms: int = 0  # As in its `StatusReply`.
@@ -178,12 +178,12 @@ class NodeAnswer(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def reason(self) -> str:
         """Return the message code of the problem, or "" if it has none."""
-        what, _ = halves(self.said or "")
-        return what.code if isinstance(what, Sentence) else ""
+        problem, _ = unpack_remedy(self.said or "")
+        return problem.code if isinstance(problem, Sentence) else ""
 
 
-def refusal(said: Said) -> NodeAnswer:
-    return NodeAnswer(problem=in_words(said), said=said if isinstance(said, Sentence) else None)
+def refusal(message: Said) -> NodeAnswer:
+    return NodeAnswer(problem=in_words(message), said=message if isinstance(message, Sentence) else None)
 
 
 class PeerAnswers(msgspec.Struct, frozen=True, kw_only=True):
@@ -220,31 +220,31 @@ class Offer(msgspec.Struct, frozen=True, kw_only=True, tag="offer"):
     secrets: tuple[Secret, ...]
 
 
-Parcel = Union[Ask, AnswerPiece, Offer]
+GroupPayload = Union[Ask, AnswerPiece, Offer]
 
 _encoder = msgspec.msgpack.Encoder()
-_parcels: msgspec.msgpack.Decoder[Parcel] = msgspec.msgpack.Decoder(Parcel)
-_errands = msgspec.msgpack.Decoder(PeerRequest)
-_examined = msgspec.msgpack.Decoder(Examined)
-_outcomes = msgspec.msgpack.Decoder(PeerAnswers)
+_payload_decoder: msgspec.msgpack.Decoder[GroupPayload] = msgspec.msgpack.Decoder(GroupPayload)
+_request_decoder = msgspec.msgpack.Decoder(PeerRequest)
+_examined_decoder = msgspec.msgpack.Decoder(Examined)
+_answers_decoder = msgspec.msgpack.Decoder(PeerAnswers)
 
 
 def encode(value: object) -> bytes:
     return _encoder.encode(value)
 
 
-def decode_parcel(data: bytes) -> Parcel:
+def decode_group_payload(data: bytes) -> GroupPayload:
     """Decode a message between the nodes' services. Raises msgspec.MsgspecError, as the other decoders do."""
-    return decoded(_parcels, data)
+    return decoded(_payload_decoder, data)
 
 
-def decode_errand(data: bytes) -> PeerRequest:
-    return decoded(_errands, data)
+def decode_request(data: bytes) -> PeerRequest:
+    return decoded(_request_decoder, data)
 
 
 def decode_examined(data: bytes) -> Examined:
-    return decoded(_examined, data)
+    return decoded(_examined_decoder, data)
 
 
 def decode_outcome(data: bytes) -> PeerAnswers:
-    return decoded(_outcomes, data)
+    return decoded(_answers_decoder, data)

@@ -111,21 +111,21 @@ def text_for(text: str, changes: Mapping[str, str]) -> str:
     A key that has no line yet gets one below `node`. Raises SaidError if `node` has no line of its own.
     """
     lines = text.splitlines()
-    places = lines_of(text)
-    if ("node",) not in places:
+    line_numbers = lines_of(text)
+    if ("node",) not in line_numbers:
         raise SaidError(say("enrolment.no-line-of-node"))
     added = []
     for key, value in changes.items():
-        written = '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
-        if (key,) not in places:
-            added.append(f"{key} = {written}")
+        literal = '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
+        if (key,) not in line_numbers:
+            added.append(f"{key} = {literal}")
             continue
-        at = places[(key,)] - 1
-        found = re.fullmatch(r"""([^=]*=\s*)("[^"]*"|'[^']*')(\s*(?:#.*)?)""", lines[at])
-        if found is None:
+        at = line_numbers[(key,)] - 1
+        match = re.fullmatch(r"""([^=]*=\s*)("[^"]*"|'[^']*')(\s*(?:#.*)?)""", lines[at])
+        if match is None:
             raise SaidError(say("enrolment.other-form", line=at + 1, key=key))
-        lines[at] = found[1] + written + found[3]
-    lines[places[("node",)] : places[("node",)]] = added
+        lines[at] = match[1] + literal + match[3]
+    lines[line_numbers[("node",)] : line_numbers[("node",)]] = added
     return "\n".join(lines) + "\n"
 
 

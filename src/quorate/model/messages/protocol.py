@@ -21,7 +21,7 @@ from quorate.model.state.usage import NodeUsage
 from quorate.model.store.won import Won
 from quorate.model.untrusted import decode_bounded
 from quorate.model.update import Updates
-from quorate.model.words import readable
+from quorate.model.words import message_or_fallback
 
 from . import RequestFields as _Request
 from .settings import SettingsChange as SettingsChange
@@ -317,12 +317,12 @@ class FenceRecord(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def why(self) -> Said:
-        return readable(self.said_cause, self.cause)
+        return message_or_fallback(self.said_cause, self.cause)
 
     @property
     def outcome(self) -> Said:
         """Return why the action failed."""
-        return readable(self.said_reason, self.reason)
+        return message_or_fallback(self.said_reason, self.reason)
 
 
 class LinkState(msgspec.Struct, frozen=True, kw_only=True):

@@ -24,7 +24,7 @@ PORT = 3121  # The same as Pacemaker Remote.
 # The manager's clients on remote nodes are numbered from here; those of its own socket have lower numbers.
 FIRST_CLIENT = 1 << 40
 
-Given = Union[ActionRequest, ActionCancel, HistoryCleared]
+ForwardedEntry = Union[ActionRequest, ActionCancel, HistoryCleared]
 
 
 class Here(msgspec.Struct, frozen=True, kw_only=True, tag="here"):
@@ -82,7 +82,7 @@ class Allowed(msgspec.Struct, frozen=True, kw_only=True, tag="allowed"):
 class Committed(msgspec.Struct, frozen=True, kw_only=True, tag="committed"):
     """A log entry that concerns this node. It may be sent again after an interruption, but is executed once."""
 
-    entry: Given
+    entry: ForwardedEntry
 
 
 class ActionOutcome(msgspec.Struct, frozen=True, kw_only=True, tag="outcome"):

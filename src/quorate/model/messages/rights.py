@@ -25,7 +25,7 @@ ROWS = tuple(
 OPEN_TO_RESTRICTED = tuple(row.request for row in ROWS if row.share is not Share.NOTHING)
 
 
-def granted(row: RequestRights) -> tuple[str, str, str, str, str]:
+def format_grants(row: RequestRights) -> tuple[str, str, str, str, str]:
     """Return what a row grants, as text, for five kinds of user.
 
     They are: root and hacluster, a member of haclient without ACLs, a reader (who has only read permissions), a limited

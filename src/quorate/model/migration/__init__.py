@@ -26,6 +26,6 @@ class CannotImport(SaidError):
     """The import failed, and nothing was changed. The message is one sentence with the location and the remedy."""
 
 
-def cannot(file: str, problem: Sentence) -> CannotImport:
+def import_error(file: str, problem: Sentence) -> CannotImport:
     """Return the error for a problem that stops the import. `file` is the file that must be corrected."""
     return CannotImport(say("flaws.at", place=file, problem=problem))

@@ -12,39 +12,39 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorate.model.cib import Cib, apply, bundles
-from quorate.model.cib.acl import not_evaluated
+from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import HOLDING, UNKNOWN_BOOT, held
-from quorate.model.cib.nvpairs import cluster_options_place, set_pair
+from quorate.model.cib.holdings import HOLDING, UNKNOWN_BOOT, possibly_active
+from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.options import options_at
 from quorate.model.cib.remotes import names_in
 from quorate.model.cib.status import find_node_state
-from quorate.model.cib.unsupported import dlm_resources, unsupported
-from quorate.model.fencing.advice import ending_nobody
-from quorate.model.fencing.agents import said_of
+from quorate.model.cib.unsupported import dlm_resources, unsupported_resources
+from quorate.model.fencing.advice import ineffective_devices
+from quorate.model.fencing.agents import format_agent_problem
 from quorate.model.fencing.devices import read_devices
 from quorate.model.node_names import ByNodeName
 from quorate.model.options import CLUSTER
-from quorate.model.options.cluster import SILENT, without_effect
+from quorate.model.options.cluster import SILENT, no_effect_reason
 from quorate.model.patterns import lazy_pattern
 from quorate.model.promises import AUTO, FAILOVER_TIME
 from quorate.model.sentences import Sentence, say
-from quorate.model.time import other_day
+from quorate.model.time import ambiguous_month_warning
 
 from . import Difference
 from .members import Member
-from .old_defaults import NEW_PLACES, moved
+from .old_defaults import NEW_LOCATIONS, move_operations
 
 _OWN = ("dc-version", "cluster-infrastructure", "have-watchdog")  # The cluster sets these options itself.
 PAUSED = {"maintenance-mode": "true", "startup-fencing": "false"}  # In force until all nodes have joined.
-_CALLS = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-agent)")
-_GONE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
+_EXTERNAL_AGENT_OPTION = lazy_pattern(r"(?:^|\s)(?:-[A-Za-z0-9]*E|--external-agent)")
+_OFFLINE_STATE = (("in_ccm", "false"), ("crmd", "offline"), ("join", "down"), ("expected", "down"))
 
 
 def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: str, engine: str) -> Cib:
     """Return the cluster's first CIB, based on Pacemaker's. `former` is not modified."""
     cib = former.copy()
-    for step in moved(cib):
+    for step in move_operations(cib):
         apply(cib, step)
     for name in ("have-quorum", "dc-uuid"):
         if name in cib.root.attrib:
@@ -60,22 +60,22 @@ def first_cib(former: Cib, members: Sequence[Member], *, cluster: str, version: 
         },
     )
     _drop_automatic_failover_time(cib)
-    _fit_nodes(cib, members)
-    _fit_status(cib, members)
+    _convert_nodes(cib, members)
+    _convert_status(cib, members)
     cib.touch()
     return cib
 
 
 def _set_options(cib: Cib, values: dict[str, str]) -> None:
     """Set cluster options to a single value each, removing them from all other sets and rules."""
-    names = {name for known in values for name in CLUSTER[known].names}
+    names = {name for option in values for name in CLUSTER[option].names}
     for pair in list(cib.configuration.iterfind("crm_config/cluster_property_set/nvpair")):
         holder = pair.getparent()
         if holder is not None and pair.get("name") in names:
             holder.remove(pair)
     cib.touch()
     for name, value in values.items():
-        apply(cib, set_pair(cib, cluster_options_place(), name, value))
+        apply(cib, set_pair(cib, cluster_options_location(), name, value))
 
 
 def _drop_automatic_failover_time(cib: Cib) -> None:
@@ -89,11 +89,11 @@ def _drop_automatic_failover_time(cib: Cib) -> None:
     cib.touch()
 
 
-def _fit_nodes(cib: Cib, members: Sequence[Member]) -> None:
-    known = ByNodeName({each.name: each for each in members})
+def _convert_nodes(cib: Cib, members: Sequence[Member]) -> None:
+    by_name = ByNodeName({entry.name: entry for entry in members})
     present = set()
     for node in list(cib.configuration.iterfind("nodes/node")):
-        member, holder = known.get(node.get("uname", "")), node.getparent()
+        member, holder = by_name.get(node.get("uname", "")), node.getparent()
         if member is not None:
             node.set("id", str(member.id))
             node.set("uname", member.name)
@@ -107,64 +107,66 @@ def _fit_nodes(cib: Cib, members: Sequence[Member]) -> None:
             nodes.append(nodes.makeelement("node", {"id": str(member.id), "uname": member.name}))
 
 
-def _fit_status(cib: Cib, members: Sequence[Member]) -> None:
+def _convert_status(cib: Cib, members: Sequence[Member]) -> None:
     """Keep only the resource history of the nodes on which something may run. Everything else will be discovered again."""
-    holding = {member.name: member for member in members if held(cib, member.name)}
+    holding = {member.name: member for member in members if possibly_active(cib, member.name)}
     for child in list(cib.status):
         member = holding.get(child.get("uname", "")) if child.tag == "node_state" else None
         if member is None:
             cib.status.remove(child)
             continue
-        for part in [each for each in child if each.tag != "lrm"]:
+        for part in [element for element in child if element.tag != "lrm"]:
             child.remove(part)
         for lrm in child:
             lrm.set("id", str(member.id))
-        for name, value in (*_GONE, ("id", str(member.id)), (HOLDING, UNKNOWN_BOOT)):
+        for name, value in (*_OFFLINE_STATE, ("id", str(member.id)), (HOLDING, UNKNOWN_BOOT)):
             child.set(name, value)
 
 
 def differences(former: Cib, members: Sequence[Member], now: int) -> Iterator[Difference]:
     """Yield the parts of the configuration that have no effect in quorate, or are left out."""
-    for name, what in unsupported(former):
-        yield Difference(place=name, what=say("migration.rests", problem=what))
-    for name, what in dlm_resources(former.configuration):
-        yield Difference(place=name, what=what)
-    inside = bundles.nodes_in(former.configuration)
-    for name in [name for name in names_in(former.configuration) if name not in inside]:
+    for name, problem in unsupported_resources(former):
+        yield Difference(place=name, what=say("migration.rests", problem=problem))
+    for name, problem in dlm_resources(former.configuration):
+        yield Difference(place=name, what=problem)
+    bundle_nodes = bundles.nodes_in(former.configuration)
+    for name in [name for name in names_in(former.configuration) if name not in bundle_nodes]:
         yield Difference(place=name, what=say("migration.remote-node"))
-    for bundle in [each for each in bundles.filled(former.configuration) if each.find("rkt") is None]:
+    for bundle in [element for element in bundles.with_primitive(former.configuration) if element.find("rkt") is None]:
         yield Difference(place=bundle.get("id", ""), what=say("migration.bundle"))
-    for name, what in not_evaluated(former.configuration):
-        yield Difference(place=name, what=what)
-    names = ByNodeName({each.name: each for each in members})
+    for name, problem in unsupported_xpaths(former.configuration):
+        yield Difference(place=name, what=problem)
+    names = ByNodeName({member.name: member for member in members})
     for node in former.configuration.iterfind("nodes/node"):
         name = node.get("uname", "")
         if name not in names and node.get("type") in (None, "normal", "member"):
             yield Difference(place=say("migration.node", node=name), what=say("migration.node-left-out"))
     for pair in former.configuration.iterfind("crm_config/cluster_property_set/nvpair"):
-        name, why = pair.get("name", ""), without_effect(pair.get("name", ""))
-        if (place := NEW_PLACES.get(name.replace("_", "-"))) is not None:
-            yield Difference(place=name, what=say("migration.moved-default", section=place[0], name=place[1]))
+        name, why = pair.get("name", ""), no_effect_reason(pair.get("name", ""))
+        if (new_location := NEW_LOCATIONS.get(name.replace("_", "-"))) is not None:
+            yield Difference(
+                place=name, what=say("migration.moved-default", section=new_location[0], name=new_location[1])
+            )
         elif why and name not in SILENT:
             yield Difference(place=name, what=say("migration.no-effect", why=why))
     for primitive in former.configuration.iterfind("resources//primitive"):
         if calls_program(primitive):
             yield Difference(place=primitive.get("id") or "", what=say("migration.calls-program"))
-    for id, said in unsure_dates(former.configuration):
-        yield Difference(place=id, what=said)
+    for id, message in ambiguous_dates(former.configuration):
+        yield Difference(place=id, what=message)
     options = options_at(former, now)
     if options.have_watchdog:
         yield Difference(place="have-watchdog", what=say("migration.sbd"))
-    for device, lack in ending_nobody(former, read_devices(former)):
-        yield Difference(place=device.id, what=said_of(device.agent, lack))
+    for device, lack in ineffective_devices(former, read_devices(former)):
+        yield Difference(place=device.id, what=format_agent_problem(device.agent, lack))
 
 
-def unsure_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
+def ambiguous_dates(element: Element) -> Iterator[tuple[str, Sentence]]:
     """Yield (ID, message) for each date expression that begins or ends with a month."""
     for expression in element.iter("date_expression"):
         for name in ("start", "end"):
-            if (said := other_day(expression.get(name) or "")) is not None:
-                yield expression.get("id") or "", said
+            if (message := ambiguous_month_warning(expression.get(name) or "")) is not None:
+                yield expression.get("id") or "", message
 
 
 def calls_program(primitive: Element) -> bool:
@@ -174,15 +176,15 @@ def calls_program(primitive: Element) -> bool:
     if primitive.get("type") != "ClusterMon":
         return False
     options = primitive.find("instance_attributes/nvpair[@name='extra_options']")
-    return options is not None and _CALLS.search(options.get("value") or "") is not None
+    return options is not None and _EXTERNAL_AGENT_OPTION.search(options.get("value") or "") is not None
 
 
-def where_it_ran(cib: Cib) -> dict[str, set[str]]:
+def active_nodes_by_resource(cib: Cib) -> dict[str, set[str]]:
     """Map each resource to the nodes on which it is active, according to the histories alone."""
-    found: dict[str, set[str]] = {}
+    nodes: dict[str, set[str]] = {}
     for state in cib.status.iterchildren("node_state"):
         name = state.get("uname", "")
         if find_node_state(cib, name) is state:
-            for resource in held(cib, name):
-                found.setdefault(resource, set()).add(name)
-    return found
+            for resource in possibly_active(cib, name):
+                nodes.setdefault(resource, set()).add(name)
+    return nodes

@@ -17,7 +17,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.corosync import Section
 
-from . import CannotImport, Difference, cannot
+from . import CannotImport, Difference, import_error
 from .members import KnownMembers, Member, members_of
 
 TOKEN_MS_DEFAULT, TOKEN_MS_MIN, TOKEN_MS_MAX = 1000, 200, 30_000
@@ -52,8 +52,14 @@ class _Quorum(msgspec.Struct, kw_only=True):
     below: str = ""  # Text to append to the file.
 
 
-def imported(
-    root: Section, known: KnownMembers, *, node: str, cluster: str, target: str, given: Mapping[str, str] | None = None
+def convert(
+    root: Section,
+    known: KnownMembers,
+    *,
+    node: str,
+    cluster: str,
+    target: str,
+    extra_keys: Mapping[str, str] | None = None,
 ) -> Imported:
     """Convert a corosync.conf into a quorate.toml. Raises CannotImport.
 
@@ -61,26 +67,26 @@ def imported(
     further keys for the top of the file.
     """
     members, differences = members_of(root, known)
-    names = [each.name for each in members]
+    names = [member.name for member in members]
     if node not in names:
         code = "migration.no-such-node" if node else "migration.not-this-machine"
         raise CannotImport(say(code, file=known.source, node=node, names="|".join(names)))
-    name = _name_of(root, cluster, differences)
+    name = _cluster_name(root, cluster, differences)
     links = list(_links(root, members, differences))
     token_ms = _token_ms(root, len(members), known.source, differences)
     quorum = _quorum(root, members)
-    differences += [*quorum.differences, *_rest(root, members)]
+    differences += [*quorum.differences, *_other_differences(root, members)]
     lines = [
         f"# Imported from {known.source}.",
-        f"cluster = {_quoted(name)}",
-        f"node = {_quoted(node)}  # the only line that differs from node to node",
-        *(f"{key} = {_quoted(value)}" for key, value in (given or {}).items()),
+        f"cluster = {_toml_string(name)}",
+        f"node = {_toml_string(node)}  # the only line that differs from node to node",
+        *(f"{key} = {_toml_string(value)}" for key, value in (extra_keys or {}).items()),
         f"token_ms = {token_ms}",
         *(["", "[quorum]", *(f"{key} = {value}" for key, value in quorum.lines.items())] if quorum.lines else []),
     ]
-    for each in members:
-        lines += ["", "[[nodes]]", f"name = {_quoted(each.name)}", f"id = {each.id}"]
-        lines += [f"votes = {each.votes}"] if each.votes != 1 else []
+    for member in members:
+        lines += ["", "[[nodes]]", f"name = {_toml_string(member.name)}", f"id = {member.id}"]
+        lines += [f"votes = {member.votes}"] if member.votes != 1 else []
     text = "\n".join([*lines, *links]) + "\n" + quorum.below
     try:
         settings = Settings.parse(text, target)
@@ -90,50 +96,52 @@ def imported(
     return Imported(text=text, settings=settings, members=tuple(members), differences=tuple(differences))
 
 
-def _quoted(text: str) -> str:
+def _toml_string(text: str) -> str:
     return json.dumps(text)  # A JSON string is also a valid TOML basic string.
 
 
-def _name_of(root: Section, cluster: str, differences: list[Difference]) -> str:
-    given = root.merged("totem").values.get("cluster_name") or cluster or "cluster"
-    name = _NOT_IN_NAMES.sub("-", given).strip("-._")[:64].rstrip("-._") or "cluster"
-    if name != given:
+def _cluster_name(root: Section, cluster: str, differences: list[Difference]) -> str:
+    original = root.merged_section("totem").values.get("cluster_name") or cluster or "cluster"
+    name = _NOT_IN_NAMES.sub("-", original).strip("-._")[:64].rstrip("-._") or "cluster"
+    if name != original:
         differences.append(
-            Difference(place="totem.cluster_name", what=say("migration.other-name", given=given, name=name))
+            Difference(place="totem.cluster_name", what=say("migration.other-name", given=original, name=name))
         )
     return name
 
 
 def _links(root: Section, members: Sequence[Member], differences: list[Difference]) -> Iterator[str]:
     ports = {}
-    for place, interface in enumerate(root.merged("totem").all("interface")):
-        number = interface.values.get("linknumber", interface.values.get("ringnumber", str(place)))
+    for index, interface in enumerate(root.merged_section("totem").all("interface")):
+        number = interface.values.get("linknumber", interface.values.get("ringnumber", str(index)))
         ports[number] = interface.values.get("mcastport", "")
-    for ring in sorted({ring for each in members for ring in each.addresses}):
-        missing = tuple(each.name for each in members if ring not in each.addresses)
+    for ring in sorted({ring for member in members for ring in member.addresses}):
+        missing = tuple(member.name for member in members if ring not in member.addresses)
         if missing:
             differences.append(
                 Difference(place=say("migration.ring", ring=ring), what=say("migration.ring-of-some", nodes=missing))
             )
             continue
-        addresses = ", ".join(f"{_quoted(each.name)} = {_quoted(each.addresses[ring])}" for each in members)
+        addresses = ", ".join(
+            f"{_toml_string(member.name)} = {_toml_string(member.addresses[ring])}" for member in members
+        )
         port = ports.get(str(ring)) or str(PORT_DEFAULT + ring)
         yield f'\n[[links]]\nname = "ring{ring}"\nkind = "udp"\nport = {port}\naddresses = {{ {addresses} }}'
 
 
 def _token_ms(root: Section, count: int, source: str, differences: list[Difference]) -> int:
     """Return the token timeout for quorate.toml. A configured value is kept, but Corosync's default is not."""
-    totem = root.merged("totem").values
-    given, more = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
-    if given is None:
+    totem = root.merged_section("totem").values
+    token, coefficient = totem.get("token"), totem.get("token_coefficient", str(_COEFFICIENT_DEFAULT))
+    if token is None:
         differences.append(
             Difference(place="totem.token", what=say("migration.token-default", token_ms=TOKEN_MS_DEFAULT))
         )
         return TOKEN_MS_DEFAULT
-    if not given.isdecimal() or not more.isdecimal():
-        raise cannot(source, say("migration.no-times"))
-    wanted = int(given) + max(0, count - 2) * int(more)
-    token_ms = min(max(wanted, TOKEN_MS_MIN), TOKEN_MS_MAX)
+    if not token.isdecimal() or not coefficient.isdecimal():
+        raise import_error(source, say("migration.no-times"))
+    effective_ms = int(token) + max(0, count - 2) * int(coefficient)
+    token_ms = min(max(effective_ms, TOKEN_MS_MIN), TOKEN_MS_MAX)
     differences.append(Difference(place="totem.token", what=say("migration.token", token_ms=token_ms)))
     return token_ms
 
@@ -143,81 +151,87 @@ def _quorum(root: Section, members: Sequence[Member]) -> _Quorum:
 
     Of two options that exclude each other, it drops one or does not start (exec/votequorum.c, votequorum_readconfig).
     """
-    given, found, count = root.merged("quorum"), _Quorum(), len(members)
+    section, result, count = root.merged_section("quorum"), _Quorum(), len(members)
 
     def is_on(key: str) -> bool:
-        return given.values.get(key, "0") in ("1", "yes")
+        return section.values.get(key, "0") in ("1", "yes")
 
-    def tell(key: str, what: Sentence) -> None:
-        found.differences.append(Difference(place=f"quorum.{key}", what=what))
+    def report(key: str, message: Sentence) -> None:
+        result.differences.append(Difference(place=f"quorum.{key}", what=message))
 
-    device = given.merged("device")
+    device = section.merged_section("device")
     has_device = bool(device.values or device.sections)
     has_tie_breaker = is_on("auto_tie_breaker") and not has_device
     two_node = count == 2 and (is_on("two_node") or has_device) and not has_tie_breaker
-    waits_for_all = is_on("wait_for_all") if "wait_for_all" in given.values else is_on("two_node") or two_node
-    if has_tie_breaker and not waits_for_all and sum(each.votes for each in members) % 2:
+    waits_for_all = is_on("wait_for_all") if "wait_for_all" in section.values else is_on("two_node") or two_node
+    if has_tie_breaker and not waits_for_all and sum(member.votes for member in members) % 2:
         has_tie_breaker = False
-        tell("auto_tie_breaker", say("migration.odd-tie"))
+        report("auto_tie_breaker", say("migration.odd-tie"))
     if is_on("two_node") and count != 2:
-        tell("two_node", say("migration.two-node-of-many", count=count))
+        report("two_node", say("migration.two-node-of-many", count=count))
     elif is_on("two_node") and not two_node:
-        tell("two_node", say("migration.tie-of-two"))
-    if is_on("two_node") and not two_node and "wait_for_all" not in given.values:
-        tell("wait_for_all", say("migration.waits-by-two-node"))
+        report("two_node", say("migration.tie-of-two"))
+    if is_on("two_node") and not two_node and "wait_for_all" not in section.values:
+        report("wait_for_all", say("migration.waits-by-two-node"))
     if two_node:
-        found.lines["two_node"] = "true"
+        result.lines["two_node"] = "true"
     if waits_for_all != two_node:
-        found.lines["wait_for_all"] = str(waits_for_all).lower()
+        result.lines["wait_for_all"] = str(waits_for_all).lower()
     if is_on("last_man_standing") and count > 2 and not has_device:
-        found.lines["last_man_standing"] = "true"
-        window = given.values.get("last_man_standing_window", "")
-        found.lines |= {"last_man_standing_window_ms": window} if window.isdecimal() else {}
+        result.lines["last_man_standing"] = "true"
+        window = section.values.get("last_man_standing_window", "")
+        result.lines |= {"last_man_standing_window_ms": window} if window.isdecimal() else {}
     elif is_on("last_man_standing"):
-        tell("last_man_standing", say("migration.not-with-device" if has_device else "migration.last-man-of-two"))
+        report("last_man_standing", say("migration.not-with-device" if has_device else "migration.last-man-of-two"))
     if has_tie_breaker:
-        found.lines["auto_tie_breaker"] = "true"
-        found.lines |= _tie_breaker(given.values.get("auto_tie_breaker_node", ""), members)
+        result.lines["auto_tie_breaker"] = "true"
+        result.lines |= _tie_breaker(section.values.get("auto_tie_breaker_node", ""), members)
     elif is_on("auto_tie_breaker") and has_device:
-        tell("auto_tie_breaker", say("migration.not-with-device"))
+        report("auto_tie_breaker", say("migration.not-with-device"))
     if has_device:
-        tell("device", _device(device, two_node))
-        host = device.merged("net").values.get("host") or "HOST"
-        more = "\n# Remove two_node above when it is in force." if two_node else ""
-        found.below = _DEVICE.format(host=f"[{host}]" if ":" in host else host, more=more)
-    _other_quorum(given, members, tell)
-    return found
+        report("device", _device_message(device, two_node))
+        host = device.merged_section("net").values.get("host") or "HOST"
+        hint = "\n# Remove two_node above when it is in force." if two_node else ""
+        result.below = _DEVICE.format(host=f"[{host}]" if ":" in host else host, more=hint)
+    _report_other_quorum_options(section, members, report)
+    return result
 
 
-def _tie_breaker(given: str, members: Sequence[Member]) -> dict[str, str]:
-    if given in ("", "lowest"):
+def _tie_breaker(configured: str, members: Sequence[Member]) -> dict[str, str]:
+    if configured in ("", "lowest"):
         return {}
-    by_id = {each.former_id: each.name for each in members}
-    words = given if given == "highest" else " ".join(by_id.get(word, word) for word in given.split())
-    return {"auto_tie_breaker_node": _quoted(words)}
+    by_id = {member.former_id: member.name for member in members}
+    value = (
+        configured
+        if configured == "highest"
+        else " ".join(by_id.get(node_id, node_id) for node_id in configured.split())
+    )
+    return {"auto_tie_breaker_node": _toml_string(value)}
 
 
-def _device(device: Section, two_node: bool) -> Sentence:
-    host = device.merged("net").values.get("host", "")
-    named = say("migration.device-on", host=host) if host else say("migration.device")
+def _device_message(device: Section, two_node: bool) -> Sentence:
+    host = device.merged_section("net").values.get("host", "")
+    device_name = say("migration.device-on", host=host) if host else say("migration.device")
     until = say("migration.until-fenced" if two_node else "migration.until-voted")
-    what = say("migration.device-idle", device=named, until=until)
-    return say("migration.with-heuristics", device=what) if device.all("heuristics") else what
+    message = say("migration.device-idle", device=device_name, until=until)
+    return say("migration.with-heuristics", device=message) if device.all("heuristics") else message
 
 
-def _other_quorum(given: Section, members: Sequence[Member], tell: Callable[[str, Sentence], None]) -> None:
-    if given.values.get("provider") != "corosync_votequorum":
-        tell("provider", say("migration.no-provider"))
-    votes, expected = sum(each.votes for each in members), given.values.get("expected_votes")
+def _report_other_quorum_options(
+    section: Section, members: Sequence[Member], report: Callable[[str, Sentence], None]
+) -> None:
+    if section.values.get("provider") != "corosync_votequorum":
+        report("provider", say("migration.no-provider"))
+    votes, expected = sum(member.votes for member in members), section.values.get("expected_votes")
     if expected is not None and expected != str(votes):
-        tell("expected_votes", say("migration.expected-votes", expected=expected, votes=votes))
+        report("expected_votes", say("migration.expected-votes", expected=expected, votes=votes))
     for key in ("allow_downscale", "expected_votes_tracking"):
-        if given.values.get(key, "0") != "0":
-            tell(key, say("migration.no-downscale"))
+        if section.values.get(key, "0") != "0":
+            report(key, say("migration.no-downscale"))
 
 
-def _rest(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
-    totem = root.merged("totem").values
+def _other_differences(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
+    totem = root.merged_section("totem").values
     secured = totem.get("secauth", "off") == "on" or totem.get("crypto_cipher", "none") != "none"
     if not secured and len(members) > 1:
         yield Difference(place="totem.crypto_cipher", what=say("migration.no-encryption"))

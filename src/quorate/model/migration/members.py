@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.sentences import say
 from quorate.model.settings import NODE_ID_MAX
 from quorate.model.settings.corosync import Section
 
-from . import CannotImport, Difference, cannot
+from . import CannotImport, Difference, import_error
 
 RINGS_MAX = 8
 AUTOMATIC_ID_MIN = 1 << 24  # An ID that is derived from an address is never lower than this.
@@ -41,7 +41,7 @@ class KnownMembers(msgspec.Struct, frozen=True, kw_only=True):
     source: str  # The name of the file, for messages.
 
 
-class _Found(msgspec.Struct, kw_only=True):
+class _RawNode(msgspec.Struct, kw_only=True):
     """A node as it is given in corosync.conf, before it is completed."""
 
     name: str = ""
@@ -52,29 +52,29 @@ class _Found(msgspec.Struct, kw_only=True):
 
 def members_of(root: Section, known: KnownMembers) -> tuple[list[Member], list[Difference]]:
     """Return the nodes of a corosync.conf, sorted by ID, and the differences that concern them. Raises CannotImport."""
-    found = list(_listed(root)) or list(_of_interfaces(root, known))
-    if not found:
+    raw_nodes = list(_from_nodelist(root)) or list(_from_interfaces(root, known))
+    if not raw_nodes:
         raise CannotImport(say("migration.no-nodes", file=known.source))
-    votes = root.merged("quorum").values.get("votes", "1")  # Older versions had the votes here.
-    members = [_completed(each, votes, known) for each in found]
+    votes = root.merged_section("quorum").values.get("votes", "1")  # Older versions had the votes here.
+    members = [_complete_node(raw, votes, known) for raw in raw_nodes]
     differences = [
         Difference(
-            place=say("migration.node", node=each.name),
-            what=say("migration.great-id", former=each.former_id, id=each.id),
+            place=say("migration.node", node=member.name),
+            what=say("migration.great-id", former=member.former_id, id=member.id),
         )
-        for each in members
-        if each.former_id != str(each.id)
+        for member in members
+        if member.former_id != str(member.id)
     ]
-    if not root.merged("nodelist").all("node"):
-        differences += _unsure(root, members)
-    _check(members, known.source)
-    return sorted(members, key=lambda each: each.id), differences
+    if not root.merged_section("nodelist").all("node"):
+        differences += _uncertain_addresses(root, members)
+    _check_unique(members, known.source)
+    return sorted(members, key=lambda member: member.id), differences
 
 
-def _listed(root: Section) -> Iterator[_Found]:
-    for node in root.merged("nodelist").all("node"):
+def _from_nodelist(root: Section) -> Iterator[_RawNode]:
+    for node in root.merged_section("nodelist").all("node"):
         hosts = {ring: host for ring in range(RINGS_MAX) if (host := node.values.get(f"ring{ring}_addr"))}
-        yield _Found(
+        yield _RawNode(
             name=node.values.get("name", ""),
             id=node.values.get("nodeid", ""),
             votes=node.values.get("quorum_votes", ""),
@@ -82,42 +82,42 @@ def _listed(root: Section) -> Iterator[_Found]:
         )
 
 
-def _of_interfaces(root: Section, known: KnownMembers) -> Iterator[_Found]:
+def _from_interfaces(root: Section, known: KnownMembers) -> Iterator[_RawNode]:
     """Yield the nodes of a file without a node list.
 
     Corosync 1 lists the addresses in each interface. With multicast it lists none, and the nodes come from the CIB.
     """
-    interfaces = root.merged("totem").all("interface")
+    interfaces = root.merged_section("totem").all("interface")
     listed: dict[int, list[str]] = {}
-    for place, interface in enumerate(interfaces):
-        ring = _number(interface, place)
-        listed[ring] = [each.values.get("memberaddr", "") for each in interface.all("member")]
+    for index, interface in enumerate(interfaces):
+        ring = _ring_number(interface, index)
+        listed[ring] = [entry.values.get("memberaddr", "") for entry in interface.all("member")]
     for id, name in known.names.items():
         hosts = {}
-        for place, interface in enumerate(interfaces):
-            ring = _number(interface, place)
+        for index, interface in enumerate(interfaces):
+            ring = _ring_number(interface, index)
             host = _host_of_id(id, listed[ring] or [interface.values.get("bindnetaddr", "")], exact=bool(listed[ring]))
             if host or ring == 0:
                 hosts[ring] = host or name
-        yield _Found(name=name, id=id, hosts=hosts or {0: name})
+        yield _RawNode(name=name, id=id, hosts=hosts or {0: name})
 
 
-def _unsure(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
+def _uncertain_addresses(root: Section, members: Sequence[Member]) -> Iterator[Difference]:
     """Report rings without addresses, and addresses that may not be those of the ring, because Corosync had discovered
     them itself.
     """
-    for place, interface in enumerate(root.merged("totem").all("interface")):
-        ring = _number(interface, place)
-        listed = tuple(each.values.get("memberaddr", "") for each in interface.all("member"))
+    for index, interface in enumerate(root.merged_section("totem").all("interface")):
+        ring = _ring_number(interface, index)
+        listed = tuple(entry.values.get("memberaddr", "") for entry in interface.all("member"))
         network = interface.values.get("bindnetaddr", "")
-        found = {each.name: each.addresses[ring] for each in members if ring in each.addresses}
-        if not found:
-            what = say("migration.ring-lost", network=listed or (network,))
-            yield Difference(place=say("migration.ring", ring=ring), what=what)
-        for name, address in found.items():
+        addresses = {member.name: member.addresses[ring] for member in members if ring in member.addresses}
+        if not addresses:
+            message = say("migration.ring-lost", network=listed or (network,))
+            yield Difference(place=say("migration.ring", ring=ring), what=message)
+        for name, address in addresses.items():
             if address not in listed if listed else not _may_be_in(address, network):
-                what = say("migration.other-network", node=name, address=address, network=listed or (network,))
-                yield Difference(place=say("migration.ring", ring=ring), what=what)
+                message = say("migration.other-network", node=name, address=address, network=listed or (network,))
+                yield Difference(place=say("migration.ring", ring=ring), what=message)
 
 
 def _may_be_in(address: str, network: str) -> bool:
@@ -132,12 +132,12 @@ def _may_be_in(address: str, network: str) -> bool:
     return base >> host_bits == int(ipaddress.ip_address(address)) >> host_bits
 
 
-def _number(interface: Section, place: int) -> int:
-    text = interface.values.get("linknumber", interface.values.get("ringnumber", str(place)))
-    return int(text) if text.isdecimal() else place
+def _ring_number(interface: Section, index: int) -> int:
+    text = interface.values.get("linknumber", interface.values.get("ringnumber", str(index)))
+    return int(text) if text.isdecimal() else index
 
 
-def _host_of_id(id: str, near: list[str], *, exact: bool) -> str:
+def _host_of_id(id: str, candidates: list[str], *, exact: bool) -> str:
     """Return the IPv4 address from which Corosync derived a node ID, or "".
 
     Corosync derives a missing nodeid from the first ring's address. Older versions reversed the bytes, and may have
@@ -150,28 +150,33 @@ def _host_of_id(id: str, near: list[str], *, exact: bool) -> str:
         for high in (0, 1 << 31):
             value = int.from_bytes((int(id) | high).to_bytes(4, "little" if order == "little" else "big"), "big")
             address = str(ipaddress.IPv4Address(value))
-            if any(address == each if exact else address.split(".")[:2] == each.split(".")[:2] for each in near):
+            if any(
+                address == candidate if exact else address.split(".")[:2] == candidate.split(".")[:2]
+                for candidate in candidates
+            ):
                 return address
     return ""
 
 
-def _completed(found: _Found, votes: str, known: KnownMembers) -> Member:
+def _complete_node(raw: _RawNode, votes: str, known: KnownMembers) -> Member:
     by_name = {name: id for id, name in known.names.items()}
-    host = next(iter(found.hosts.values()), "")
-    name = found.name or known.names.get(found.id, "") or ("" if _is_address(host) else host.partition(".")[0])
-    name = as_known(name, known.names.values())  # corosync.conf may say DB1 where the CIB says db1.
+    host = next(iter(raw.hosts.values()), "")
+    name = raw.name or known.names.get(raw.id, "") or ("" if _is_address(host) else host.partition(".")[0])
+    name = canonical_name(name, known.names.values())  # corosync.conf may say DB1 where the CIB says db1.
     if not name:
-        raise cannot(known.source, say("migration.nameless-node", node=found.id or host))
-    former = found.id or by_name.get(name, "")
-    if not former.isdecimal() or not int(former):
-        raise cannot(known.source, say("migration.no-id", node=name))
-    given = found.votes or votes
-    if not given.isdecimal():
-        raise cannot(known.source, say("migration.no-votes", node=name, value=given))
-    addresses = {ring: _address(host, name, known) for ring, host in found.hosts.items()}
+        raise import_error(known.source, say("migration.nameless-node", node=raw.id or host))
+    former_id = raw.id or by_name.get(name, "")
+    if not former_id.isdecimal() or not int(former_id):
+        raise import_error(known.source, say("migration.no-id", node=name))
+    vote_text = raw.votes or votes
+    if not vote_text.isdecimal():
+        raise import_error(known.source, say("migration.no-votes", node=name, value=vote_text))
+    addresses = {ring: _address(host, name, known) for ring, host in raw.hosts.items()}
     if not addresses:
-        raise cannot(known.source, say("migration.no-address", node=name))
-    return Member(name=name, id=int(former) & NODE_ID_MAX, former_id=former, votes=int(given), addresses=addresses)
+        raise import_error(known.source, say("migration.no-address", node=name))
+    return Member(
+        name=name, id=int(former_id) & NODE_ID_MAX, former_id=former_id, votes=int(vote_text), addresses=addresses
+    )
 
 
 def _is_address(text: str) -> bool:
@@ -185,29 +190,30 @@ def _is_address(text: str) -> bool:
 def _address(host: str, name: str, known: KnownMembers) -> str:
     if _is_address(host):
         return str(ipaddress.ip_address(host))
-    found = known.resolve(host)
-    if not found:
-        raise cannot(known.source, say("migration.unknown-host", host=host, node=name))
-    if ipaddress.ip_address(found).is_loopback:
-        raise cannot(known.source, say("migration.loopback", host=host, node=name, address=found))
-    return found
+    address = known.resolve(host)
+    if not address:
+        raise import_error(known.source, say("migration.unknown-host", host=host, node=name))
+    if ipaddress.ip_address(address).is_loopback:
+        raise import_error(known.source, say("migration.loopback", host=host, node=name, address=address))
+    return address
 
 
-def _check(members: list[Member], source: str) -> None:
+def _check_unique(members: list[Member], source: str) -> None:
     names: dict[str, str] = {}
     ids: dict[int, str] = {}
-    taken: dict[str, str] = {}
+    address_owners: dict[str, str] = {}
     for member in members:
         if member.name in names:
-            raise cannot(source, say("migration.name-twice", name=member.name))
+            raise import_error(source, say("migration.name-twice", name=member.name))
         if member.id in ids:
-            raise cannot(source, say("migration.id-twice", one=ids[member.id], other=member.name))
+            raise import_error(source, say("migration.id-twice", one=ids[member.id], other=member.name))
         names[member.name] = ids[member.id] = member.name
         for address in member.addresses.values():
-            if address in taken:
-                if taken[address] == member.name:
-                    raise cannot(source, say("migration.address-of-two-links", node=member.name, address=address))
-                raise cannot(
-                    source, say("migration.address-twice", one=taken[address], other=member.name, address=address)
+            if address in address_owners:
+                if address_owners[address] == member.name:
+                    raise import_error(source, say("migration.address-of-two-links", node=member.name, address=address))
+                raise import_error(
+                    source,
+                    say("migration.address-twice", one=address_owners[address], other=member.name, address=address),
                 )
-            taken[address] = member.name
+            address_owners[address] = member.name

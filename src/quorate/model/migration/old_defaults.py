@@ -1,6 +1,6 @@
 """Convert the resource and operation defaults that old configurations keep among the cluster options.
 
-Schemas before pacemaker-3.0 allow them there. They count as `rsc_defaults` or `op_defaults`, unless that section
+Schemas before pacemaker-3.0 allow them there. They count as `parse_rsc_defaults` or `op_defaults`, unless that section
 already has the default. Source: what Pacemaker 2 makes of such a configuration when it reads it.
 """
 
@@ -11,17 +11,17 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.cib.nvpairs import cluster_options_place, defaults_place, set_pair, values
+from quorate.model.cib.nvpairs import cluster_options_location, defaults_location, set_pair, values
 from quorate.model.cib.operations import Operation
 from quorate.model.cib.schema import generation
 
-NEW_PLACES = {
+NEW_LOCATIONS = {
     "default-resource-stickiness": ("rsc_defaults", "resource-stickiness"),
     "is-managed-default": ("rsc_defaults", "is-managed"),
     "default-resource-failure-stickiness": ("rsc_defaults", "migration-threshold"),
     "default-action-timeout": ("op_defaults", "timeout"),
 }
-_FIRST_WITHOUT = (3, 0)
+_FIRST_SCHEMA_WITHOUT = (3, 0)
 
 
 def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
@@ -32,57 +32,61 @@ def old_defaults(root: etree._Element) -> dict[str, dict[str, str]]:
     """
     if not _has_any(root):
         return {}
-    found: dict[str, dict[str, str]] = {}
-    for name, value in values(Cib(root), cluster_options_place()).items():
-        section, now = NEW_PLACES.get(name.replace("_", "-"), ("", ""))
+    defaults: dict[str, dict[str, str]] = {}
+    for name, value in values(Cib(root), cluster_options_location()).items():
+        section, new_name = NEW_LOCATIONS.get(name.replace("_", "-"), ("", ""))
         # The old value was a score, which could stand for any number of failures.
-        if now == "migration-threshold":
+        if new_name == "migration-threshold":
             value = "1" if value.upper() == "-INFINITY" else ""
-        if section and value and root.find(f"configuration/{section}//nvpair[@name='{now}']") is None:
-            found.setdefault(section, {}).setdefault(now, value)
-    return found
+        if section and value and root.find(f"configuration/{section}//nvpair[@name='{new_name}']") is None:
+            defaults.setdefault(section, {}).setdefault(new_name, value)
+    return defaults
 
 
 def old_sets(root: etree._Element, section: str) -> list[etree._Element]:
-    """Return the old defaults as an additional set of `rsc_defaults` or `op_defaults`, for code that reads those
+    """Return the old defaults as an additional set of `parse_rsc_defaults` or `op_defaults`, for code that reads those
     sections.
     """
     pairs = old_defaults(root).get(section)
     if not pairs:
         return []
-    made = etree.Element("meta_attributes", id=f"old-{section}")
+    element = etree.Element("meta_attributes", id=f"old-{section}")
     for name, value in pairs.items():
-        etree.SubElement(made, "nvpair", id=f"old-{section}-{name}", name=name, value=value)
-    return [made]
+        etree.SubElement(element, "nvpair", id=f"old-{section}-{name}", name=name, value=value)
+    return [element]
 
 
-def moved(cib: Cib) -> list[Operation]:
+def move_operations(cib: Cib) -> list[Operation]:
     """Return the operations that move the old defaults to their new sections, in the order in which they must be
     applied.
     """
     if not _has_any(cib.root):
         return []
-    found = old_defaults(cib.root)
-    made = [
-        set_pair(cib, defaults_place(section), name, value)
-        for section in found
-        for name, value in found[section].items()
+    defaults = old_defaults(cib.root)
+    operations = [
+        set_pair(cib, defaults_location(section), name, value)
+        for section in defaults
+        for name, value in defaults[section].items()
     ]
     for pair in _pairs(cib.root):
-        if _today(pair) in NEW_PLACES:
+        if _normalized_name(pair) in NEW_LOCATIONS:
             bare = etree.Element("nvpair", id=pair.get("id") or "", name=pair.get("name") or "")
-            made.append(Operation(kind="delete", section="crm_config", xml=etree.tostring(bare)))
-    return made
+            operations.append(Operation(kind="delete", section="crm_config", xml=etree.tostring(bare)))
+    return operations
 
 
 def _has_any(root: etree._Element) -> bool:
     schema = generation(root.get("validate-with"))
-    return schema is not None and schema < _FIRST_WITHOUT and any(_today(pair) in NEW_PLACES for pair in _pairs(root))
+    return (
+        schema is not None
+        and schema < _FIRST_SCHEMA_WITHOUT
+        and any(_normalized_name(pair) in NEW_LOCATIONS for pair in _pairs(root))
+    )
 
 
 def _pairs(root: etree._Element) -> Iterator[etree._Element]:
     return root.iterfind("configuration/crm_config/cluster_property_set/nvpair")
 
 
-def _today(pair: etree._Element) -> str:
+def _normalized_name(pair: etree._Element) -> str:
     return (pair.get("name") or "").replace("_", "-")

@@ -6,7 +6,7 @@ the reference page are all derived from these tables. The keys of quorate.toml a
 
 from __future__ import annotations
 
-from .cluster import CLUSTER_OPTIONS, without_effect
+from .cluster import CLUSTER_OPTIONS, no_effect_reason
 from .lookup import (
     CLUSTER,
     FENCING,
@@ -15,7 +15,7 @@ from .lookup import (
     check_cluster_option,
     check_cluster_options,
     check_resource_option,
-    odd_values,
+    invalid_value_messages,
     operation_value,
     option_value,
     resource_value,
@@ -42,10 +42,10 @@ __all__ = [
     "check_cluster_option",
     "check_cluster_options",
     "check_resource_option",
-    "odd_values",
+    "invalid_value_messages",
     "operation_value",
     "option_value",
     "read_options",
     "resource_value",
-    "without_effect",
+    "no_effect_reason",
 ]

@@ -55,16 +55,21 @@ _SECTIONS = (
 def reference_page() -> str:
     """Return the text of docs/reference/options.md."""
     parts = [_INTRODUCTION]
-    for title, where, options in _SECTIONS:
-        parts.append(f"\n## {title}\n\n{where}\n\n| Option | Type | Default | What it does |\n|---|---|---|---|\n")
-        parts += [_row(option) for option in options]
+    for title, introduction, options in _SECTIONS:
+        parts.append(
+            f"\n## {title}\n\n{introduction}\n\n| Option | Type | Default | What it does |\n|---|---|---|---|\n"
+        )
+        parts += [_format_row(option) for option in options]
         if options is CLUSTER_OPTIONS:
             parts.append(_WITHOUT_EFFECT)
-            parts += [f"| `{name}` | {answer[0].upper()}{answer[1:]}. |\n" for name, answer in WITHOUT_EFFECT.items()]
+            parts += [
+                f"| `{name}` | {explanation[0].upper()}{explanation[1:]}. |\n"
+                for name, explanation in WITHOUT_EFFECT.items()
+            ]
     return "".join(parts)
 
 
-def _row(option: Option) -> str:
+def _format_row(option: Option) -> str:
     kind = option.kind.value if not option.values else ", ".join(option.values)
     if option.values and option.kind is ValueKind.TIME:
         kind = f"time, {kind}"

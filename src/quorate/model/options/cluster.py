@@ -334,13 +334,13 @@ CLUSTER_OPTIONS: tuple[Option, ...] = (
 # Pacemaker cluster options that have no effect in quorate, each with the reason or the alternative. A user who sets one
 # gets a warning. They are accepted because scripts and old configurations set them.
 
-_DEFAULTS = "it counts only with a schema before pacemaker-3.0"
+_OLD_SCHEMA_ONLY = "it counts only with a schema before pacemaker-3.0"
 
 WITHOUT_EFFECT: dict[str, str] = {
     "cluster-ipc-limit": "messages are not counted; a client is disconnected when too many bytes wait for it",
-    "default-action-timeout": f"{_DEFAULTS}; set timeout in op_defaults",
-    "default-resource-stickiness": f"{_DEFAULTS}; set resource-stickiness in rsc_defaults",
-    "is-managed-default": f"{_DEFAULTS}; set is-managed in rsc_defaults",
+    "default-action-timeout": f"{_OLD_SCHEMA_ONLY}; set timeout in op_defaults",
+    "default-resource-stickiness": f"{_OLD_SCHEMA_ONLY}; set resource-stickiness in rsc_defaults",
+    "is-managed-default": f"{_OLD_SCHEMA_ONLY}; set is-managed in rsc_defaults",
     "election-timeout": "there are no elections: all members choose the same DC from the list of members",
     "join-integration-timeout": "joining has no time limit of its own; manager_stall_ms in quorate.toml limits a manager that hangs",
     "join-finalization-timeout": "joining has no time limit of its own; manager_stall_ms in quorate.toml limits a manager that hangs",
@@ -354,7 +354,7 @@ WITHOUT_EFFECT: dict[str, str] = {
     "stonith-max-attempts": "a fencing that is needed is never given up; the pause between attempts grows to a minute",
 }
 SILENT = frozenset({"last-lrm-refresh"})  # tools set this automatically, so it gets no warning
-_OTHER_NAMES = {
+_ALIASES = {
     "fencing-max-attempts": "stonith-max-attempts",
     "fencing-reaction": "fence-reaction",
     "crmd-integration-timeout": "join-integration-timeout",
@@ -366,7 +366,7 @@ _OTHER_NAMES = {
 }
 
 
-_DEFAULTS_OF_PACEMAKER = {
+_PACEMAKER_DEFAULTS = {
     "cluster-ipc-limit": "500",
     "election-timeout": "2min",
     "join-integration-timeout": "3min",
@@ -380,19 +380,19 @@ _DEFAULTS_OF_PACEMAKER = {
 }
 
 
-def default_of(name: str) -> str | None:
+def pacemaker_default(name: str) -> str | None:
     """Return the default that Pacemaker's shell prints for an option that has no effect in quorate, or None."""
-    return _DEFAULTS_OF_PACEMAKER.get(_OTHER_NAMES.get(name, name))
+    return _PACEMAKER_DEFAULTS.get(_ALIASES.get(name, name))
 
 
-def without_effect(name: str) -> str | None:
+def no_effect_reason(name: str) -> str | None:
     """Return why this cluster option has no effect, or what to use instead. Return None if it has an effect or is
     unknown.
     """
-    return WITHOUT_EFFECT.get(_OTHER_NAMES.get(name, name))
+    return WITHOUT_EFFECT.get(_ALIASES.get(name, name))
 
 
-def idle_options() -> tuple[Option, ...]:
+def no_effect_options() -> tuple[Option, ...]:
     """Return the options that Pacemaker still has but that have no effect in quorate. They accept any value, because
     none is read.
     """
@@ -405,5 +405,5 @@ def idle_options() -> tuple[Option, ...]:
             deprecated=True,
             long=f"{WITHOUT_EFFECT[name][0].upper()}{WITHOUT_EFFECT[name][1:]}.",
         )
-        for name, default in _DEFAULTS_OF_PACEMAKER.items()
+        for name, default in _PACEMAKER_DEFAULTS.items()
     )

@@ -72,37 +72,37 @@ class Option(msgspec.Struct, frozen=True, kw_only=True):
         return None if self.default is None else self.parse(self.default)
 
     @property
-    def odd_value(self) -> OptionValue:
+    def fallback_value(self) -> OptionValue:
         """Return the value that applies if the configured text is invalid."""
         return self.default_value if self.otherwise is None else self.parse(self.otherwise)
 
 
-def _string(option: Option, text: str) -> str:
+def _parse_string(option: Option, text: str) -> str:
     return text
 
 
-def _boolean(option: Option, text: str) -> bool:
+def _parse_boolean(option: Option, text: str) -> bool:
     value = boolean(text)
     if value is None:
         raise OptionError(say("values.truth", name=option.name, value=text))
     return value
 
 
-def _number(option: Option, text: str) -> int:
+def _parse_number(option: Option, text: str) -> int:
     value = _INFINITIES.get(text, parse_integer(text))
     if value is None:
         raise OptionError(say("values.whole", name=option.name, value=text))
     return value
 
 
-def _score(option: Option, text: str) -> int:
+def _parse_score(option: Option, text: str) -> int:
     value = _INFINITIES.get(text, parse_integer(text))
     if value is None:
         raise OptionError(say("values.score", name=option.name, value=text))
     return clamp(value)
 
 
-def _time(option: Option, text: str) -> int | str:
+def _parse_time(option: Option, text: str) -> int | str:
     if text.lower() in option.values:
         return text.lower()
     value = parse_interval_ms(text)
@@ -113,26 +113,26 @@ def _time(option: Option, text: str) -> int | str:
     return value
 
 
-def _percentage(option: Option, text: str) -> int:
+def _parse_percentage(option: Option, text: str) -> int:
     value = parse_integer(text.removesuffix("%"))
     if value is None:
         raise OptionError(say("values.percentage", name=option.name, value=text))
     return value
 
 
-def _select(option: Option, text: str) -> str:
-    for word, value in (*((value, value) for value in option.values), *option.synonyms):
-        if word == text or (not option.is_exact and word.lower() == text.lower()):
+def _parse_select(option: Option, text: str) -> str:
+    for keyword, value in (*((value, value) for value in option.values), *option.synonyms):
+        if keyword == text or (not option.is_exact and keyword.lower() == text.lower()):
             return value
     raise OptionError(say("values.listed", name=option.name, value=text, values=option.values))
 
 
 _PARSERS: dict[ValueKind, Callable[[Option, str], OptionValue]] = {
-    ValueKind.STRING: _string,
-    ValueKind.INTEGER: _number,
-    ValueKind.BOOLEAN: _boolean,
-    ValueKind.TIME: _time,
-    ValueKind.PERCENTAGE: _percentage,
-    ValueKind.SELECT: _select,
-    ValueKind.SCORE: _score,
+    ValueKind.STRING: _parse_string,
+    ValueKind.INTEGER: _parse_number,
+    ValueKind.BOOLEAN: _parse_boolean,
+    ValueKind.TIME: _parse_time,
+    ValueKind.PERCENTAGE: _parse_percentage,
+    ValueKind.SELECT: _parse_select,
+    ValueKind.SCORE: _parse_score,
 }

@@ -85,7 +85,7 @@ class ClusterOptions(msgspec.Struct, frozen=True, kw_only=True):
         return self.no_quorum_policy
 
     @property
-    def undefended(self) -> bool:
+    def is_undefended(self) -> bool:
         """Return whether two nodes have neither fencing nor an arbiter. Resources that must not run twice are then not
         started.
         """
@@ -139,28 +139,28 @@ def read_options(root: etree._Element, now: int, zone: Zone = UTC) -> Reading:
         return Reading(options=DEFAULTS, given={})
     sets = PairSets(crm_config.iterchildren("cluster_property_set"), IdIndex(root).resolve, BOOTSTRAP)
     pairs: dict[str, str] = {}
-    moment = RuleInput(now=now, zone=zone)
-    sets.apply(pairs, moment)
+    rule_input = RuleInput(now=now, zone=zone)
+    sets.apply(pairs, rule_input)
     changed: dict[str, OptionValue] = {}
-    given: dict[str, str] = {}
+    valid_texts: dict[str, str] = {}
     doubts: list[Doubt] = []
     for name, text in pairs.items():
         row = _ROWS.get(name)
         if row is None:
             continue
         option, field = row
-        if name != next(each for each in option.names if each in pairs):
+        if name != next(alias for alias in option.names if alias in pairs):
             continue  # another name of this option takes precedence
         try:
             changed[field] = option.parse(text)
-            given[option.name] = text
+            valid_texts[option.name] = text
         except OptionError as error:
             doubts.append(Doubt(name=name, value=text, text=error.said, default=option.default))
     return Reading(
         options=msgspec.structs.replace(DEFAULTS, **changed) if changed else DEFAULTS,
-        given=given,
+        given=valid_texts,
         doubts=tuple(doubts),
         has_rules=sets.has_rules,
-        next_change=moment.next_change,
-        problems=tuple(moment.problems),
+        next_change=rule_input.next_change,
+        problems=tuple(rule_input.problems),
     )

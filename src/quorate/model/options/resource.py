@@ -264,8 +264,12 @@ OPERATION_OPTIONS: tuple[Option, ...] = (
 # 2.1 and 3, except for the defaults of list, status and monitor.
 
 
-def _for_action(
-    action: str, timeout: str | None = "60s", instead: str = "Replaces stonith-timeout.", *, is_repeated: bool = True
+def _action_options(
+    action: str,
+    timeout: str | None = "60s",
+    timeout_help: str = "Replaces stonith-timeout.",
+    *,
+    is_retried: bool = True,
 ) -> tuple[Option, ...]:
     """Return the options `pcmk_<action>_action`, `pcmk_<action>_timeout` and `pcmk_<action>_retries`."""
     return (
@@ -284,15 +288,15 @@ def _for_action(
             advanced=True,
             minimum=0,
             short=f"How long {action!r} may take",
-            long=instead,
+            long=timeout_help,
         ),
         Option(
             name=f"pcmk_{action}_retries",
             kind=_I,
-            default="2" if is_repeated else None,
+            default="2" if is_retried else None,
             advanced=True,
             short=f"How many times {action!r} is tried at most within its timeout"
-            if is_repeated
+            if is_retried
             else "No effect in quorate",
         ),
     )
@@ -359,10 +363,12 @@ FENCING_OPTIONS: tuple[Option, ...] = (
         short="With the value unfencing, nodes need the device's action on before they run resources",
         long="The cluster reads this from the agent's metadata. The option exists only for old configurations.",
     ),
-    *_for_action("reboot"),
-    *_for_action("off"),
-    *_for_action("on"),
-    *_for_action("list", "20s", ""),
-    *_for_action("monitor", None, "The default is the timeout of the device's monitor operation.", is_repeated=False),
-    *_for_action("status", "20s", ""),
+    *_action_options("reboot"),
+    *_action_options("off"),
+    *_action_options("on"),
+    *_action_options("list", "20s", ""),
+    *_action_options(
+        "monitor", None, "The default is the timeout of the device's monitor operation.", is_retried=False
+    ),
+    *_action_options("status", "20s", ""),
 )

@@ -14,33 +14,33 @@ from __future__ import annotations
 import re
 from functools import lru_cache
 
-from .program import EDGE, OTHER, AnchorCheck, End, Fork, PositionMark, Program, Take, passes, side
+from .program import EDGE, OTHER, AnchorCheck, CharStep, End, Fork, PositionMark, Program, anchor_matches, char_kind
 from .syntax import Anchor, Parser, PatternError, Sequence, Subpattern
 
-__all__ = ["Match", "Pattern", "PatternError", "compiled"]
+__all__ = ["Match", "Pattern", "PatternError", "compile_pattern"]
 
 # Searching with a lazily built DFA. The search tracks the set of NFA states that the characters so far lead to. Each
 # set is cached with its transitions, so a later name costs one lookup per character. Bound: `CACHED_STATES_MAX` states
 # over all sets of a pattern. Beyond that, the cache is cleared and rebuilt.
 
-KEPT_MAX = 50_000
+CACHED_STATES_MAX = 50_000
 _PATTERNS_MAX = 32
 _REFERENCE = re.compile(r"%(\d)")
 
-Takes = tuple[Take, ...]
+CharSteps = tuple[CharStep, ...]
 
 
-class _Set:
+class _StateSet:
     """A DFA state: the NFA states reached after some characters, and the kind of the last character (`before`)."""
 
-    __slots__ = ("before", "next", "reached", "states")
+    __slots__ = ("before", "next", "closures", "states")
 
     def __init__(self, states: frozenset[int], before: int) -> None:
         self.states = states
         self.before = before
-        self.next: dict[str, _Set | None] = {}  # the next set, by character; None: the pattern has matched
+        self.next: dict[str, _StateSet | None] = {}  # the next set, by character; None: the pattern has matched
         # the closure, by the kind of the next character; None: matched
-        self.reached: dict[int, Takes | None] = {}
+        self.closures: dict[int, CharSteps | None] = {}
 
 
 class Pattern:
@@ -50,69 +50,75 @@ class Pattern:
         self.text = text
         self.program = program
         self.any_case = any_case
-        self._sees_words = any(isinstance(state, AnchorCheck) and state.anchor not in "^$" for state in program.states)
-        self._begin = _Set(frozenset((program.begin,)), EDGE)
-        self._sets: dict[tuple[frozenset[int], int], _Set] = {}
-        self._kept = 0
+        self._has_word_anchors = any(
+            isinstance(state, AnchorCheck) and state.anchor not in "^$" for state in program.states
+        )
+        self._start = _StateSet(frozenset((program.begin,)), EDGE)
+        self._sets: dict[tuple[frozenset[int], int], _StateSet] = {}
+        self._cached_states = 0
 
     def search(self, name: str) -> Match | None:
         """Return the match in a name, or None. Unless the pattern is anchored, it may match anywhere."""
-        at = self._begin
+        current = self._start
         for char in name:
-            after = at.next[char] if char in at.next else self._step(at, char)
+            after = current.next[char] if char in current.next else self._step(current, char)
             if after is None:
                 return Match(self, name)
-            at = after
-        return Match(self, name) if self._reached(at, EDGE) is None else None
+            current = after
+        return Match(self, name) if self._cached_closure(current, EDGE) is None else None
 
-    def _step(self, at: _Set, char: str) -> _Set | None:
+    def _step(self, current: _StateSet, char: str) -> _StateSet | None:
         """Compute and cache the transition for a character. Return None if the pattern has matched before it."""
-        following = side(char) if self._sees_words else OTHER
-        takes = self._reached(at, following)
-        if takes is None:
-            at.next[char] = None
+        following = char_kind(char) if self._has_word_anchors else OTHER
+        steps = self._cached_closure(current, following)
+        if steps is None:
+            current.next[char] = None
             return None
-        states = frozenset([self.program.begin, *(take.to for take in takes if take.chars.holds(char, self.any_case))])
+        states = frozenset(
+            [self.program.begin, *(step.to for step in steps if step.chars.matches(char, self.any_case))]
+        )
         after = self._sets.get((states, following))
         if after is None:
-            self._kept += len(states) + len(takes) + 1
-            if self._kept > KEPT_MAX:
-                self._sets, self._kept = {}, 0
-                self._begin = _Set(self._begin.states, EDGE)
-                at = _Set(at.states, at.before)  # the remaining old sets are freed when this search ends
-            after = self._sets[states, following] = _Set(states, following)
-        at.next[char] = after
+            self._cached_states += len(states) + len(steps) + 1
+            if self._cached_states > CACHED_STATES_MAX:
+                self._sets, self._cached_states = {}, 0
+                self._start = _StateSet(self._start.states, EDGE)
+                current = _StateSet(
+                    current.states, current.before
+                )  # the remaining old sets are freed when this search ends
+            after = self._sets[states, following] = _StateSet(states, following)
+        current.next[char] = after
         return after
 
-    def _reached(self, at: _Set, following: int) -> Takes | None:
+    def _cached_closure(self, current: _StateSet, following: int) -> CharSteps | None:
         """Return the character-consuming states that can be reached without input, or None if the accepting state can
         be reached.
         """
-        if following not in at.reached:
-            at.reached[following] = self._closure(at, following)
-        return at.reached[following]
+        if following not in current.closures:
+            current.closures[following] = self._closure(current, following)
+        return current.closures[following]
 
-    def _closure(self, at: _Set, following: int) -> Takes | None:
-        states, seen, work, takes = self.program.states, set(at.states), list(at.states), []
+    def _closure(self, current: _StateSet, following: int) -> CharSteps | None:
+        states, seen, work, steps = self.program.states, set(current.states), list(current.states), []
         while work:
             state = states[work.pop()]
             match state:
-                case Take():
-                    takes.append(state)
+                case CharStep():
+                    steps.append(state)
                     continue
                 case End():
                     return None
                 case Fork():
-                    ways = state.to
+                    targets = state.to
                 case AnchorCheck():
-                    ways = (state.to,) if passes(state.anchor, at.before, following) else ()
+                    targets = (state.to,) if anchor_matches(state.anchor, current.before, following) else ()
                 case PositionMark():
-                    ways = (state.to,)
-            for way in ways:
-                if way not in seen:
-                    seen.add(way)
-                    work.append(way)
-        return tuple(takes)
+                    targets = (state.to,)
+            for target in targets:
+                if target not in seen:
+                    seen.add(target)
+                    work.append(target)
+        return tuple(steps)
 
 
 class Match:
@@ -131,16 +137,16 @@ class Match:
         begin, end = self._spans[number] if number < len(self._spans) else (0, 0)
         return self._name[begin:end]
 
-    def expanded(self, text: str) -> str:
+    def expand(self, text: str) -> str:
         """Return the text with %0 to %9 replaced by the groups, as in the attribute names of a rule."""
-        return _REFERENCE.sub(lambda found: self[int(found[1])], text)
+        return _REFERENCE.sub(lambda reference: self[int(reference[1])], text)
 
 
 @lru_cache(_PATTERNS_MAX)
-def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pattern:
+def compile_pattern(text: str, *, any_case: bool = False, at_start: bool = False) -> Pattern:
     """Compile a pattern. With `at_start`, it matches only at the start of a name. Raises PatternError."""
     parser = Parser(text)
-    tree = parser.tree()
+    tree = parser.parse()
     if at_start:
         tree = Sequence((Anchor("^"), Subpattern(tree, 0)))
     return Pattern(text, Program(tree, parser.groups), any_case)
@@ -154,50 +160,56 @@ def compiled(text: str, *, any_case: bool = False, at_start: bool = False) -> Pa
 Spans = tuple[tuple[int, int], ...]
 # The start of the match, then the ends of the parts (negated, so that smaller is better), then the group boundaries.
 _Marks = tuple[int, ...]
-_Way = tuple[int, _Marks]  # a state number and the marks collected so far
+_Path = tuple[int, _Marks]  # a state number and the marks collected so far
 _OPEN = -1 << 30  # an unfinished part will be longer than one that has ended
 
 
 def spans(program: Program, name: str, any_case: bool) -> Spans:
     """Return the start and end of the whole match and of each group. A group that captured nothing has (0, 0)."""
-    judged = 1 + program.parts
-    ways: list[_Way] = []
+    ranked_marks = 1 + program.parts
+    paths: list[_Path] = []
     best: _Marks = ()
     length = 0
-    for at in range(len(name) + 1):
+    for position in range(len(name) + 1):
         if not best:
-            ways.append((program.begin, (at, *([_OPEN] * program.parts), *([0] * (2 * program.groups)))))
-        ways.sort(key=lambda way: way[1][:judged])
-        takes, ended = _follow(program, ways, at, side(name[at - 1 : at] if at else ""), side(name[at : at + 1]))
-        if ended and (not best or ended[0] <= best[0]):
-            best, length = ended, at - ended[0]
-        char = name[at : at + 1]
-        ways = [
-            (take.to, marks)
-            for take, marks in takes
-            if char and (not best or marks[0] <= best[0]) and take.chars.holds(char, any_case)
+            paths.append((program.begin, (position, *([_OPEN] * program.parts), *([0] * (2 * program.groups)))))
+        paths.sort(key=lambda path: path[1][:ranked_marks])
+        steps, final_marks = _follow_paths(
+            program,
+            paths,
+            position,
+            char_kind(name[position - 1 : position] if position else ""),
+            char_kind(name[position : position + 1]),
+        )
+        if final_marks and (not best or final_marks[0] <= best[0]):
+            best, length = final_marks, position - final_marks[0]
+        char = name[position : position + 1]
+        paths = [
+            (step.to, marks)
+            for step, marks in steps
+            if char and (not best or marks[0] <= best[0]) and step.chars.matches(char, any_case)
         ]
-        if best and not ways:
+        if best and not paths:
             break
     if not best:
         return ()
-    borders = best[judged:]
-    return ((best[0], best[0] + length), *zip(borders[::2], borders[1::2], strict=True))
+    boundaries = best[ranked_marks:]
+    return ((best[0], best[0] + length), *zip(boundaries[::2], boundaries[1::2], strict=True))
 
 
-def _follow(
-    program: Program, ways: list[_Way], at: int, before: int, after: int
-) -> tuple[list[tuple[Take, _Marks]], _Marks]:
+def _follow_paths(
+    program: Program, paths: list[_Path], position: int, before: int, after: int
+) -> tuple[list[tuple[CharStep, _Marks]], _Marks]:
     """Follow the paths as far as they go without input.
 
     Return the character-consuming states, best path first, and the marks of the best path that has reached the
     accepting state.
     """
-    takes: list[tuple[Take, _Marks]] = []
-    ended: _Marks = ()
+    steps: list[tuple[CharStep, _Marks]] = []
+    final_marks: _Marks = ()
     seen: set[int] = set()
-    for way in ways:
-        work = [way]
+    for path in paths:
+        work = [path]
         while work:
             number, marks = work.pop()
             if number in seen:
@@ -205,16 +217,18 @@ def _follow(
             seen.add(number)
             state = program.states[number]
             match state:
-                case Take():
-                    takes.append((state, marks))
+                case CharStep():
+                    steps.append((state, marks))
                 case End():
-                    ended = marks
+                    final_marks = marks
                 case Fork():
                     work += [(to, marks) for to in reversed(state.to)]
                 case AnchorCheck():
-                    if passes(state.anchor, before, after):
+                    if anchor_matches(state.anchor, before, after):
                         work.append((state.to, marks))
                 case PositionMark():
-                    place, value = (1 + state.number, -at) if state.part else (1 + program.parts + state.number, at)
-                    work.append((state.to, (*marks[:place], value, *marks[place + 1 :])))
-    return takes, ended
+                    index, value = (
+                        (1 + state.number, -position) if state.part else (1 + program.parts + state.number, position)
+                    )
+                    work.append((state.to, (*marks[:index], value, *marks[index + 1 :])))
+    return steps, final_marks

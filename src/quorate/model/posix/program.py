@@ -22,7 +22,7 @@ PARTS_MAX = 32
 GROUPS_MAX = 9  # %1 to %9
 
 
-class Take(msgspec.Struct, frozen=True):
+class CharStep(msgspec.Struct, frozen=True):
     """A state that consumes one character of `chars` and moves to the state `to`."""
 
     chars: Chars
@@ -56,7 +56,7 @@ class End(msgspec.Struct, frozen=True):
     pass
 
 
-State = Union[Take, AnchorCheck, PositionMark, Fork, End]
+State = Union[CharStep, AnchorCheck, PositionMark, Fork, End]
 
 
 class Program:
@@ -80,36 +80,36 @@ class Program:
             raise PatternError(say("patterns.too-large", most=STATES_MAX))
         match node:
             case Chars():
-                return self._add(Take(node, to))
+                return self._add(CharStep(node, to))
             case Anchor():
                 return self._add(AnchorCheck(node.kind, to))
             case Subpattern():
                 if not 0 < node.number <= self.groups:
                     return self._build(node.body, to)
-                border = 2 * (node.number - 1)
-                inner = self._build(node.body, self._add(PositionMark(border + 1, False, to)))
-                return self._add(PositionMark(border, False, inner))
+                boundary = 2 * (node.number - 1)
+                inner = self._build(node.body, self._add(PositionMark(boundary + 1, False, to)))
+                return self._add(PositionMark(boundary, False, inner))
             case Sequence():
-                return self._sequence(node, to)
+                return self._build_sequence(node, to)
             case Alternatives():
                 return self._add(Fork(tuple([self._build(option, to) for option in node.options])))
             case Repeat():
-                return self._repeat(node, to)
+                return self._build_repeat(node, to)
 
-    def _sequence(self, node: Sequence, to: int) -> int:
+    def _build_sequence(self, node: Sequence, to: int) -> int:
         ends: dict[int, int] = {}  # the mark number of each variable-length part, from left to right
         if self.groups:
-            for place, part in enumerate(node.parts[:-1]):
+            for index, part in enumerate(node.parts[:-1]):
                 if not isinstance(part, (Chars, Anchor)) and self.parts < PARTS_MAX:
-                    ends[place] = self.parts
+                    ends[index] = self.parts
                     self.parts += 1
-        for place in range(len(node.parts) - 1, -1, -1):
-            if place in ends:
-                to = self._add(PositionMark(ends[place], True, to))
-            to = self._build(node.parts[place], to)
+        for index in range(len(node.parts) - 1, -1, -1):
+            if index in ends:
+                to = self._add(PositionMark(ends[index], True, to))
+            to = self._build(node.parts[index], to)
         return to
 
-    def _repeat(self, node: Repeat, to: int) -> int:
+    def _build_repeat(self, node: Repeat, to: int) -> int:
         least = node.least
         if node.most is None:
             loop = Fork(())
@@ -130,14 +130,14 @@ class Program:
 EDGE, WORD, OTHER = 0, 1, 2  # kinds of neighbour of a position: none, a word character, another character
 
 
-def side(char: str) -> int:
+def char_kind(char: str) -> int:
     """Return WORD or OTHER for the character next to a position, or EDGE if there is none (`char` is "")."""
     if not char:
         return EDGE
     return WORD if char == "_" or (char.isascii() and char.isalnum()) else OTHER
 
 
-def passes(anchor: str, before: int, after: int) -> bool:
+def anchor_matches(anchor: str, before: int, after: int) -> bool:
     """Return whether an anchor matches between two characters of the kinds `before` and `after`."""
     match anchor:
         case "^":

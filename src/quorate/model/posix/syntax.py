@@ -19,9 +19,9 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.words import SaidError
 
 DEPTH_MAX = 50  # nested parentheses, or stacked repetition operators
-TIMES_DIGITS_MAX = 5
+COUNT_DIGITS_MAX = 5
 CHARACTERS_MAX = 32_768  # the length of a pattern; parsing it blocks the manager
-_LAST = "\U0010ffff"
+_LAST_CHAR = "\U0010ffff"
 
 Ranges = tuple[tuple[str, str], ...]
 
@@ -52,7 +52,7 @@ class Chars(msgspec.Struct, frozen=True):
     ranges: Ranges
     negated: bool = False
 
-    def holds(self, char: str, any_case: bool) -> bool:
+    def matches(self, char: str, any_case: bool) -> bool:
         forms = {char, char.lower(), char.upper()} if any_case else (char,)
         return any(first <= form <= last for form in forms for first, last in self.ranges) != self.negated
 
@@ -91,27 +91,27 @@ class Repeat(msgspec.Struct, frozen=True):
 Node = Union[Chars, Anchor, Subpattern, Sequence, Alternatives, Repeat]
 
 
-def _without(ranges: Ranges) -> Ranges:
+def _complement(ranges: Ranges) -> Ranges:
     """Return the ranges of all other characters. `ranges` must be in ascending order."""
-    found, first = [], "\0"
+    gaps, first = [], "\0"
     for low, high in ranges:
         if first < low:
-            found.append((first, chr(ord(low) - 1)))
+            gaps.append((first, chr(ord(low) - 1)))
         first = chr(ord(high) + 1)
-    return (*found, (first, _LAST))
+    return (*gaps, (first, _LAST_CHAR))
 
 
 _DIGIT, _SPACE = _CLASSES["digit"], _CLASSES["space"]
-_SHORT: dict[str, Ranges] = {
+_SHORTHANDS: dict[str, Ranges] = {
     "w": _WORD,
-    "W": _without(_WORD),
+    "W": _complement(_WORD),
     "d": _DIGIT,
-    "D": _without(_DIGIT),
+    "D": _complement(_DIGIT),
     "s": _SPACE,
-    "S": _without(_SPACE),
+    "S": _complement(_SPACE),
 }
 _ANCHORS = {"b": "b", "B": "B", "<": "<", ">": ">", "`": "^", "'": "$", "A": "^", "Z": "$"}
-_TIMES: dict[str, tuple[int, int | None]] = {"*": (0, None), "+": (1, None), "?": (0, 1)}
+_QUANTIFIERS: dict[str, tuple[int, int | None]] = {"*": (0, None), "+": (1, None), "?": (0, 1)}
 
 
 class Parser:
@@ -119,160 +119,167 @@ class Parser:
 
     def __init__(self, text: str) -> None:
         self._text = text
-        self._at = 0
+        self._position = 0
         self._depth = 0
         self.groups = 0
 
-    def tree(self) -> Node:
+    def parse(self) -> Node:
         if len(self._text) > CHARACTERS_MAX:
             raise PatternError(say("patterns.too-long", most=CHARACTERS_MAX))
-        found = self._choice()
-        if self._at < len(self._text):
+        tree = self._parse_alternatives()
+        if self._position < len(self._text):
             raise self._error(say("patterns.not-open"))
-        return found
+        return tree
 
-    def _error(self, what: Sentence, at: int | None = None) -> PatternError:
-        return PatternError(say("patterns.at", place=(self._at if at is None else at) + 1, problem=what))
+    def _error(self, problem: Sentence, position: int | None = None) -> PatternError:
+        return PatternError(
+            say("patterns.at", place=(self._position if position is None else position) + 1, problem=problem)
+        )
 
-    def _next(self) -> str:
-        return self._text[self._at : self._at + 1]
+    def _peek(self) -> str:
+        return self._text[self._position : self._position + 1]
 
-    def _takes(self, text: str) -> bool:
+    def _accept(self, text: str) -> bool:
         """Consume `text` if it comes next, and return whether it did."""
-        if not self._text.startswith(text, self._at):
+        if not self._text.startswith(text, self._position):
             return False
-        self._at += len(text)
+        self._position += len(text)
         return True
 
-    def _choice(self) -> Node:
-        options = [self._sequence()]
-        while self._takes("|"):
-            options.append(self._sequence())
+    def _parse_alternatives(self) -> Node:
+        options = [self._parse_sequence()]
+        while self._accept("|"):
+            options.append(self._parse_sequence())
         return options[0] if len(options) == 1 else Alternatives(tuple(options))
 
-    def _sequence(self) -> Node:
+    def _parse_sequence(self) -> Node:
         parts = []
-        while self._next() not in ("", "|", ")"):
-            parts.append(self._repeated(self._atom()))
+        while self._peek() not in ("", "|", ")"):
+            parts.append(self._parse_repeats(self._parse_atom()))
         return parts[0] if len(parts) == 1 else Sequence(tuple(parts))
 
-    def _repeated(self, atom: Node) -> Node:
-        times = 0
-        while (count := self._times()) is not None:
-            times += 1
+    def _parse_repeats(self, atom: Node) -> Node:
+        depth = 0
+        while (count := self._parse_quantifier()) is not None:
+            depth += 1
             if isinstance(atom, Anchor):
-                raise self._error(say("patterns.anchor-repeated"), self._at - 1)
-            if times > DEPTH_MAX:
+                raise self._error(say("patterns.anchor-repeated"), self._position - 1)
+            if depth > DEPTH_MAX:
                 raise self._error(say("patterns.repeated-often", most=DEPTH_MAX))
             atom = Repeat(atom, *count)
         return atom
 
-    def _times(self) -> tuple[int, int | None] | None:
+    def _parse_quantifier(self) -> tuple[int, int | None] | None:
         """Consume a quantifier and return its minimum and maximum count, or return None if none comes next."""
-        if (known := _TIMES.get(self._next())) is not None:
-            self._at += 1
-            return known
-        end = self._text.find("}", self._at, self._at + 2 * TIMES_DIGITS_MAX + 3)
-        if self._next() != "{" or end < 0:
+        if (bounds := _QUANTIFIERS.get(self._peek())) is not None:
+            self._position += 1
+            return bounds
+        end = self._text.find("}", self._position, self._position + 2 * COUNT_DIGITS_MAX + 3)
+        if self._peek() != "{" or end < 0:
             return None
-        low, comma, high = self._text[self._at + 1 : end].partition(",")
-        if not all(each == "" or (each.isascii() and each.isdecimal()) for each in (low, high)) or not (low or comma):
+        low, comma, high = self._text[self._position + 1 : end].partition(",")
+        if not all(bound == "" or (bound.isascii() and bound.isdecimal()) for bound in (low, high)) or not (
+            low or comma
+        ):
             return None  # the brace is an ordinary character
         least = int(low or 0)
         most = int(high) if high else None if comma else least
         if most is not None and most < least:
             raise self._error(say("patterns.times-turned", least=low, most=high))
-        self._at = end + 1
+        self._position = end + 1
         return least, most
 
-    def _atom(self) -> Node:
-        char = self._next()
-        if char in _TIMES:
+    def _parse_atom(self) -> Node:
+        char = self._peek()
+        if char in _QUANTIFIERS:
             raise self._error(say("patterns.nothing-repeated", mark=char))
-        self._at += 1
+        self._position += 1
         if char == "(":
-            return self._group()
+            return self._parse_group()
         if char == "[":
-            return self._bracket()
+            return self._parse_bracket()
         if char == "\\":
-            return self._escaped()
+            return self._parse_escape()
         if char in "^$":
             return Anchor(char)
         return Chars((), negated=True) if char == "." else Chars(((char, char),))
 
-    def _group(self) -> Node:
-        began, number = self._at - 1, 0
-        if self._takes("?"):
-            if not self._takes(":"):
-                raise self._error(say("patterns.of-perl"), began)
+    def _parse_group(self) -> Node:
+        start, number = self._position - 1, 0
+        if self._accept("?"):
+            if not self._accept(":"):
+                raise self._error(say("patterns.of-perl"), start)
         else:
             self.groups = number = self.groups + 1
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise self._error(say("patterns.too-deep", most=DEPTH_MAX))
-        body = self._choice()
+        body = self._parse_alternatives()
         self._depth -= 1
-        if not self._takes(")"):
-            raise self._error(say("patterns.group-open"), began)
+        if not self._accept(")"):
+            raise self._error(say("patterns.group-open"), start)
         return Subpattern(body, number)
 
-    def _escaped(self) -> Node:
-        char = self._next()
+    def _parse_escape(self) -> Node:
+        char = self._peek()
         if not char:
-            raise self._error(say("patterns.backslash-last"), self._at - 1)
+            raise self._error(say("patterns.backslash-last"), self._position - 1)
         if char in "123456789":
-            raise self._error(say("patterns.group-again", number=char), self._at - 1)
-        self._at += 1
+            raise self._error(say("patterns.group-again", number=char), self._position - 1)
+        self._position += 1
         if char in _ANCHORS:
             return Anchor(_ANCHORS[char])
-        return Chars(_SHORT.get(char, ((char, char),)))
+        return Chars(_SHORTHANDS.get(char, ((char, char),)))
 
-    def _bracket(self) -> Node:
-        began = self._at - 1
-        negated = self._takes("^")
+    def _parse_bracket(self) -> Node:
+        start = self._position - 1
+        negated = self._accept("^")
         ranges: list[tuple[str, str]] = []
         is_first = True
-        while is_first or self._next() != "]":
+        while is_first or self._peek() != "]":
             is_first = False
-            if not self._next():
-                raise self._error(say("patterns.bracket-open"), began)
-            ranges += self._member()
-        self._at += 1
+            if not self._peek():
+                raise self._error(say("patterns.bracket-open"), start)
+            ranges += self._parse_bracket_item()
+        self._position += 1
         return Chars(tuple(ranges), negated)
 
-    def _member(self) -> Ranges:
+    def _parse_bracket_item(self) -> Ranges:
         """Parse a class, a range or a single character inside brackets."""
-        if self._takes("[:"):
-            name = self._until(":]")
+        if self._accept("[:"):
+            name = self._read_until(":]")
             if name not in _CLASSES:
                 raise self._error(say("patterns.no-class", name=name, classes=tuple(_CLASSES)))
             return _CLASSES[name]
-        if self._next() == "\\" and (short := _SHORT.get(self._text[self._at + 1 : self._at + 2])) is not None:
-            self._at += 2
-            return short
-        first = self._single()
-        if self._next() != "-" or self._text[self._at + 1 : self._at + 2] in ("]", ""):
+        if (
+            self._peek() == "\\"
+            and (shorthand := _SHORTHANDS.get(self._text[self._position + 1 : self._position + 2])) is not None
+        ):
+            self._position += 2
+            return shorthand
+        first = self._parse_bracket_char()
+        if self._peek() != "-" or self._text[self._position + 1 : self._position + 2] in ("]", ""):
             return ((first, first),)
-        self._at += 1
-        last = self._single()
+        self._position += 1
+        last = self._parse_bracket_char()
         if last < first:
             raise self._error(say("patterns.range-turned", first=first, last=last))
         return ((first, last),)
 
-    def _single(self) -> str:
+    def _parse_bracket_char(self) -> str:
         for mark in ".=":
-            if self._takes(f"[{mark}"):
-                name = self._until(f"{mark}]")
+            if self._accept(f"[{mark}"):
+                name = self._read_until(f"{mark}]")
                 if len(name) != 1:
                     raise self._error(say("patterns.no-character", mark=mark, name=name))
                 return name
-        self._at += 1
-        return self._text[self._at - 1]
+        self._position += 1
+        return self._text[self._position - 1]
 
-    def _until(self, mark: str) -> str:
-        end = self._text.find(mark, self._at)
+    def _read_until(self, mark: str) -> str:
+        end = self._text.find(mark, self._position)
         if end < 0:
-            raise self._error(say("patterns.no-mark", mark=mark), self._at - 2)
-        name = self._text[self._at : end]
-        self._at = end + len(mark)
+            raise self._error(say("patterns.no-mark", mark=mark), self._position - 2)
+        name = self._text[self._position : end]
+        self._position = end + len(mark)
         return name

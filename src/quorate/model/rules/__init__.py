@@ -18,8 +18,8 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 from quorate.model.time import Duration, add_duration, parse_interval_ms, parse_moment, parse_zoned
-from quorate.model.values import INTEGER_MAX, parse_score, whole
-from quorate.model.words import SaidError, said_by
+from quorate.model.values import INTEGER_MAX, parse_digits, parse_score
+from quorate.model.words import SaidError, error_message
 from quorate.model.zones import UTC, LocalTime, Zone, zone_of
 
 from .date_spec import evaluate_spec
@@ -54,36 +54,36 @@ class RuleInput(msgspec.Struct):
         if self.zone is UTC:
             self.zone = zone_of(self.now)
 
-    def may_change_at(self, moment: int) -> None:
+    def note_change_at(self, moment: int) -> None:
         """Record that the result may change at `moment`. The earliest future time is kept."""
         if moment > self.now and (self.next_change is None or moment < self.next_change):
             self.next_change = moment
 
 
-def evaluate_rule(rule: etree._Element, given: RuleInput) -> bool:
+def evaluate_rule(rule: etree._Element, context: RuleInput) -> bool:
     """Return whether `rule` is satisfied. A condition that cannot be understood is false, and is reported in
     `context.problems`.
     """
     any_of = rule.get("boolean-op") == "or"
-    results = [evaluate_condition(child, given) for child in rule if isinstance(child.tag, str)]
+    results = [evaluate_condition(child, context) for child in rule if isinstance(child.tag, str)]
     if not results:
         return not any_of
     return any(results) if any_of else all(results)
 
 
-def evaluate_condition(condition: etree._Element, given: RuleInput) -> bool:
+def evaluate_condition(condition: etree._Element, context: RuleInput) -> bool:
     tag = condition.tag
     if tag == "rule":
-        return evaluate_rule(condition, given)
+        return evaluate_rule(condition, context)
     if tag == "expression":
-        return _evaluate_expression(condition, given)
+        return _evaluate_expression(condition, context)
     if tag == "date_expression":
-        return _evaluate_date(condition, given)
+        return _evaluate_date(condition, context)
     if tag == "rsc_expression":
-        return _evaluate_resource(condition, given)
+        return _evaluate_resource(condition, context)
     if tag == "op_expression":
-        return _evaluate_operation(condition, given)
-    given.problems.append(say("rules.no-condition", element=str(tag), id=_id(condition)))
+        return _evaluate_operation(condition, context)
+    context.problems.append(say("rules.no-condition", element=str(tag), id=_id(condition)))
     return False
 
 
@@ -91,21 +91,21 @@ def _id(condition: etree._Element) -> str:
     return str(condition.get("id"))
 
 
-def _evaluate_resource(condition: etree._Element, given: RuleInput) -> bool:
-    if given.resource_class is None:
+def _evaluate_resource(condition: etree._Element, context: RuleInput) -> bool:
+    if context.resource_class is None:
         return False
     return (
-        condition.get("class") in (None, given.resource_class)
-        and condition.get("provider") in (None, given.resource_provider)
-        and condition.get("type") in (None, given.resource_type)
+        condition.get("class") in (None, context.resource_class)
+        and condition.get("provider") in (None, context.resource_provider)
+        and condition.get("type") in (None, context.resource_type)
     )
 
 
-def _evaluate_operation(condition: etree._Element, given: RuleInput) -> bool:
-    if given.operation is None or condition.get("name") != given.operation:
+def _evaluate_operation(condition: etree._Element, context: RuleInput) -> bool:
+    if context.operation is None or condition.get("name") != context.operation:
         return False
     interval = condition.get("interval")
-    return interval is None or parse_interval_ms(interval, -1) == given.operation_interval_ms
+    return interval is None or parse_interval_ms(interval, -1) == context.operation_interval_ms
 
 
 _NUMBER = lazy_pattern(r"^[+-]?(\d+\.?\d*([eE][+-]?\d+)?|\.\d+([eE][+-]?\d+)?)")
@@ -122,7 +122,7 @@ def _as_integer(text: str) -> int | None:
 
 
 def _version_key(text: str) -> list[int]:
-    return [whole(part) for part in re.findall(r"\d+", text)]
+    return [parse_digits(part) for part in re.findall(r"\d+", text)]
 
 
 def _compare_values(left: str | None, right: str | None, kind: str) -> int:
@@ -135,47 +135,47 @@ def _compare_values(left: str | None, right: str | None, kind: str) -> int:
         if first is not None and second is not None:
             return (first > second) - (first < second)
     elif kind == "version":
-        one, two = _version_key(left), _version_key(right)
-        width = max(len(one), len(two))
-        one += [0] * (width - len(one))
-        two += [0] * (width - len(two))
-        return (one > two) - (one < two)
-    folded, other = left.lower(), right.lower()
-    return (folded > other) - (folded < other)
+        left_version, right_version = _version_key(left), _version_key(right)
+        width = max(len(left_version), len(right_version))
+        left_version += [0] * (width - len(left_version))
+        right_version += [0] * (width - len(right_version))
+        return (left_version > right_version) - (left_version < right_version)
+    left_lower, right_lower = left.lower(), right.lower()
+    return (left_lower > right_lower) - (left_lower < right_lower)
 
 
-def _evaluate_expression(condition: etree._Element, given: RuleInput) -> bool:
-    if given.node_attributes is None:
+def _evaluate_expression(condition: etree._Element, context: RuleInput) -> bool:
+    if context.node_attributes is None:
         return False
     name = condition.get("attribute")
     operation = condition.get("operation")
     if name is None or operation is None:
-        given.problems.append(say("rules.incomplete", id=_id(condition)))
+        context.problems.append(say("rules.incomplete", id=_id(condition)))
         return False
-    if given.match is not None:
-        name = given.match.expanded(name)
-    actual = given.node_attributes.get(name)
+    if context.match is not None:
+        name = context.match.expand(name)
+    actual = context.node_attributes.get(name)
     if operation == "defined":
         return actual is not None
     if operation == "not_defined":
         return actual is None
-    wanted = condition.get("value")
+    expected = condition.get("value")
     source = condition.get("value-source", "literal")
-    if wanted is not None and source == "param":
-        wanted = given.parameters.get(wanted)
-    elif wanted is not None and source == "meta":
-        wanted = given.meta.get(wanted)
+    if expected is not None and source == "param":
+        expected = context.parameters.get(expected)
+    elif expected is not None and source == "meta":
+        expected = context.meta.get(expected)
     kind = condition.get("type")
     if kind is None:
         kind = "string"
         if operation in ("lt", "lte", "gt", "gte"):
-            kind = "number" if "." in (actual or "") or "." in (wanted or "") else "integer"
-    order = _compare_values(actual, wanted, kind)
+            kind = "number" if "." in (actual or "") or "." in (expected or "") else "integer"
+    order = _compare_values(actual, expected, kind)
     if operation == "eq":
         return order == 0
     if operation == "ne":
         return order != 0
-    if actual is None or wanted is None:
+    if actual is None or expected is None:
         return False
     if operation == "lt":
         return order < 0
@@ -185,7 +185,7 @@ def _evaluate_expression(condition: etree._Element, given: RuleInput) -> bool:
         return order > 0
     if operation == "gte":
         return order >= 0
-    given.problems.append(say("rules.unknown-operation", id=_id(condition), operation=operation))
+    context.problems.append(say("rules.unknown-operation", id=_id(condition), operation=operation))
     return False
 
 
@@ -210,11 +210,11 @@ def _duration_of(element: etree._Element) -> Duration:
     )
 
 
-def _evaluate_date(condition: etree._Element, given: RuleInput) -> bool:
+def _evaluate_date(condition: etree._Element, context: RuleInput) -> bool:
     try:
-        return _date_holds(condition, given)
+        return _is_date_satisfied(condition, context)
     except ValueError as error:
-        given.problems.append(say("rules.date", id=_id(condition), problem=said_by(error)))
+        context.problems.append(say("rules.date", id=_id(condition), problem=error_message(error)))
         return False
 
 
@@ -224,44 +224,46 @@ def date_limits(condition: etree._Element, now: int, zone: Zone = UTC) -> tuple[
     """
     start_text, end_text = condition.get("start"), condition.get("end")
     start, end = None, None
-    written = zone
+    start_zone = zone
     if start_text is not None:
-        start, written = parse_zoned(start_text, now, zone)
+        start, start_zone = parse_zoned(start_text, now, zone)
     if end_text is not None:
         end = parse_moment(end_text, now, zone)
     duration = condition.find("duration")
     if (
         end is None and start is not None and duration is not None
     ):  # in local time, so that a day remains a calendar day across a clock change
-        end = written.moment(add_duration(start + written.offset(start), _duration_of(duration)))
+        end = start_zone.moment(add_duration(start + start_zone.offset(start), _duration_of(duration)))
     return start, end
 
 
-def _date_holds(condition: etree._Element, given: RuleInput) -> bool:
-    now = given.now
+def _is_date_satisfied(condition: etree._Element, context: RuleInput) -> bool:
+    now = context.now
     operation = condition.get("operation", "in_range")
-    start, end = date_limits(condition, now, given.zone)
+    start, end = date_limits(condition, now, context.zone)
     if operation == "date_spec":
         spec = condition.find("date_spec")
         if spec is None:
             raise SaidError(say("rules.no-spec"))
-        clock = now.clock if isinstance(now, LocalTime) else given.zone
-        holds, turn = evaluate_spec(tuple((str(name), str(text)) for name, text in spec.attrib.items()), now, clock)
-        if turn is not None:
-            given.may_change_at(turn)
-        return holds
+        clock = now.clock if isinstance(now, LocalTime) else context.zone
+        is_satisfied, next_change = evaluate_spec(
+            tuple((str(name), str(text)) for name, text in spec.attrib.items()), now, clock
+        )
+        if next_change is not None:
+            context.note_change_at(next_change)
+        return is_satisfied
     if operation == "gt":
         if start is None:
             raise SaidError(say("rules.no-start"))
         if now > start:
             return True
-        given.may_change_at(start + 1)
+        context.note_change_at(start + 1)
         return False
     if operation == "lt":
         if end is None:
             raise SaidError(say("rules.no-end"))
         if now < end:
-            given.may_change_at(end)
+            context.note_change_at(end)
             return True
         return False
     if operation != "in_range":
@@ -269,12 +271,12 @@ def _date_holds(condition: etree._Element, given: RuleInput) -> bool:
     if start is None and end is None:
         raise SaidError(say("rules.no-limits"))
     if start is not None and now < start:
-        given.may_change_at(start)
+        context.note_change_at(start)
         return False
     if end is not None:
         if now > end:
             return False
-        given.may_change_at(end + 1)
+        context.note_change_at(end + 1)
     return True
 
 
@@ -289,17 +291,17 @@ class _EveryAttribute(dict[str, str]):
         return "0"
 
 
-def unreadable(element: etree._Element, now: int) -> list[Said]:
+def rule_problems(element: etree._Element, now: int) -> list[Said]:
     """Return the problems in the rules of an element, without duplicates."""
-    found: list[Said] = []
+    problems: list[Said] = []
     for rule in element.iter("rule"):
-        holder = rule.getparent()
-        if holder is not None and holder.tag == "rule":
+        parent = rule.getparent()
+        if parent is not None and parent.tag == "rule":
             continue  # evaluated as part of the enclosing rule
-        given = RuleInput(now=now, node_attributes=_EveryAttribute())
-        evaluate_rule(rule, given)
-        found += given.problems
-    return list(dict.fromkeys(found))
+        context = RuleInput(now=now, node_attributes=_EveryAttribute())
+        evaluate_rule(rule, context)
+        problems += context.problems
+    return list(dict.fromkeys(problems))
 
 
 # Sets of name-value pairs: which pairs apply, given rules, scores and references. A set with a higher score takes
@@ -344,11 +346,11 @@ class PairSets:
         self.sets: list[tuple[int, int, str, list[etree._Element], list[tuple[str, str]]]] = []
         self.has_rules = False
         for block in blocks:
-            found = resolve(block)
-            if found is None:
+            resolved = resolve(block)
+            if resolved is None:
                 continue
             rules, pairs = [], []
-            for child in found:
+            for child in resolved:
                 if child.tag == "nvpair":
                     pairs += _pair(child, resolve)
                 elif child.tag == "rule":
@@ -358,22 +360,22 @@ class PairSets:
                 elif child.tag == "attributes":
                     for grandchild in child:
                         pairs += _pair(grandchild, resolve)
-            score = parse_score(found.get("score"), 0) or 0
-            special = 0 if first_id is not None and found.get("id") == first_id else 1
-            self.sets.append((special, -score, found.get("id") or "", rules, pairs))
+            score = parse_score(resolved.get("score"), 0) or 0
+            special = 0 if first_id is not None and resolved.get("id") == first_id else 1
+            self.sets.append((special, -score, resolved.get("id") or "", rules, pairs))
             self.has_rules = self.has_rules or bool(rules)
         if len(self.sets) > 1:
             self.sets.reverse()
             self.sets.sort(key=lambda entry: entry[:2])
 
-    def apply(self, into: dict[str, str], given: RuleInput | None, overwrite: bool = False) -> None:
+    def apply(self, into: dict[str, str], context: RuleInput | None, overwrite: bool = False) -> None:
         """Add the pairs that apply to `into`. Existing entries are kept unless `overwrite` is set.
 
         If `context` is None, sets that have rules are skipped.
         """
         done: set[str] = set()
         for _, _, _, rules, pairs in self.sets:
-            if rules and (given is None or not all(evaluate_rule(rule, given) for rule in rules)):
+            if rules and (context is None or not all(evaluate_rule(rule, context) for rule in rules)):
                 continue
             if overwrite:  # in this mode, the last pair with a name wins within a set
                 for name, value in dict(pairs).items():
@@ -389,11 +391,11 @@ def _pair(element: etree._Element, resolve: Resolve) -> list[tuple[str, str]]:
     """Return the (name, value) of an nvpair as a list of one item, or an empty list if it sets nothing."""
     name = element.get("name")
     if element.get("id-ref") is not None:
-        found = resolve(element)
-        if found is None:
+        target = resolve(element)
+        if target is None:
             return []
-        name = name or found.get("name")
-        element = found
+        name = name or target.get("name")
+        element = target
     value = element.get("value")
     if name is None or value is None or value == "#default":
         return []

@@ -17,7 +17,7 @@ from quorate.model.time import DAY, calendar_moment
 from quorate.model.words import SaidError
 from quorate.model.zones import Zone
 
-LOOK_DAYS = 40  # if there is no change within this time, the search is repeated then
+LOOKAHEAD_DAYS = 40  # if there is no change within this time, the search is repeated then
 _RANGE = lazy_pattern(r"^(\d*)(?:(-)(\d*))?$")
 # name, length in seconds, highest value
 _CLOCK = (("hours", 3600, 23), ("minutes", 60, 59), ("seconds", 1, 59))
@@ -31,7 +31,7 @@ class Range(msgspec.Struct, frozen=True):
     low: int | None
     high: int | None
 
-    def holds(self, value: int) -> bool:
+    def contains(self, value: int) -> bool:
         return (self.low is None or value >= self.low) and (self.high is None or value <= self.high)
 
 
@@ -74,7 +74,7 @@ def read_fields(attributes: Iterable[tuple[str, str]]) -> dict[str, Range]:
 def evaluate_spec(attributes: tuple[tuple[str, str], ...], now: int, zone: Zone) -> tuple[bool, int | None]:
     """Return whether the spec matches at `now`, and when that may change next (None: never). Raises ValueError."""
     spec = _Spec(read_fields(attributes), zone)
-    return spec.holds(now), spec.turn(now)
+    return spec.matches(now), spec.next_change(now)
 
 
 _ORDER = (
@@ -92,22 +92,22 @@ _ORDER = (
 )
 
 
-def side_of(attributes: Iterable[tuple[str, str]], now: int, zone: Zone) -> int:
+def compare_to_spec(attributes: Iterable[tuple[str, str]], now: int, zone: Zone) -> int:
     """Return -1 if `now` is before the spec, 1 if it is after it, and 0 if it matches.
 
     As in Pacemaker, the first field that does not match decides.
     """
-    fields, values = read_fields(attributes), _values(now, zone)
+    fields, values = read_fields(attributes), _calendar_fields(now, zone)
     for name in _ORDER:
-        if name in fields and not fields[name].holds(values[name]):
+        if name in fields and not fields[name].contains(values[name]):
             low = fields[name].low
             return -1 if low is not None and values[name] < low else 1
     return 0
 
 
-def _values(moment: int, zone: Zone) -> dict[str, int]:
-    shown = calendar_moment(moment, zone)
-    return {**shown._asdict(), "moon": phase_of_the_moon(shown.years, shown.yeardays)}
+def _calendar_fields(moment: int, zone: Zone) -> dict[str, int]:
+    local = calendar_moment(moment, zone)
+    return {**local._asdict(), "moon": phase_of_the_moon(local.years, local.yeardays)}
 
 
 class _Spec:
@@ -119,36 +119,36 @@ class _Spec:
         self._clock = [  # without fields that always match, so that a change is found in few steps
             (name, unit, fields[name])
             for name, unit, top in _CLOCK
-            if name in fields and not (fields[name].holds(0) and fields[name].holds(top))
+            if name in fields and not (fields[name].contains(0) and fields[name].contains(top))
         ]
         self._is_impossible = any(
-            name in fields and not any(map(fields[name].holds, range(top + 1))) for name, _, top in _CLOCK
+            name in fields and not any(map(fields[name].contains, range(top + 1))) for name, _, top in _CLOCK
         )
 
-    def holds(self, moment: int) -> bool:
-        return self._failing(moment) is None
+    def matches(self, moment: int) -> bool:
+        return self._mismatched_unit(moment) is None
 
-    def _failing(self, moment: int) -> int | None:
+    def _mismatched_unit(self, moment: int) -> int | None:
         """Return the length of the coarsest unit (day, hour, minute or second) that does not match at `moment`, or None
         if all match.
         """
-        values = _values(moment, self._zone)
-        if not all(field.holds(values[name]) for name, field in self._day.items()):
+        values = _calendar_fields(moment, self._zone)
+        if not all(field.contains(values[name]) for name, field in self._day.items()):
             return DAY
-        return next((unit for name, unit, field in self._clock if not field.holds(values[name])), None)
+        return next((unit for name, unit, field in self._clock if not field.contains(values[name])), None)
 
-    def turn(self, now: int) -> int | None:
+    def next_change(self, now: int) -> int | None:
         """Return when the result changes next, or the end of the lookahead if that comes first. Return None if it never
         changes.
         """
         if self._is_impossible or self._is_over(now) or not (self._day or self._clock):
             return None
-        held = self.holds(now)
+        matches_now = self.matches(now)
         finest = self._clock[-1][1] if self._clock else DAY
-        moment, end = now, now + LOOK_DAYS * DAY
+        moment, end = now, now + LOOKAHEAD_DAYS * DAY
         while moment < end:
-            moment = self._next(moment, finest if held else self._failing(moment) or finest)
-            if self.holds(moment) != held:
+            moment = self._next_boundary(moment, finest if matches_now else self._mismatched_unit(moment) or finest)
+            if self.matches(moment) != matches_now:
                 return moment
         return moment
 
@@ -156,7 +156,7 @@ class _Spec:
         years = self._day.get("years")
         return years is not None and years.high is not None and calendar_moment(now, self._zone).years > years.high
 
-    def _next(self, moment: int, unit: int) -> int:
+    def _next_boundary(self, moment: int, unit: int) -> int:
         """Return when local time reaches the next whole `unit`, or when the UTC offset changes if that is earlier."""
         local = moment + self._zone.offset(moment)
-        return self._zone.first_other(moment, moment + unit - local % unit)
+        return self._zone.next_offset_change(moment, moment + unit - local % unit)

@@ -26,7 +26,7 @@ from quorate.model.files.mistakes import Mistake as Mistake
 from quorate.model.files.mistakes import SettingsError as SettingsError
 from quorate.model.node_names import NAME_PATTERN as NAME_PATTERN
 from quorate.model.sentences import Sentence, say, with_remedy
-from quorate.model.shared_settings import SharedSettings, not_at_default
+from quorate.model.shared_settings import SharedSettings, non_default_values
 from quorate.model.words import in_words
 
 from .options import BAUD_RATES as BAUD_RATES
@@ -48,7 +48,7 @@ from .parts import UdpLink as UdpLink
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 
 
-def text_of_file(data: bytes, source: str) -> str:
+def decode_file(data: bytes, source: str) -> str:
     """Decode the contents of quorate.toml, of which the caller has read up to FILE_BYTES_MAX + 1 bytes. Raises
     SettingsError.
     """
@@ -96,7 +96,7 @@ class Settings(SharedSettings, frozen=True):
     @staticmethod
     def parse_bytes(data: bytes, source: str) -> Settings:
         """Parse quorate.toml like `parse`, but from its bytes, of which the caller has read up to FILE_BYTES_MAX + 1."""
-        return Settings.parse(text_of_file(data, source), source)
+        return Settings.parse(decode_file(data, source), source)
 
     @property
     def me(self) -> ConfiguredNode:
@@ -134,10 +134,10 @@ class Settings(SharedSettings, frozen=True):
             "links": [_shared_facts(link) for link in self.links],
         }
         # Settings at their default are omitted, so that an older release computes the same digest.
-        shared |= not_at_default(self)
+        shared |= non_default_values(self)
         if self.arbiters:
             shared["arbiters"] = [msgspec.to_builtins(arbiter) for arbiter in self.arbiters]
-        if any(link.number != place for place, link in enumerate(self.links)):
+        if any(link.number != index for index, link in enumerate(self.links)):
             shared["numbers"] = [link.number for link in self.links]
         if self.watchdog.device:
             shared["watchdog"] = self.watchdog.timeout_ms
@@ -153,7 +153,7 @@ class Settings(SharedSettings, frozen=True):
 
     def warnings(self) -> tuple[str, ...]:
         """Return the advice as text, including the remedies."""
-        return tuple(str(each) for each in self.advice())
+        return tuple(str(advice) for advice in self.advice())
 
 
 def _shared_facts(link: Link) -> list[Any]:
@@ -187,15 +187,15 @@ class Advice(msgspec.Struct, frozen=True, kw_only=True):
 
 def _advice(settings: Settings) -> Iterator[Advice]:
     """Yield all advice about the settings, the most important first."""
-    yield from _on_nodes(settings)
-    yield from _on_addresses(settings)
-    yield from _on_quorum(settings)
-    yield from _on_times(settings)
+    yield from _node_advice(settings)
+    yield from _address_advice(settings)
+    yield from _quorum_advice(settings)
+    yield from _timeout_advice(settings)
     if {*settings.store.nodes} - {node.name for node in settings.nodes}:  # a node was renamed or removed
         yield Advice(code="store-nodes", what=say("store.unknown-nodes"), remedy=say("store.write-two-nodes"))
 
 
-def _on_nodes(settings: Settings) -> Iterator[Advice]:
+def _node_advice(settings: Settings) -> Iterator[Advice]:
     if len(settings.nodes) == 1:
         yield Advice(
             code="one-node",
@@ -211,19 +211,25 @@ def _on_nodes(settings: Settings) -> Iterator[Advice]:
         )
 
 
-def _on_addresses(settings: Settings) -> Iterator[Advice]:
+def _address_advice(settings: Settings) -> Iterator[Advice]:
     """Warn about a node whose addresses on two links are swapped.
 
     This can go unnoticed, because its links work as long as both networks are routed or nothing has failed.
     """
-    ends = [(link, link.addresses) for link in settings.links if not isinstance(link, SerialLink)]
-    for (first, here), (second, there) in itertools.combinations(ends, 2):
+    networks = [(link, link.addresses) for link in settings.links if not isinstance(link, SerialLink)]
+    for (first, first_addresses), (second, second_addresses) in itertools.combinations(networks, 2):
         for node in settings.nodes:
-            others = [each.name for each in settings.nodes if each.name != node.name]
+            others = [peer.name for peer in settings.nodes if peer.name != node.name]
             if (
                 others
-                and all(_is_nearer(here[node.name], there[other], here[other]) for other in others)
-                and all(_is_nearer(there[node.name], here[other], there[other]) for other in others)
+                and all(
+                    _is_nearer(first_addresses[node.name], second_addresses[other], first_addresses[other])
+                    for other in others
+                )
+                and all(
+                    _is_nearer(second_addresses[node.name], first_addresses[other], second_addresses[other])
+                    for other in others
+                )
             ):
                 yield Advice(
                     code="addresses-crossed",
@@ -233,9 +239,9 @@ def _on_addresses(settings: Settings) -> Iterator[Advice]:
                 break  # with two nodes, either may be the wrong one
 
 
-def _is_nearer(address: str, one: str, other: str) -> bool:
+def _is_nearer(address: str, candidate: str, other: str) -> bool:
     """Return whether `address` shares more leading bits with `candidate` than with `other`."""
-    own, first, second = map(ipaddress.ip_address, (address, one, other))
+    own, first, second = map(ipaddress.ip_address, (address, candidate, other))
     if not own.version == first.version == second.version:
         return False
     return int(own) ^ int(first) < int(own) ^ int(second)
@@ -249,10 +255,10 @@ def _second_link(settings: Settings) -> tuple[str, ...]:
     return ("[[links]]", f'name = "{name}"', 'kind = "udp"', f"addresses = {{ {addresses} }}")
 
 
-def _on_quorum(settings: Settings) -> Iterator[Advice]:
+def _quorum_advice(settings: Settings) -> Iterator[Advice]:
     quorum, count = settings.quorum, len(settings.nodes)
-    votes = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
-    if count == 2 and not quorum.two_node and not votes and not quorum.auto_tie_breaker:
+    has_voting_arbiter = any(arbiter.nature is Nature.VOTE for arbiter in settings.arbiters)
+    if count == 2 and not quorum.two_node and not has_voting_arbiter and not quorum.auto_tie_breaker:
         yield Advice(
             code="no-majority-of-two",
             what=say("advice.no-majority-of-two"),
@@ -266,7 +272,7 @@ def _on_quorum(settings: Settings) -> Iterator[Advice]:
             remedy=say("advice.leave-wait-for-all"),
         )
     total = sum(node.votes for node in settings.nodes)
-    if total % 2 == 0 and count > 2 and not votes and not quorum.auto_tie_breaker:
+    if total % 2 == 0 and count > 2 and not has_voting_arbiter and not quorum.auto_tie_breaker:
         yield Advice(
             code="even-votes",
             what=say("advice.even-votes", votes=total),
@@ -280,7 +286,7 @@ def _on_quorum(settings: Settings) -> Iterator[Advice]:
         )
 
 
-def _on_times(settings: Settings) -> Iterator[Advice]:
+def _timeout_advice(settings: Settings) -> Iterator[Advice]:
     if settings.manager_grace_ms and settings.manager_grace_ms < settings.token_ms:
         enough_ms = max(10_000, 2 * settings.token_ms)
         yield Advice(

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 SET = "quorate-settings"
 NAME = "quorate-settings"
-_AS_IN_A_FILE = (*SHARED, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` also has
+_COMMON_FIELDS = (*SHARED, "nodes", "links", "quorum", "arbiters")  # fields that `Settings` also has
 
 
 class AgreedError(ValueError):
@@ -59,10 +59,10 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     awaited: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, chosen: Settings) -> Agreed:
+    def from_settings(cls, settings: Settings) -> Agreed:
         """Return the cluster-wide part of a node's settings."""
-        watchdog_ms = chosen.watchdog.timeout_ms if chosen.watchdog.device else 0
-        return cls(**{name: getattr(chosen, name) for name in _AS_IN_A_FILE}, watchdog_ms=watchdog_ms)
+        watchdog_ms = settings.watchdog.timeout_ms if settings.watchdog.device else 0
+        return cls(**{name: getattr(settings, name) for name in _COMMON_FIELDS}, watchdog_ms=watchdog_ms)
 
     @classmethod
     def parse(cls, text: str) -> Agreed:
@@ -77,7 +77,7 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
         """Return the settings as one line of JSON. Equal settings give the same text."""
         return msgspec.json.encode(self, order="deterministic").decode()
 
-    def says_the_same(self, other: Agreed) -> bool:
+    def is_equivalent(self, other: Agreed) -> bool:
         """Return whether the settings are equal, ignoring `epoch`, `identity`, `former` and `awaited`."""
         return self.bare == other.bare
 
@@ -118,83 +118,89 @@ class Agreed(SharedSettings, frozen=True, omit_defaults=True):
     def names(self) -> tuple[str, ...]:
         return tuple(node.name for node in self.nodes)
 
-    def names_since(self, former: Agreed) -> tuple[tuple[str, str], ...]:
+    def renames_since(self, former: Agreed) -> tuple[tuple[str, str], ...]:
         """Return (old name, new name) for each node that was renamed. Nodes are matched by id."""
         names = {node.id: node.name for node in self.nodes}
         return tuple((node.name, names[node.id]) for node in former.nodes if names.get(node.id, node.name) != node.name)
 
-    def over(self, local: Settings) -> Settings:
+    def apply_to(self, local: Settings) -> Settings:
         """Return a node's settings `local`, with the agreed values in place of those from its file."""
-        return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _AS_IN_A_FILE})
+        return msgspec.structs.replace(local, **{name: getattr(self, name) for name in _COMMON_FIELDS})
 
 
 def differences(agreed: Agreed, other: Agreed) -> tuple[Sentence, ...]:
     """Return a short message for each difference in `other`, such as "node n3 is missing" or "token_ms is 2000 instead
     of 1000".
     """
-    found: list[Sentence] = []
-    for what, ours, theirs in (
-        ("node", {each.name: each for each in agreed.nodes}, {each.name: each for each in other.nodes}),
-        ("link", {each.name: each for each in agreed.links}, {each.name: each for each in other.links}),
-        ("arbiter", {each.name: each for each in agreed.arbiters}, {each.name: each for each in other.arbiters}),
+    messages: list[Sentence] = []
+    for kind, ours, theirs in (
+        ("node", {entry.name: entry for entry in agreed.nodes}, {entry.name: entry for entry in other.nodes}),
+        ("link", {entry.name: entry for entry in agreed.links}, {entry.name: entry for entry in other.links}),
+        ("arbiter", {entry.name: entry for entry in agreed.arbiters}, {entry.name: entry for entry in other.arbiters}),
     ):
-        found += _rows(what, ours, theirs)
+        messages += _row_differences(kind, ours, theirs)
     for name in (*SHARED, "watchdog_ms"):
-        found += _value(name, getattr(agreed, name), getattr(other, name))
+        messages += _value_difference(name, getattr(agreed, name), getattr(other, name))
     for name in agreed.quorum.__struct_fields__:
-        found += _value(name, getattr(agreed.quorum, name), getattr(other.quorum, name))
-    return tuple(found)
+        messages += _value_difference(name, getattr(agreed.quorum, name), getattr(other.quorum, name))
+    return tuple(messages)
 
 
-def _rows(what: str, ours: Mapping[str, msgspec.Struct], theirs: Mapping[str, msgspec.Struct]) -> list[Sentence]:
-    found = [say("settings.missing", what=what, name=name) for name in ours if name not in theirs]
-    found += [say("settings.added", what=what, name=name) for name in theirs if name not in ours]
+def _row_differences(
+    kind: str, ours: Mapping[str, msgspec.Struct], theirs: Mapping[str, msgspec.Struct]
+) -> list[Sentence]:
+    messages = [say("settings.missing", what=kind, name=name) for name in ours if name not in theirs]
+    messages += [say("settings.added", what=kind, name=name) for name in theirs if name not in ours]
     for name, row in ours.items():
         if name in theirs and theirs[name] != row:
-            now, then = msgspec.to_builtins(theirs[name]), msgspec.to_builtins(row)
-            keys = tuple(sorted(key for key in {*now, *then} if now.get(key) != then.get(key)))
-            found.append(say("settings.other", what=what, name=name, keys=keys))
-    return found
+            their_row, our_row = msgspec.to_builtins(theirs[name]), msgspec.to_builtins(row)
+            keys = tuple(sorted(key for key in {*their_row, *our_row} if their_row.get(key) != our_row.get(key)))
+            messages.append(say("settings.other", what=kind, name=name, keys=keys))
+    return messages
 
 
-def _value(name: str, ours: object, theirs: object) -> list[Sentence]:
-    return [] if ours == theirs else [say("settings.value", name=name, value=_plain(theirs), former=_plain(ours))]
+def _value_difference(name: str, ours: object, theirs: object) -> list[Sentence]:
+    return (
+        []
+        if ours == theirs
+        else [say("settings.value", name=name, value=_format_value(theirs), former=_format_value(ours))]
+    )
 
 
-def _plain(value: object) -> str:
+def _format_value(value: object) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def agreed_in(cib: Cib) -> Agreed | None:
+def agreed_settings(cib: Cib) -> Agreed | None:
     """Return the agreed settings from the CIB, or None if nothing has been agreed yet. Raises AgreedError.
 
     The result is cached until the configuration changes.
     """
-    known = cib.derived.get(SET)
-    if known is None or known[0] != cib.configuration_changes:
-        text = _text_in(cib)
-        former = known[1] if known is not None and isinstance(known[1], _Read) else _Read("")
-        read = former if former.text == text else _Read(text, Agreed.parse(text) if text else None)
-        known = cib.derived[SET] = (cib.configuration_changes, read)
-    assert isinstance(known[1], _Read)
-    return known[1].agreed
+    cached = cib.derived.get(SET)
+    if cached is None or cached[0] != cib.configuration_changes:
+        text = _stored_text(cib)
+        former = cached[1] if cached is not None and isinstance(cached[1], _CacheEntry) else _CacheEntry("")
+        entry = former if former.text == text else _CacheEntry(text, Agreed.parse(text) if text else None)
+        cached = cib.derived[SET] = (cib.configuration_changes, entry)
+    assert isinstance(cached[1], _CacheEntry)
+    return cached[1].agreed
 
 
-class _Read(msgspec.Struct, frozen=True):
+class _CacheEntry(msgspec.Struct, frozen=True):
     text: str
     agreed: Agreed | None = None
 
 
-def has_place(cib: Cib, name: str) -> bool:
+def is_configured_node(cib: Cib, name: str) -> bool:
     """Return whether the agreed settings have a node with this name.
 
     This is False for a member that was removed, or that was renamed and does not know it yet.
     """
-    agreed = agreed_in(cib)
-    return agreed is None or any(name in each.names for each in (agreed, agreed.former) if each is not None)
+    agreed = agreed_settings(cib)
+    return agreed is None or any(name in settings.names for settings in (agreed, agreed.former) if settings is not None)
 
 
-def _text_in(cib: Cib) -> str:
+def _stored_text(cib: Cib) -> str:
     """Return the JSON line from the CIB, or "" if there is none."""
     from quorate.model.cib.nvpairs import own_set_value
 
@@ -214,12 +220,12 @@ class NewerFormat(Exception):
     """The file was written by a newer release."""
 
 
-def packed(agreed: Agreed) -> bytes:
+def pack_settings(agreed: Agreed) -> bytes:
     text = agreed.text.encode() + b"\n"
     return f"quorate-settings {FORMAT} sha256={hashlib.sha256(text).hexdigest()}\n".encode() + text
 
 
-def unpacked(data: bytes) -> Agreed | None:
+def unpack_settings(data: bytes) -> Agreed | None:
     """Return the settings in the contents of the file, or None if it is corrupt. Raises NewerFormat."""
     head = _HEAD.match(data)
     if head is None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from typing import Any
 
-from quorate.model.arbiters import ARBITERS_MAX, NATURES, Arbiter, Nature, kinds_of, option_mistakes
+from quorate.model.arbiters import ARBITERS_MAX, NATURES, Arbiter, Nature, kinds_of, option_errors
 from quorate.model.files.mistakes import Path
 from quorate.model.sentences import Said, say
 
@@ -38,45 +38,45 @@ class ArbiterRules(ABC):
                 say("mistakes.many-arbiters", count=len(rows), most=ARBITERS_MAX),
                 say("mistakes.remove-some"),
             )
-        found: list[Arbiter] = []
+        arbiters: list[Arbiter] = []
         for number, row in enumerate(rows[:ARBITERS_MAX]):
             path: Path = ("arbiters", number)
             values = self._table("arbiters", path, row)
             if not values["name"] or values["kind"] not in NATURES:
                 continue
-            options = self._options(path, values["options"] or {})
+            options = self._read_options(path, values["options"] or {})
             arbiter = Arbiter(**{**values, "options": options})
-            for name, what, remedy in option_mistakes(arbiter.kind, options):
-                self._mistake((*path, "options", name), what, remedy)
+            for name, problem, remedy in option_errors(arbiter.kind, options):
+                self._mistake((*path, "options", name), problem, remedy)
             self._check_times(path, arbiter, row)
-            if any(other.name == arbiter.name for other in found):
+            if any(other.name == arbiter.name for other in arbiters):
                 self._mistake(
                     (*path, "name"), say("mistakes.arbiter-twice", name=arbiter.name), say("mistakes.own-arbiter-name")
                 )
-            found.append(arbiter)
-        return found
+            arbiters.append(arbiter)
+        return arbiters
 
-    def _options(self, path: Path, given: dict[str, Any]) -> dict[str, str]:
+    def _read_options(self, path: Path, raw_options: dict[str, Any]) -> dict[str, str]:
         """Return an arbiter's options as strings. Numbers and booleans are spelled as in TOML, and a list is joined
         with spaces.
         """
-        found: dict[str, str] = {}
-        for name, value in given.items():
+        options: dict[str, str] = {}
+        for name, value in raw_options.items():
             if isinstance(value, bool):
-                found[name] = "true" if value else "false"
+                options[name] = "true" if value else "false"
             elif isinstance(value, str | int):
-                found[name] = str(value)
-            elif isinstance(value, list) and all(isinstance(word, str) for word in value):
-                found[name] = " ".join(value)
+                options[name] = str(value)
+            elif isinstance(value, list) and all(isinstance(item, str) for item in value):
+                options[name] = " ".join(value)
             else:
-                shown = f"{value!r}"[:60]
+                excerpt = f"{value!r}"[:60]
                 self._mistake(
-                    (*path, "options", name), say("mistakes.no-option", value=shown), say("mistakes.write-option")
+                    (*path, "options", name), say("mistakes.no-option", value=excerpt), say("mistakes.write-option")
                 )
-        return found
+        return options
 
     def _check_times(self, path: Path, arbiter: Arbiter, row: dict[str, Any]) -> None:
-        votes = arbiter.nature is Nature.VOTE
+        is_voting = arbiter.nature is Nature.VOTE
         if arbiter.nature is not Nature.POSTPONE and arbiter.counted_ms <= arbiter.renewed_ms:
             self._mistake(
                 (*path, "lease_ms"),
@@ -84,7 +84,7 @@ class ArbiterRules(ABC):
                 say("mistakes.lease-longer", least_ms=arbiter.renewed_ms),
             )
         for key in ("votes", "hold"):
-            if key in row and not votes:
+            if key in row and not is_voting:
                 self._mistake(
                     (*path, key),
                     say("mistakes.grants-nothing", kind=arbiter.kind, key=key),
@@ -141,12 +141,12 @@ class ArbiterRules(ABC):
                 say("mistakes.no-last-man-of-two"),
                 say("mistakes.remove-last-man"),
             )
-        chosen = quorum["auto_tie_breaker_node"].split()
-        if chosen in (["lowest"], ["highest"]):
+        tie_breakers = quorum["auto_tie_breaker_node"].split()
+        if tie_breakers in (["lowest"], ["highest"]):
             return
-        where: Path = ("quorum", "auto_tie_breaker_node")
-        if not chosen:
-            self._mistake(where, say("mistakes.empty"), say("mistakes.write-breakers"))
-        for name in chosen:
+        path: Path = ("quorum", "auto_tie_breaker_node")
+        if not tie_breakers:
+            self._mistake(path, say("mistakes.empty"), say("mistakes.write-breakers"))
+        for name in tie_breakers:
             if name not in names:
-                self._mistake(where, say("mistakes.no-node", node=name), say("mistakes.use-one", names=tuple(names)))
+                self._mistake(path, say("mistakes.no-node", node=name), say("mistakes.use-one", names=tuple(names)))

@@ -20,60 +20,60 @@ from quorate.model.sentences import Sentence, say
 from . import NAME_PATTERN, NODE_ID_MAX, OPTIONS, SettingsKey, SettingType
 from .agreed import Agreed
 from .options import SETTABLE
-from .raw import ChangeError, Raw, examined, raw_of
+from .raw import ChangeError, Raw, to_raw, validate_raw
 
 NETWORKS = ("udp", "multicast", "broadcast")
 _VOTES = "votes."
 
 
-def _other(name: str, known: Sequence[str], what: str) -> ChangeError:
-    near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-    return ChangeError(say("changes.unknown", what=what, name=name, there=_there(near, known)))
+def _unknown_name_error(name: str, known: Sequence[str], kind: str) -> ChangeError:
+    close_matches = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
+    return ChangeError(say("changes.unknown", what=kind, name=name, there=_suggestion(close_matches, known)))
 
 
-def _there(near: Sequence[str], known: Sequence[str]) -> Sentence:
+def _suggestion(close_matches: Sequence[str], known: Sequence[str]) -> Sentence:
     """Return a message that suggests a close match, or else lists the known names."""
-    if near:
-        return say("changes.did-you-mean", name=near[0])
+    if close_matches:
+        return say("changes.did-you-mean", name=close_matches[0])
     return say("changes.there-are", names=tuple(known)) if known else say("changes.there-is-none")
 
 
-def _row(raw: Raw, table: str, name: str) -> Raw:
+def _find_row(raw: Raw, table: str, name: str) -> Raw:
     """Return the row of a table that has this name. Raises ChangeError if there is none."""
     rows: list[Raw] = raw[table]
-    found = next((row for row in rows if row["name"] == name), None)
-    if found is None:
-        raise _other(name, [row["name"] for row in rows], table.removesuffix("s"))
-    return found
+    match = next((row for row in rows if row["name"] == name), None)
+    if match is None:
+        raise _unknown_name_error(name, [row["name"] for row in rows], table.removesuffix("s"))
+    return match
 
 
 def _check_new(raw: Raw, table: str, name: str) -> None:
     if not NAME_PATTERN.fullmatch(name):
         raise ChangeError(say("changes.no-name", name=name))
     if any(row["name"] == name for row in raw[table]):
-        what = table.removesuffix("s")
-        raise ChangeError(say("changes.name-taken", what=what, name=name))
+        kind = table.removesuffix("s")
+        raise ChangeError(say("changes.name-taken", what=kind, name=name))
 
 
-def node_added(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1) -> Agreed:
+def add_node(agreed: Agreed, name: str, addresses: Sequence[str], votes: int = 1) -> Agreed:
     """Return the settings with a new node. `addresses` has one address for each network link, in the order of the
     links.
     """
-    raw = raw_of(agreed)
+    raw = to_raw(agreed)
     _check_new(raw, "nodes", name)
-    could = _may_go_alone(raw)
+    needed_two_node = _needs_two_node(raw)
     _set_addresses(raw, name, addresses)
     raw["nodes"].append({"name": name, "id": _next_id(raw), "votes": votes})
-    _fit_quorum(raw, could)
-    return examined(agreed, raw)
+    _adjust_quorum(raw, needed_two_node)
+    return validate_raw(agreed, raw)
 
 
-def node_moved(agreed: Agreed, name: str, addresses: Sequence[str]) -> Agreed:
+def set_node_addresses(agreed: Agreed, name: str, addresses: Sequence[str]) -> Agreed:
     """Return the settings with new addresses for a node. `addresses` is as in `add_node`."""
-    raw = raw_of(agreed)
-    _row(raw, "nodes", name)
+    raw = to_raw(agreed)
+    _find_row(raw, "nodes", name)
     _set_addresses(raw, name, addresses)
-    return examined(agreed, raw)
+    return validate_raw(agreed, raw)
 
 
 def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
@@ -86,7 +86,9 @@ def _set_addresses(raw: Raw, name: str, addresses: Sequence[str]) -> None:
             say("changes.addresses-needed", node=name, needed=len(networks), links=names, given=len(addresses))
         )
     for link, address in zip(networks, addresses, strict=True):
-        owner = next((node for node, taken in link["addresses"].items() if taken == address and node != name), None)
+        owner = next(
+            (node for node, used_address in link["addresses"].items() if used_address == address and node != name), None
+        )
         if owner is not None:
             raise ChangeError(say("changes.address-taken", address=address, owner=owner, link=link["name"], node=name))
         link["addresses"][name] = address
@@ -98,31 +100,33 @@ def _next_id(raw: Raw) -> int:
     """
     known = {node["id"] for node in raw["nodes"]}
     return (
-        max(known) + 1 if max(known) < NODE_ID_MAX else next(each for each in itertools.count(1) if each not in known)
+        max(known) + 1
+        if max(known) < NODE_ID_MAX
+        else next(node_id for node_id in itertools.count(1) if node_id not in known)
     )
 
 
-def node_removed(agreed: Agreed, name: str) -> Agreed:
+def remove_node(agreed: Agreed, name: str) -> Agreed:
     """Return the settings without a node, and without its serial links."""
-    raw = raw_of(agreed)
-    _row(raw, "nodes", name)
-    could = _may_go_alone(raw)
+    raw = to_raw(agreed)
+    _find_row(raw, "nodes", name)
+    needed_two_node = _needs_two_node(raw)
     if len(raw["nodes"]) == 1:
         raise ChangeError(say("changes.last-node", node=name))
     raw["nodes"] = [node for node in raw["nodes"] if node["name"] != name]
     raw["links"] = [link for link in raw["links"] if name not in link.get("devices", {})]
     for link in raw["links"]:
         link.get("addresses", {}).pop(name, None)
-    breakers = [each for each in raw["quorum"]["auto_tie_breaker_node"].split() if each != name]
+    breakers = [node_name for node_name in raw["quorum"]["auto_tie_breaker_node"].split() if node_name != name]
     raw["quorum"]["auto_tie_breaker_node"] = " ".join(breakers) or "lowest"
-    _fit_quorum(raw, could)
-    return examined(agreed, raw)
+    _adjust_quorum(raw, needed_two_node)
+    return validate_raw(agreed, raw)
 
 
-def node_renamed(agreed: Agreed, former: str, name: str) -> Agreed:
+def rename_node(agreed: Agreed, former: str, name: str) -> Agreed:
     """Return the settings with a node renamed. The node keeps its id, by which it learns its new name."""
-    raw = raw_of(agreed)
-    row = _row(raw, "nodes", former)
+    raw = to_raw(agreed)
+    row = _find_row(raw, "nodes", former)
     _check_new(raw, "nodes", name)
     row["name"] = name
     for link in raw["links"]:
@@ -130,45 +134,47 @@ def node_renamed(agreed: Agreed, former: str, name: str) -> Agreed:
             if key in link:
                 link[key] = {name if node == former else node: value for node, value in link[key].items()}
     breakers = raw["quorum"]["auto_tie_breaker_node"].split()
-    raw["quorum"]["auto_tie_breaker_node"] = " ".join(name if each == former else each for each in breakers)
-    return examined(agreed, raw)
+    raw["quorum"]["auto_tie_breaker_node"] = " ".join(
+        name if node_name == former else node_name for node_name in breakers
+    )
+    return validate_raw(agreed, raw)
 
 
-def _may_go_alone(raw: Raw) -> bool:
+def _needs_two_node(raw: Raw) -> bool:
     """Return whether there are exactly two nodes, and neither a voting arbiter nor a tie breaker."""
-    votes = any(NATURES.get(arbiter["kind"]) is Nature.VOTE for arbiter in raw["arbiters"])
-    return len(raw["nodes"]) == 2 and not votes and not raw["quorum"]["auto_tie_breaker"]
+    has_voting_arbiter = any(NATURES.get(arbiter["kind"]) is Nature.VOTE for arbiter in raw["arbiters"])
+    return len(raw["nodes"]) == 2 and not has_voting_arbiter and not raw["quorum"]["auto_tie_breaker"]
 
 
-def _fit_quorum(raw: Raw, could: bool) -> None:
+def _adjust_quorum(raw: Raw, needed_two_node: bool) -> None:
     """Adjust [quorum] to the nodes and arbiters after a change.
 
     Two nodes without an arbiter need `two_node`, so that one can continue once the other is fenced. More nodes, or two
     with an arbiter, can form a majority. `needed_two_node` is the result of `_needs_two_node` before the change. As
     long as that result stays the same, a value that the operator has set is kept.
     """
-    can, quorum = _may_go_alone(raw), raw["quorum"]
+    needs_two_node, quorum = _needs_two_node(raw), raw["quorum"]
     if len(raw["nodes"]) < 3:
         quorum["last_man_standing"] = False
-    if can != could and quorum["two_node"] != can:
-        quorum["two_node"] = quorum["wait_for_all"] = can
+    if needs_two_node != needed_two_node and quorum["two_node"] != needs_two_node:
+        quorum["two_node"] = quorum["wait_for_all"] = needs_two_node
 
 
-def link_added(agreed: Agreed, name: str, ends: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
+def add_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
     """Return the settings with a new link.
 
     `endpoints` has the address or device of each node. `values` has the link's other keys, as text.
     """
-    raw = raw_of(agreed)
+    raw = to_raw(agreed)
     _check_new(raw, "links", name)
-    link: Raw = {"name": name, "number": _next_number(raw), "kind": _kind_of(ends)}
+    link: Raw = {"name": name, "number": _next_number(raw), "kind": _kind_of(endpoints)}
     raw["links"].append(link)
-    _change_link(raw, link, ends, values)
-    return examined(agreed, raw)
+    _change_link(raw, link, endpoints, values)
+    return validate_raw(agreed, raw)
 
 
-def _kind_of(ends: Mapping[str, str]) -> str:
-    return "serial" if ends and all(end.startswith("/") for end in ends.values()) else "udp"
+def _kind_of(endpoints: Mapping[str, str]) -> str:
+    return "serial" if endpoints and all(endpoint.startswith("/") for endpoint in endpoints.values()) else "udp"
 
 
 def _next_number(raw: Raw) -> int:
@@ -178,59 +184,59 @@ def _next_number(raw: Raw) -> int:
     """
     known = {link["number"] for link in raw["links"]}
     above = max(known, default=-1) + 1
-    return above if above <= 255 else next(each for each in itertools.count() if each not in known)
+    return above if above <= 255 else next(number for number in itertools.count() if number not in known)
 
 
-def link_changed(agreed: Agreed, name: str, ends: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
-    raw = raw_of(agreed)
-    link = _row(raw, "links", name)
-    if not ends and not values:
+def change_link(agreed: Agreed, name: str, endpoints: Mapping[str, str], values: Mapping[str, str]) -> Agreed:
+    raw = to_raw(agreed)
+    link = _find_row(raw, "links", name)
+    if not endpoints and not values:
         raise ChangeError(say("changes.say-what-of-link", link=name))
-    _change_link(raw, link, ends, values)
-    return examined(agreed, raw)
+    _change_link(raw, link, endpoints, values)
+    return validate_raw(agreed, raw)
 
 
-def _change_link(raw: Raw, link: Raw, ends: Mapping[str, str], values: Mapping[str, str]) -> None:
-    for node in ends:
-        _row(raw, "nodes", node)
-    link |= {name: _value("links", name, text) for name, text in values.items()}
-    where = "devices" if link["kind"] == "serial" else "addresses"
-    link[where] = {**link.get(where, {}), **ends}
+def _change_link(raw: Raw, link: Raw, endpoints: Mapping[str, str], values: Mapping[str, str]) -> None:
+    for node in endpoints:
+        _find_row(raw, "nodes", node)
+    link |= {name: _parse_value("links", name, text) for name, text in values.items()}
+    key = "devices" if link["kind"] == "serial" else "addresses"
+    link[key] = {**link.get(key, {}), **endpoints}
 
 
-def link_removed(agreed: Agreed, name: str) -> Agreed:
-    raw = raw_of(agreed)
-    _row(raw, "links", name)
+def remove_link(agreed: Agreed, name: str) -> Agreed:
+    raw = to_raw(agreed)
+    _find_row(raw, "links", name)
     raw["links"] = [link for link in raw["links"] if link["name"] != name]
     if not raw["links"] and len(raw["nodes"]) > 1:
         raise ChangeError(say("changes.only-link", link=name))
-    return examined(agreed, raw)
+    return validate_raw(agreed, raw)
 
 
-def engine_changed(agreed: Agreed, engine: str) -> Agreed:
-    return examined(agreed, {**raw_of(agreed), "engine": engine})
+def change_engine(agreed: Agreed, engine: str) -> Agreed:
+    return validate_raw(agreed, {**to_raw(agreed), "engine": engine})
 
 
 def options_set(agreed: Agreed, values: Mapping[str, str]) -> Agreed:
     """Return the settings with `values` applied. They are given as text, for keys of `SETTABLE`, keys of [quorum], or
     `votes.NODE`.
     """
-    raw = raw_of(agreed)
+    raw = to_raw(agreed)
     for name, text in values.items():
         if name.startswith(_VOTES):
-            _row(raw, "nodes", name.removeprefix(_VOTES))["votes"] = _value("nodes", "votes", text)
+            _find_row(raw, "nodes", name.removeprefix(_VOTES))["votes"] = _parse_value("nodes", "votes", text)
         elif name in SETTABLE:
-            raw[name] = _value("", name, text)
+            raw[name] = _parse_value("", name, text)
         elif name in raw["quorum"]:
-            raw["quorum"][name] = _value("quorum", name, text)
+            raw["quorum"][name] = _parse_value("quorum", name, text)
         else:
-            raise ChangeError(_no_option(name, raw))
+            raise ChangeError(_not_settable_message(name, raw))
     if raw["quorum"]["two_node"] and "two_node" in values and "wait_for_all" not in values:
         raw["quorum"]["wait_for_all"] = True
-    return examined(agreed, raw)
+    return validate_raw(agreed, raw)
 
 
-def _no_option(name: str, raw: Raw) -> Sentence:
+def _not_settable_message(name: str, raw: Raw) -> Sentence:
     elsewhere = {
         "engine": say("changes.by-engine"),
         "cluster": say("changes.for-life"),
@@ -244,63 +250,63 @@ def _no_option(name: str, raw: Raw) -> Sentence:
     if any(option.name == name and option.table in ("", "watchdog", "alerts", "console") for option in OPTIONS):
         return say("changes.of-machine", name=name)
     known = [*SETTABLE, *raw["quorum"], "votes.NODE"]
-    near = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
-    return say("changes.unknown", what="option", name=name, there=_there(near, known))
+    close_matches = difflib.get_close_matches(name, known, n=1, cutoff=0.6)
+    return say("changes.unknown", what="option", name=name, there=_suggestion(close_matches, known))
 
 
-def arbiter_added(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
+def add_arbiter(agreed: Agreed, name: str, kind: str, values: Mapping[str, str]) -> Agreed:
     """Return the settings with a new arbiter. A voting arbiter replaces `two_node`."""
-    raw = raw_of(agreed)
+    raw = to_raw(agreed)
     _check_new(raw, "arbiters", name)
-    could = _may_go_alone(raw)
+    needed_two_node = _needs_two_node(raw)
     row: Raw = {"name": name, "kind": kind, "options": {}}
     raw["arbiters"].append(row)
     _change_arbiter(row, values)
-    _fit_quorum(raw, could)
-    return examined(agreed, raw)
+    _adjust_quorum(raw, needed_two_node)
+    return validate_raw(agreed, raw)
 
 
-def arbiter_changed(agreed: Agreed, name: str, values: Mapping[str, str]) -> Agreed:
-    raw = raw_of(agreed)
-    row = _row(raw, "arbiters", name)
+def change_arbiter(agreed: Agreed, name: str, values: Mapping[str, str]) -> Agreed:
+    raw = to_raw(agreed)
+    row = _find_row(raw, "arbiters", name)
     if not values:
         raise ChangeError(say("changes.say-what-of-arbiter", arbiter=name))
     _change_arbiter(row, values)
-    return examined(agreed, raw)
+    return validate_raw(agreed, raw)
 
 
-def arbiter_removed(agreed: Agreed, name: str) -> Agreed:
+def remove_arbiter(agreed: Agreed, name: str) -> Agreed:
     """Return the settings without an arbiter. Two nodes that are left without a voting arbiter get `two_node` again."""
-    raw = raw_of(agreed)
-    _row(raw, "arbiters", name)
-    could = _may_go_alone(raw)
+    raw = to_raw(agreed)
+    _find_row(raw, "arbiters", name)
+    needed_two_node = _needs_two_node(raw)
     raw["arbiters"] = [row for row in raw["arbiters"] if row["name"] != name]
-    _fit_quorum(raw, could)
-    return examined(agreed, raw)
+    _adjust_quorum(raw, needed_two_node)
+    return validate_raw(agreed, raw)
 
 
 def _change_arbiter(row: Raw, values: Mapping[str, str]) -> None:
     """Set keys of an arbiter's row. Any other key is set in its options, where an empty value removes it."""
-    own = {option.name for option in OPTIONS if option.table == "arbiters"} - {"name", "kind", "options"}
+    row_keys = {option.name for option in OPTIONS if option.table == "arbiters"} - {"name", "kind", "options"}
     for key, text in values.items():
-        if key in own:
-            row[key] = _value("arbiters", key, text)
+        if key in row_keys:
+            row[key] = _parse_value("arbiters", key, text)
         elif text:
             row["options"][key] = text
         else:
             row["options"].pop(key, None)
 
 
-def _value(table: str, name: str, text: str) -> object:
+def _parse_value(table: str, name: str, text: str) -> object:
     """Convert text to the TOML value of a key. Text of the wrong type is returned unchanged, for validation to reject."""
-    option = next((each for each in OPTIONS if (each.table, each.name) == (table, name)), None)
+    option = next((key for key in OPTIONS if (key.table, key.name) == (table, name)), None)
     if option is None:
-        known = [each.name for each in OPTIONS if each.table == table]
-        raise _other(name, known, "key")
-    return _read(option, text)
+        known = [key.name for key in OPTIONS if key.table == table]
+        raise _unknown_name_error(name, known, "key")
+    return _convert(option, text)
 
 
-def _read(option: SettingsKey, text: str) -> object:
+def _convert(option: SettingsKey, text: str) -> object:
     match option.kind:
         case SettingType.NUMBER if text.lstrip("-").isdecimal():
             return int(text)

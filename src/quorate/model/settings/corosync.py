@@ -22,7 +22,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.harmless import unseen
+from quorate.model.harmless import invisible_names
 from quorate.model.sentences import Said, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.words import SaidError, in_words
@@ -34,16 +34,16 @@ _KEY_BYTES_MIN, _KEY_BYTES_MAX = 128, 4096
 LINKS_MAX = 8  # the limit of knet
 _TOKEN_DEFAULT, _COEFFICIENT_DEFAULT = 3000, 650
 PORT_DEFAULT = 5405
-_SLOW = 3  # timeouts above this multiple of token_ms get a warning
+_SLOW_FACTOR = 3  # timeouts above this multiple of token_ms get a warning
 TIMES_COMMENT = "# Together token_ms"
 LINK_MODE = "link_mode: active"  # send each message over all links
 _RETRANSMITS_DEFAULT = 4  # before a token counts as lost
 _RETRANSMIT_MS_MIN = 30  # Corosync rejects a file with a lower value
-_LOOK_MS = 200  # how often libknet polls its links
+_POLL_MS = 200  # how often libknet polls its links
 _PING_TIMEOUT_ALONE_MS, _PING_TIMEOUT_MS = 2000, 700
 _FORMER_PING_TIMEOUT_MS_MAX = 250  # written by earlier releases, with a fifth of it as the interval
-_TAKEOVER_MS = 300  # one late poll, plus the time for the members to find each other again
-_LISTENS = "00010000"  # __SO_ACCEPTCON of the kernel
+_LINK_FAILOVER_MS = 300  # one late poll, plus the time for the members to find each other again
+_LISTENING_FLAG = "00010000"  # __SO_ACCEPTCON of the kernel
 
 
 class ConfError(SaidError):
@@ -68,15 +68,15 @@ class Section(msgspec.Struct):
     sections: list[Section] = msgspec.field(default_factory=list)
 
     def all(self, name: str) -> list[Section]:
-        return [each for each in self.sections if each.name == name]
+        return [section for section in self.sections if section.name == name]
 
-    def merged(self, name: str) -> Section:
+    def merged_section(self, name: str) -> Section:
         """Return all subsections with this name merged into one, as Corosync reads them."""
         merged = Section(name)
-        for each in self.all(name):
-            merged.line = merged.line or each.line
-            merged.values.update(each.values)
-            merged.sections += each.sections
+        for section in self.all(name):
+            merged.line = merged.line or section.line
+            merged.values.update(section.values)
+            merged.sections += section.sections
         return merged
 
 
@@ -100,7 +100,7 @@ class ConfProblem(msgspec.Struct, frozen=True, kw_only=True):
         return in_words(self.said)
 
 
-def times(token_ms: int) -> tuple[int, int]:
+def split_token_ms(token_ms: int) -> tuple[int, int]:
     """Return Corosync's (token, consensus), which add up to `token_ms`. Consensus is at least 1.2 times the token."""
     token = token_ms * 5 // 11
     return token, token_ms - token
@@ -110,7 +110,7 @@ def rings(settings: Settings) -> dict[int, UdpLink]:
     """Return the udp links by their numbers, which Corosync uses too. Raises SaidError if Corosync cannot support the
     links.
     """
-    if serial := _serial(settings):
+    if serial := _serial_link_names(settings):
         raise SaidError(say("conf.no-serial", links=serial))
     links = {link.number: link for link in settings.links if isinstance(link, UdpLink)}
     if not links:
@@ -122,7 +122,7 @@ def rings(settings: Settings) -> dict[int, UdpLink]:
     return dict(sorted(links.items()))
 
 
-def _serial(settings: Settings) -> tuple[str, ...]:
+def _serial_link_names(settings: Settings) -> tuple[str, ...]:
     return tuple(link.name for link in settings.links if isinstance(link, SerialLink))
 
 
@@ -141,7 +141,7 @@ def _retransmit_ms(token: int, retransmits: int) -> int:
 
 
 def time_lines(token_ms: int) -> list[str]:
-    token, consensus = times(token_ms)
+    token, consensus = split_token_ms(token_ms)
     retransmits = _retransmits(token)
     return [
         f"    {TIMES_COMMENT} = {token_ms} of quorate: a peer is lost after both have passed.",
@@ -161,16 +161,16 @@ class Pings(msgspec.Struct, frozen=True):
     @property
     def is_steady(self) -> bool:
         """Return whether the link stays up when a single pong is lost."""
-        return self.timeout_ms >= 2 * self.interval_ms + _LOOK_MS // 2
+        return self.timeout_ms >= 2 * self.interval_ms + _POLL_MS // 2
 
-    def takes_over_within(self, token_ms: int) -> bool:
-        return self.timeout_ms + _TAKEOVER_MS <= token_ms
+    def can_fail_over_within(self, token_ms: int) -> bool:
+        return self.timeout_ms + _LINK_FAILOVER_MS <= token_ms
 
 
-def _own_pings(is_alone: bool) -> dict[str, str]:
+def _default_pings(is_only_link: bool) -> dict[str, str]:
     """Return the ping settings that quorate writes for a link. `is_only_link` is True if the cluster has no other link."""
-    timeout = _PING_TIMEOUT_ALONE_MS if is_alone else _PING_TIMEOUT_MS
-    return {"knet_ping_interval": str(_LOOK_MS), "knet_ping_timeout": str(timeout), "knet_pong_count": "2"}
+    timeout = _PING_TIMEOUT_ALONE_MS if is_only_link else _PING_TIMEOUT_MS
+    return {"knet_ping_interval": str(_POLL_MS), "knet_ping_timeout": str(timeout), "knet_pong_count": "2"}
 
 
 def _pings(interface: Mapping[str, str], token: int) -> Pings:
@@ -178,34 +178,36 @@ def _pings(interface: Mapping[str, str], token: int) -> Pings:
     pongs = int(interface.get("knet_pong_count", 0)) or 2
     interval = int(interface.get("knet_ping_interval", 0)) or token // (2 * pongs)
     timeout = int(interface.get("knet_ping_timeout", 0)) or token // pongs
-    return Pings(max(1, -(-interval // _LOOK_MS)) * _LOOK_MS, timeout)
+    return Pings(max(1, -(-interval // _POLL_MS)) * _POLL_MS, timeout)
 
 
-def _is_by_quorate(interface: Mapping[str, str]) -> bool:
+def _has_generated_pings(interface: Mapping[str, str]) -> bool:
     """Return whether the ping settings were written by this or an earlier release of quorate, and not by a user."""
-    given = {key: interface.get(key, "") for key in _own_pings(True)}
-    if given in (_own_pings(True), _own_pings(False)):
+    pings = {key: interface.get(key, "") for key in _default_pings(True)}
+    if pings in (_default_pings(True), _default_pings(False)):
         return True
-    interval, timeout, pongs = given.values()
+    interval, timeout, pongs = pings.values()
     is_former = (
         timeout.isdecimal() and int(timeout) <= _FORMER_PING_TIMEOUT_MS_MAX and interval == str(int(timeout) // 5)
     )
     return is_former and pongs == "2"
 
 
-def interface_lines(number: int, link: UdpLink, token_ms: int, known: Mapping[str, str], is_alone: bool) -> list[str]:
+def interface_lines(
+    number: int, link: UdpLink, token_ms: int, existing: Mapping[str, str], is_only_link: bool
+) -> list[str]:
     """Return the lines of a link's `interface` section.
 
     `existing` has the values that the file already has for the link. A user's ping settings are kept if they are
     adequate.
     """
-    chosen = {key: value for key, value in known.items() if key.startswith(("knet_ping_", "knet_pong_"))}
-    if chosen and not _serve(chosen, token_ms, is_alone):
-        known = {key: value for key, value in known.items() if key not in chosen}
-        chosen = {}
+    custom_pings = {key: value for key, value in existing.items() if key.startswith(("knet_ping_", "knet_pong_"))}
+    if custom_pings and not _can_keep_pings(custom_pings, token_ms, is_only_link):
+        existing = {key: value for key, value in existing.items() if key not in custom_pings}
+        custom_pings = {}
     values = {
-        **({} if chosen else _own_pings(is_alone)),
-        **known,
+        **({} if custom_pings else _default_pings(is_only_link)),
+        **existing,
         "linknumber": str(number),
         "mcastport": str(link.port),
     }
@@ -214,14 +216,14 @@ def interface_lines(number: int, link: UdpLink, token_ms: int, known: Mapping[st
     return ["    interface {", *(f"        {key}: {values[key]}" for key in ordered), "    }"]
 
 
-def _serve(chosen: Mapping[str, str], token_ms: int, is_alone: bool) -> bool:
-    if _is_by_quorate(chosen):
+def _can_keep_pings(custom_pings: Mapping[str, str], token_ms: int, is_only_link: bool) -> bool:
+    if _has_generated_pings(custom_pings):
         return False  # regenerate them for the current links
     try:
-        pings = _pings(chosen, times(token_ms)[0])
+        pings = _pings(custom_pings, split_token_ms(token_ms)[0])
     except ValueError:
         return False
-    return pings.is_steady and (is_alone or pings.takes_over_within(token_ms))
+    return pings.is_steady and (is_only_link or pings.can_fail_over_within(token_ms))
 
 
 def nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> list[str]:
@@ -233,7 +235,7 @@ def nodelist_lines(settings: Settings, links: Mapping[int, UdpLink]) -> list[str
     return [*lines, "}"]
 
 
-def is_pair(settings: Settings, root: Section | None = None) -> bool:
+def needs_two_node(settings: Settings, root: Section | None = None) -> bool:
     """Return whether votequorum must let each of two nodes continue alone.
 
     Votequorum knows nothing of quorate's arbiters or tie breaker, and if it denies quorum, that overrides the quorum
@@ -242,13 +244,13 @@ def is_pair(settings: Settings, root: Section | None = None) -> bool:
     `root` is the existing file, if there is one. Corosync rejects `two_node` together with a quorum device, which has a
     vote.
     """
-    has_device = root is not None and bool(root.merged("quorum").all("device"))
+    has_device = root is not None and bool(root.merged_section("quorum").all("device"))
     others_decide = settings.quorum.auto_tie_breaker or any(arbiter.weight for arbiter in settings.arbiters)
     are_equal = len(settings.nodes) == 2 and all(node.votes == 1 for node in settings.nodes)
     return settings.quorum.two_node or (are_equal and others_decide and not has_device)
 
 
-def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
+def format_conf(settings: Settings, log_file: str = "", key_file: str = "") -> str:
     """Return the text of corosync.conf for these settings. Raises SaidError if Corosync cannot support them."""
     links = rings(settings)
     if any(node.votes == 0 for node in settings.nodes) and settings.quorum.two_node:
@@ -268,7 +270,7 @@ def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
     for number, link in links.items():
         lines += interface_lines(number, link, settings.token_ms, {}, len(links) == 1)
     lines += ["}", "", *nodelist_lines(settings, links), "", "quorum {", "    provider: corosync_votequorum"]
-    if is_pair(settings):
+    if needs_two_node(settings):
         lines += ["    two_node: 1"]
     lines += [f"    wait_for_all: {int(settings.quorum.wait_for_all)}", "}", "", "logging {"]
     if log_file:
@@ -281,7 +283,7 @@ def write(settings: Settings, log_file: str = "", key_file: str = "") -> str:
 
 def parse(text: str, source: str) -> Section:
     """Parse a corosync.conf and return its root section. Raises ConfError."""
-    text = _as_corosync_sees(text, source)
+    text = _check_encoding(text, source)
     root = Section("")
     path = [root]
     for number, raw in enumerate(text.splitlines(), start=1):
@@ -311,7 +313,7 @@ def parse(text: str, source: str) -> Section:
     return root
 
 
-def _as_corosync_sees(text: str, source: str) -> str:
+def _check_encoding(text: str, source: str) -> str:
     """Return the text without a byte order mark, and reject an encoding that Corosync would misread. Raises ConfError.
 
     Corosync takes a byte order mark as part of the first word, so it ignores a section that follows the mark. Before a
@@ -331,29 +333,29 @@ def check(text: str, settings: Settings, source: str = CONF_FILE_DEFAULT) -> lis
         root = parse(text, source)
     except ConfError as error:
         return [ConfProblem(severity="error", place=error.place, what=error.what, remedy=error.remedy)]
-    found = [
+    problems = [
         ConfProblem(
             severity="warning",
-            place=f"{source}:{at}",
+            place=f"{source}:{line_number}",
             what=say("conf.unseen", characters=names),
             remedy=say("conf.type-again"),
         )
-        for at, line in enumerate(text.split("\n"), start=1)
-        if (names := unseen(line)) and line.strip()[:1] not in ("", "#", "\ufeff")
+        for line_number, line in enumerate(text.split("\n"), start=1)
+        if (names := invisible_names(line)) and line.strip()[:1] not in ("", "#", "\ufeff")
     ]
-    for part in (_check_totem, _check_times, _check_pings, _check_nodes, _check_links, _check_quorum):
-        found += (
-            ConfProblem(severity=severity, place=f"{source}: {place}", what=what, remedy=remedy)
-            for severity, place, what, remedy in part(root, settings)
+    for checker in (_check_totem, _check_times, _check_pings, _check_nodes, _check_links, _check_quorum):
+        problems += (
+            ConfProblem(severity=severity, place=f"{source}: {location}", what=problem, remedy=remedy)
+            for severity, location, problem, remedy in checker(root, settings)
         )
-    return found
+    return problems
 
 
 _Finding = tuple[str, str, Sentence, Said]  # severity, location, problem, remedy
 
 
 def _check_totem(root: Section, settings: Settings) -> Iterator[_Finding]:
-    totem = root.merged("totem").values
+    totem = root.merged_section("totem").values
     name = totem.get("cluster_name", "")
     if name != settings.cluster:
         yield (
@@ -380,8 +382,8 @@ def effective_times(root: Section) -> tuple[int, int]:
     """Return the (token, consensus) in milliseconds that Corosync will use, given its defaults and the number of nodes.
     Raises ValueError.
     """
-    totem = root.merged("totem").values
-    nodes = len(root.merged("nodelist").all("node"))
+    totem = root.merged_section("totem").values
+    nodes = len(root.merged_section("nodelist").all("node"))
     token = int(totem.get("token", _TOKEN_DEFAULT))
     if nodes > 2:
         token += (nodes - 2) * int(totem.get("token_coefficient", _COEFFICIENT_DEFAULT))
@@ -390,13 +392,13 @@ def effective_times(root: Section) -> tuple[int, int]:
 
 def retransmission(root: Section) -> tuple[int, int]:
     """Return Corosync's token retransmit interval in milliseconds, and the number of retransmits. Raises ValueError."""
-    totem = root.merged("totem").values
+    totem = root.merged_section("totem").values
     token, _ = effective_times(root)
     retransmits = int(totem.get("token_retransmits_before_loss_const", 0)) or _RETRANSMITS_DEFAULT
     return int(totem.get("token_retransmit", 0)) or _retransmit_ms(token, retransmits), retransmits
 
 
-def is_taken(root: Section) -> bool:
+def is_token_accepted(root: Section) -> bool:
     """Return whether Corosync can start with this token timeout. Raises ValueError."""
     return retransmission(root)[0] >= _RETRANSMIT_MS_MIN
 
@@ -405,15 +407,15 @@ def is_outdated(root: Section, links: Collection[int]) -> bool:
     """Return whether a link has ping settings that quorate generated in an earlier release, or for a different number
     of links.
     """
-    known = [interface(root, number) for number in links]
-    own = _own_pings(len(links) == 1)
-    return any(_is_by_quorate(each) and own.items() - each.items() for each in known)
+    interfaces = [interface(root, number) for number in links]
+    defaults = _default_pings(len(links) == 1)
+    return any(_has_generated_pings(values) and defaults.items() - values.items() for values in interfaces)
 
 
 def interface(root: Section, number: int) -> dict[str, str]:
     """Return the values in the `interface` section of a link."""
-    sections = root.merged("totem").all("interface")
-    return next((each.values for each in sections if each.values.get("linknumber", "0") == str(number)), {})
+    sections = root.merged_section("totem").all("interface")
+    return next((section.values for section in sections if section.values.get("linknumber", "0") == str(number)), {})
 
 
 def _check_times(root: Section, settings: Settings) -> Iterator[_Finding]:
@@ -422,19 +424,19 @@ def _check_times(root: Section, settings: Settings) -> Iterator[_Finding]:
     except ValueError:
         yield "error", "totem", say("conf.no-times"), say("conf.correct-them")
         return
-    together, (good_token, good_consensus) = token + consensus, times(settings.token_ms)
-    if settings.token_ms <= together <= _SLOW * settings.token_ms:
+    total_ms, (good_token, good_consensus) = token + consensus, split_token_ms(settings.token_ms)
+    if settings.token_ms <= total_ms <= _SLOW_FACTOR * settings.token_ms:
         return
-    is_short = together < settings.token_ms
-    what = say(
+    is_short = total_ms < settings.token_ms
+    problem = say(
         "conf.token-short" if is_short else "conf.token-long",
-        together_ms=together,
+        together_ms=total_ms,
         token=token,
         consensus=consensus,
         token_ms=settings.token_ms,
     )
     remedy = say("conf.write-times", token=good_token, consensus=good_consensus)
-    yield "error" if is_short else "warning", "totem.token", what, remedy
+    yield "error" if is_short else "warning", "totem.token", problem, remedy
 
 
 def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
@@ -443,48 +445,56 @@ def _check_pings(root: Section, settings: Settings) -> Iterator[_Finding]:
         token, consensus = effective_times(root)
         retransmit_ms, retransmits = retransmission(root)
         links = [link for link in settings.links if isinstance(link, UdpLink)]
-        watched = [(link, _pings(interface(root, link.number), token)) for link in links]
+        link_pings = [(link, _pings(interface(root, link.number), token)) for link in links]
     except ValueError:
         return  # reported by `_check_times`, or by Corosync itself
-    if not is_taken(root):
-        what = say("conf.token-refused", token=token, retransmit_ms=retransmit_ms, least=_RETRANSMIT_MS_MIN)
-        yield "error", "totem.token", what, say("conf.write-retransmits", retransmits=_retransmits(token))
-    good = _own_pings(len(links) == 1)
-    remedy = say("conf.write-pings", interval=good["knet_ping_interval"], timeout=good["knet_ping_timeout"])
-    for link, pings in watched:
+    if not is_token_accepted(root):
+        problem = say("conf.token-refused", token=token, retransmit_ms=retransmit_ms, least=_RETRANSMIT_MS_MIN)
+        yield "error", "totem.token", problem, say("conf.write-retransmits", retransmits=_retransmits(token))
+    defaults = _default_pings(len(links) == 1)
+    remedy = say("conf.write-pings", interval=defaults["knet_ping_interval"], timeout=defaults["knet_ping_timeout"])
+    for link, pings in link_pings:
         if not pings.is_steady:
-            what = say("conf.link-shaky", link=link.name, timeout_ms=pings.timeout_ms, interval_ms=pings.interval_ms)
-            yield "warning", f"totem.interface {link.number}", what, remedy
-    slowest, together = max((pings.timeout_ms for _, pings in watched), default=0) + _TAKEOVER_MS, token + consensus
-    if len(links) > 1 and slowest > together:
-        is_active = root.merged("totem").values.get("link_mode") == "active"
-        code, least = "conf.switched-off" if is_active else "conf.takeover-late", _PING_TIMEOUT_MS + _TAKEOVER_MS
+            problem = say("conf.link-shaky", link=link.name, timeout_ms=pings.timeout_ms, interval_ms=pings.interval_ms)
+            yield "warning", f"totem.interface {link.number}", problem, remedy
+    slowest, total_ms = (
+        max((pings.timeout_ms for _, pings in link_pings), default=0) + _LINK_FAILOVER_MS,
+        token + consensus,
+    )
+    if len(links) > 1 and slowest > total_ms:
+        is_active = root.merged_section("totem").values.get("link_mode") == "active"
+        code, least = "conf.switched-off" if is_active else "conf.takeover-late", _PING_TIMEOUT_MS + _LINK_FAILOVER_MS
         longer = say("conf.longer-token", token_ms=least)
         yield (
             "warning",
             "totem.token",
-            say(code, needed_ms=slowest, together_ms=together),
-            longer if together < least else remedy,
+            say(code, needed_ms=slowest, together_ms=total_ms),
+            longer if total_ms < least else remedy,
         )
 
 
 def _check_nodes(root: Section, settings: Settings) -> Iterator[_Finding]:
     listed: dict[str, str] = {}
-    for number, node in enumerate(root.merged("nodelist").all("node"), start=1):
+    for number, node in enumerate(root.merged_section("nodelist").all("node"), start=1):
         name, id = node.values.get("name", ""), node.values.get("nodeid", "")
         if not name or not id:
             yield "error", f"nodelist.node {number}", say("conf.nameless-node"), say("conf.write-both")
             continue
         listed[name] = id
-    for known in settings.nodes:
-        id = listed.pop(known.name, "")
+    for configured in settings.nodes:
+        id = listed.pop(configured.name, "")
         if not id:
-            yield "error", "nodelist", say("conf.node-missing", node=known.name), say("conf.add-node", id=known.id)
-        elif id != str(known.id):
             yield (
                 "error",
                 "nodelist",
-                say("conf.other-id", node=known.name, id=id, wanted=known.id),
+                say("conf.node-missing", node=configured.name),
+                say("conf.add-node", id=configured.id),
+            )
+        elif id != str(configured.id):
+            yield (
+                "error",
+                "nodelist",
+                say("conf.other-id", node=configured.name, id=id, wanted=configured.id),
                 say("conf.make-equal"),
             )
     for name in listed:
@@ -492,64 +502,64 @@ def _check_nodes(root: Section, settings: Settings) -> Iterator[_Finding]:
 
 
 def _check_links(root: Section, settings: Settings) -> Iterator[_Finding]:
-    if serial := _serial(settings):
+    if serial := _serial_link_names(settings):
         yield "error", "nodelist", say("conf.serial-there"), say("conf.remove-links", links=serial)
     links = {link.number: link for link in settings.links if isinstance(link, UdpLink)}
     if max(links, default=0) >= LINKS_MAX:
         yield "error", "nodelist", say("conf.number-there", most=LINKS_MAX - 1, number=max(links)), ""
     ports = {
-        each.values.get("linknumber", "0"): each.values.get("mcastport")
-        for each in root.merged("totem").all("interface")
+        section.values.get("linknumber", "0"): section.values.get("mcastport")
+        for section in root.merged_section("totem").all("interface")
     }
     for number, link in links.items():
         port = ports.get(str(number)) or str(PORT_DEFAULT + number)
         if port != str(link.port):
-            what = say("conf.other-port", link=link.name, port=link.port, here=port)
-            yield "error", f"totem.interface {number}", what, say("conf.write-port", port=link.port)
-    for node in root.merged("nodelist").all("node"):
+            problem = say("conf.other-port", link=link.name, port=link.port, here=port)
+            yield "error", f"totem.interface {number}", problem, say("conf.write-port", port=link.port)
+    for node in root.merged_section("nodelist").all("node"):
         name = node.values.get("name", "")
         for number, link in links.items():
-            wanted = link.addresses.get(name)
-            given = node.values.get(f"ring{number}_addr", "")
-            if wanted is not None and not _same_address(given, wanted):
-                code = "conf.other-address" if given else "conf.address-missing"
-                what = say(code, number=number, here=given, address=wanted, link=link.name)
-                yield "error", f"nodelist, node {name}", what, say("conf.make-equal")
+            expected = link.addresses.get(name)
+            actual = node.values.get(f"ring{number}_addr", "")
+            if expected is not None and not _is_same_address(actual, expected):
+                code = "conf.other-address" if actual else "conf.address-missing"
+                problem = say(code, number=number, here=actual, address=expected, link=link.name)
+                yield "error", f"nodelist, node {name}", problem, say("conf.make-equal")
 
 
 def _check_quorum(root: Section, settings: Settings) -> Iterator[_Finding]:
-    quorum = root.merged("quorum").values
+    quorum = root.merged_section("quorum").values
     if quorum.get("provider") != "corosync_votequorum":
         yield "error", "quorum.provider", say("conf.no-provider"), say("conf.write-provider")
     two_node = quorum.get("two_node", "0") == "1"
-    if two_node != is_pair(settings, root) and len(settings.nodes) == 2:
+    if two_node != needs_two_node(settings, root) and len(settings.nodes) == 2:
         missing = "conf.two-node-there" if settings.quorum.two_node else "conf.two-node-decided"
         yield "warning", "quorum.two_node", say("conf.two-node-here" if two_node else missing), say("conf.make-equal")
 
 
-def _same_address(given: str, wanted: str) -> bool:
+def _is_same_address(actual: str, expected: str) -> bool:
     try:
-        return ipaddress.ip_address(given) == ipaddress.ip_address(wanted)
+        return ipaddress.ip_address(actual) == ipaddress.ip_address(expected)
     except ValueError:
         return False
 
 
-def running_faults(facts: Mapping[str, int | float | str], settings: Settings) -> list[Sentence]:
+def check_running(cmap: Mapping[str, int | float | str], settings: Settings) -> list[Sentence]:
     """Return the problems of a running Corosync, based on the `totem.` and `runtime.config.totem.` keys of its cmap.
 
     The file may have changed since Corosync started. Timeouts that are missing from the cmap are not checked.
     """
-    found: list[Sentence] = []
-    cipher, secured = str(facts.get("totem.crypto_cipher", "")), facts.get("totem.secauth") == "on"
+    problems: list[Sentence] = []
+    cipher, secured = str(cmap.get("totem.crypto_cipher", "")), cmap.get("totem.secauth") == "on"
     if cipher in ("", "none") and not (secured and not cipher):
-        found.append(say("conf.runs-open"))
-    token, consensus = facts.get("runtime.config.totem.token"), facts.get("runtime.config.totem.consensus")
+        problems.append(say("conf.runs-open"))
+    token, consensus = cmap.get("runtime.config.totem.token"), cmap.get("runtime.config.totem.consensus")
     if isinstance(token, int) and isinstance(consensus, int) and token + consensus < settings.token_ms:
-        together = token + consensus
-        found.append(
-            say("conf.runs-short", together_ms=together, token=token, consensus=consensus, token_ms=settings.token_ms)
+        total_ms = token + consensus
+        problems.append(
+            say("conf.runs-short", together_ms=total_ms, token=token, consensus=consensus, token_ms=settings.token_ms)
         )
-    return found
+    return problems
 
 
 def answers(sockets: Iterable[str]) -> bool:
@@ -559,10 +569,10 @@ def answers(sockets: Iterable[str]) -> bool:
     as @. If /etc/libqb/force-filesystem-sockets exists, libqb creates a file instead, in the directory that it was
     built for (/tmp on Debian).
     """
-    return any(_is_map(line.strip().split(maxsplit=7)) for line in sockets)
+    return any(_is_cmap_socket(line.strip().split(maxsplit=7)) for line in sockets)
 
 
-def _is_map(fields: list[str]) -> bool:
+def _is_cmap_socket(fields: list[str]) -> bool:
     """Return whether a line of /proc/net/unix is Corosync's cmap socket.
 
     `fields` holds the address, references, protocol, flags, type, state, inode and name.
@@ -570,7 +580,9 @@ def _is_map(fields: list[str]) -> bool:
     if len(fields) < 8:
         return False
     name = fields[7]
-    return name.rstrip("@") == "@cmap" or (name.startswith("/") and name.endswith("/cmap") and fields[3] == _LISTENS)
+    return name.rstrip("@") == "@cmap" or (
+        name.startswith("/") and name.endswith("/cmap") and fields[3] == _LISTENING_FLAG
+    )
 
 
 def key_problem(size: int, mode: int, owner: int) -> Said:
@@ -580,11 +592,11 @@ def key_problem(size: int, mode: int, owner: int) -> Said:
     if owner != 0:
         return with_remedy(say("conf.key-of-other", owner=owner), say("conf.own-key"))
     if not _KEY_BYTES_MIN <= size <= _KEY_BYTES_MAX:
-        what = say("conf.key-length", size=size, least=_KEY_BYTES_MIN, most=_KEY_BYTES_MAX)
-        return with_remedy(what, say("conf.make-key"))
+        problem = say("conf.key-length", size=size, least=_KEY_BYTES_MIN, most=_KEY_BYTES_MAX)
+        return with_remedy(problem, say("conf.make-key"))
     return ""
 
 
 def key_file(text: str, source: str) -> str:
     """Return the path of the key file that Corosync uses with this configuration. Raises ConfError."""
-    return parse(text, source).merged("totem").values.get("keyfile", KEY_FILE_DEFAULT)
+    return parse(text, source).merged_section("totem").values.get("keyfile", KEY_FILE_DEFAULT)

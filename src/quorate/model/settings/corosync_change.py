@@ -17,7 +17,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.settings import Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
 
-_TIMES = ("token", "token_coefficient", "token_retransmits_before_loss_const", "consensus")
+_TIMEOUT_KEYS = ("token", "token_coefficient", "token_retransmits_before_loss_const", "consensus")
 
 _BAD_TOKEN = ("conf.token-short", "conf.token-refused")
 
@@ -36,51 +36,57 @@ def plan(text: str, present: Settings, following: Settings) -> ReloadPlan:
 
     Raises ConfError if the text is invalid, and SaidError if Corosync cannot support the settings.
     """
-    corosync_conf.write(following)
+    corosync_conf.format_conf(following)
     root = corosync_conf.parse(text, "corosync.conf")
-    faults = [each for each in corosync_conf.check(text, following) if each.severity == "error"]
+    errors = [problem for problem in corosync_conf.check(text, following) if problem.severity == "error"]
     facts = [
-        (each.nodes, each.links, each.quorum, each.token_ms, corosync_conf.is_pair(each, root))
-        for each in (present, following)
+        (
+            settings.nodes,
+            settings.links,
+            settings.quorum,
+            settings.token_ms,
+            corosync_conf.needs_two_node(settings, root),
+        )
+        for settings in (present, following)
     ]
-    if not faults and facts[0] == facts[1]:
-        better = corrected(text, following)
-        return ReloadPlan((better,) if better != text else (), better, is_asked=False)
+    if not errors and facts[0] == facts[1]:
+        updated = update_pings(text, following)
+        return ReloadPlan((updated,) if updated != text else (), updated, is_asked=False)
     links = corosync_conf.rings(following)
-    keeps_times = present.token_ms == following.token_ms and not any(each.what.code in _BAD_TOKEN for each in faults)
+    keeps_times = present.token_ms == following.token_ms and not any(error.what.code in _BAD_TOKEN for error in errors)
     moved = tuple(number for number, link in links.items() if _is_moved(root, number, link))
-    final = _rewritten(text, root, following, links, keeps_times)
+    final = _rewrite(text, root, following, links, keeps_times)
     if not moved:
         return ReloadPlan((final,), final)
-    steady = {number: link for number, link in links.items() if number not in moved}
-    carried = [number for number in steady if _addresses(root, number)]
-    if carried:
-        return ReloadPlan((_rewritten(text, root, following, steady, keeps_times), final), final)
+    unchanged = {number: link for number, link in links.items() if number not in moved}
+    remaining = [number for number in unchanged if _addresses(root, number)]
+    if remaining:
+        return ReloadPlan((_rewrite(text, root, following, unchanged, keeps_times), final), final)
     return ReloadPlan((), final, say("conf.link-moved", links=tuple(links[number].name for number in moved)))
 
 
-def corrected(text: str, chosen: Settings) -> str:
+def update_pings(text: str, settings: Settings) -> str:
     """Replace timeouts from an earlier release of quorate that make links fail or keep Corosync from starting.
 
     A user's values are kept. A file with errors is returned unchanged, so that it still matches the error messages.
     """
     try:
         root = corosync_conf.parse(text, "corosync.conf")
-        links = corosync_conf.rings(chosen)
+        links = corosync_conf.rings(settings)
         if not corosync_conf.is_outdated(root, links):
             return text
-        made = _rewritten(text, root, chosen, links, keeps_times=corosync_conf.is_taken(root))
+        updated = _rewrite(text, root, settings, links, keeps_times=corosync_conf.is_token_accepted(root))
     except ValueError:
         return text
-    has_faults = any(each.severity == "error" for each in corosync_conf.check(made, chosen))
-    return text if has_faults else made
+    has_errors = any(problem.severity == "error" for problem in corosync_conf.check(updated, settings))
+    return text if has_errors else updated
 
 
 def _addresses(root: corosync_conf.Section, number: int) -> dict[str, str]:
     """Return the addresses that the file has for a link, by node name."""
-    nodes = root.merged("nodelist").all("node")
-    found = {node.values.get("name", ""): node.values.get(f"ring{number}_addr", "") for node in nodes}
-    return {name: address for name, address in found.items() if address}
+    nodes = root.merged_section("nodelist").all("node")
+    addresses = {node.values.get("name", ""): node.values.get(f"ring{number}_addr", "") for node in nodes}
+    return {name: address for name, address in addresses.items() if address}
 
 
 def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
@@ -92,49 +98,49 @@ def _is_moved(root: corosync_conf.Section, number: int, link: UdpLink) -> bool:
     return port != link.port or any(before[name] != link.addresses[name] for name in before if name in link.addresses)
 
 
-def _rewritten(
-    text: str, root: corosync_conf.Section, chosen: Settings, links: Mapping[int, UdpLink], keeps_times: bool
+def _rewrite(
+    text: str, root: corosync_conf.Section, settings: Settings, links: Mapping[int, UdpLink], keeps_times: bool
 ) -> str:
     """Return the file with its nodes, links and timeouts replaced."""
-    totem = [] if "link_mode" in root.merged("totem").values else [f"    {corosync_conf.LINK_MODE}"]
-    totem += [] if keeps_times else corosync_conf.time_lines(chosen.token_ms)
+    totem = [] if "link_mode" in root.merged_section("totem").values else [f"    {corosync_conf.LINK_MODE}"]
+    totem += [] if keeps_times else corosync_conf.time_lines(settings.token_ms)
     for number, link in links.items():
         totem += corosync_conf.interface_lines(
-            number, link, chosen.token_ms, corosync_conf.interface(root, number), len(links) == 1
+            number, link, settings.token_ms, corosync_conf.interface(root, number), len(links) == 1
         )
-    quorum = [f"    expected_votes: {sum(node.votes for node in chosen.nodes)}"] if 0 not in links else []
-    quorum += ["    two_node: 1"] if corosync_conf.is_pair(chosen, root) else []
-    quorum += [f"    wait_for_all: {int(chosen.quorum.wait_for_all)}"]  # otherwise two_node enables it
-    left_out = {("totem", key) for key in _TIMES if not keeps_times}
-    left_out |= {("quorum", key) for key in ("expected_votes", "two_node", "wait_for_all")}
-    lines = list(_kept(text, left_out, {"totem": totem, "quorum": quorum}))
-    return "\n".join([*lines, *corosync_conf.nodelist_lines(chosen, links), ""])
+    quorum = [f"    expected_votes: {sum(node.votes for node in settings.nodes)}"] if 0 not in links else []
+    quorum += ["    two_node: 1"] if corosync_conf.needs_two_node(settings, root) else []
+    quorum += [f"    wait_for_all: {int(settings.quorum.wait_for_all)}"]  # otherwise two_node enables it
+    omitted_keys = {("totem", key) for key in _TIMEOUT_KEYS if not keeps_times}
+    omitted_keys |= {("quorum", key) for key in ("expected_votes", "two_node", "wait_for_all")}
+    lines = list(_filter_lines(text, omitted_keys, {"totem": totem, "quorum": quorum}))
+    return "\n".join([*lines, *corosync_conf.nodelist_lines(settings, links), ""])
 
 
-def _kept(text: str, left_out: Collection[tuple[str, str]], added: dict[str, list[str]]) -> Iterator[str]:
+def _filter_lines(text: str, omitted_keys: Collection[tuple[str, str]], added: dict[str, list[str]]) -> Iterator[str]:
     """Yield all lines except the node list, the interfaces and `omitted_keys`.
 
     The lines in `added` are appended to the first section with the corresponding name.
     """
     path: list[str] = []
-    gone = 0  # the depth of the section that is being skipped; 0: none
+    skip_depth = 0  # the depth of the section that is being skipped; 0: none
     for line in text.rstrip().splitlines():
-        word = line.strip()
-        if word.endswith("{") and not word.startswith("#"):
-            path.append(word[:-1].strip())
-            if not gone and (path == ["nodelist"] or path == ["totem", "interface"]):
-                gone = len(path)
-        elif word == "}":
-            if gone == len(path):
-                gone = 0
+        stripped = line.strip()
+        if stripped.endswith("{") and not stripped.startswith("#"):
+            path.append(stripped[:-1].strip())
+            if not skip_depth and (path == ["nodelist"] or path == ["totem", "interface"]):
+                skip_depth = len(path)
+        elif stripped == "}":
+            if skip_depth == len(path):
+                skip_depth = 0
                 path.pop()
                 continue
             if len(path) == 1:
                 yield from added.pop(path[0], [])
             path.pop()
-        elif len(path) == 1 and (path[0], word.partition(":")[0].strip()) in left_out:
+        elif len(path) == 1 and (path[0], stripped.partition(":")[0].strip()) in omitted_keys:
             continue
-        elif word.startswith(corosync_conf.TIMES_COMMENT) and ("totem", "token") in left_out:
+        elif stripped.startswith(corosync_conf.TIMES_COMMENT) and ("totem", "token") in omitted_keys:
             continue
-        if not gone:
+        if not skip_depth:
             yield line

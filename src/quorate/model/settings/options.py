@@ -11,7 +11,14 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.arbiters import DRIFT_PPM_DEFAULT, LEASE_MS_DEFAULT, NATURES, TIMEOUT_MS_DEFAULT, Nature, kinds
+from quorate.model.arbiters import (
+    DRIFT_PPM_DEFAULT,
+    LEASE_MS_DEFAULT,
+    NATURES,
+    TIMEOUT_MS_DEFAULT,
+    Nature,
+    format_kinds,
+)
 from quorate.model.shared_settings import SHARED_DEFAULTS, SHARED_KEYS
 
 TOKEN_MS_MIN = 200
@@ -51,7 +58,7 @@ class SettingsKey(msgspec.Struct, frozen=True, kw_only=True):
     default_text: str = ""  # describes a default that depends on other values
 
 
-def _row_of_shared(name: str) -> SettingsKey:
+def _declare_shared_key(name: str) -> SettingsKey:
     key, default = SHARED_KEYS[name], SHARED_DEFAULTS[name]
     return SettingsKey(
         table="",
@@ -110,7 +117,7 @@ OPTIONS: tuple[SettingsKey, ...] = (
         text="Token time-out in milliseconds. A node counts as lost when no heartbeat from it has arrived on any link for this time. This "
         "is the largest part of an outage.",
     ),
-    *map(_row_of_shared, SHARED_KEYS),
+    *map(_declare_shared_key, SHARED_KEYS),
     SettingsKey(
         table="",
         name="state_dir",
@@ -240,8 +247,8 @@ OPTIONS: tuple[SettingsKey, ...] = (
         kind=SettingType.TEXT,
         required=True,
         values=tuple(NATURES),
-        text=f"{kinds(Nature.VOTE, '`')} have votes. {kinds(Nature.VETO, '`')} can object. "
-        f"{kinds(Nature.POSTPONE, '`')} postpone a takeover.",
+        text=f"{format_kinds(Nature.VOTE, '`')} have votes. {format_kinds(Nature.VETO, '`')} can object. "
+        f"{format_kinds(Nature.POSTPONE, '`')} postpone a takeover.",
     ),
     SettingsKey(
         table="arbiters",

@@ -43,10 +43,10 @@ _LINK_KEYS = {
     "broadcast": ("name", "kind", "number", "port", "addresses", "broadcast"),
     "serial": ("name", "kind", "number", "baud", "devices"),
 }
-Whole = TypeVar("Whole")
+SettingsT = TypeVar("SettingsT")
 
 
-def _as_the_kernel_writes(address: str) -> str:
+def _canonical_address(address: str) -> str:
     """Return the address as the kernel spells it. Senders are identified by address, so there must be only one
     spelling.
     """
@@ -72,11 +72,11 @@ class SettingsReader(ArbiterRules):
     def __init__(self, text: str, source: str) -> None:
         self.text = text
         self.source = source
-        self.mistakes: list[Mistake] = []
+        self.errors: list[Mistake] = []
         self.faulty: set[Path] = set()
         self.lines = lines_of(text)
 
-    def settings(self, make: Callable[..., Whole]) -> Whole:
+    def settings(self, make: Callable[..., SettingsT]) -> SettingsT:
         """Parse and validate the whole file, and return the result of calling `make` with all values as keyword
         arguments.
         """
@@ -88,23 +88,23 @@ class SettingsReader(ArbiterRules):
         alerts = alerts_table(self._table("alerts", ("alerts",), self._subtable(raw, "alerts")), self._mistake)
         console = console_table(self._table("console", ("console",), self._subtable(raw, "console")), self._mistake)
         doctor = self._table("doctor", ("doctor",), self._subtable(raw, "doctor"))
-        node_rows = self._rows("nodes", raw)
-        link_rows = self._rows("links", raw)
+        node_rows = self._read_rows("nodes", raw)
+        link_rows = self._read_rows("links", raw)
         nodes = [self._table("nodes", ("nodes", number), row) for number, row in enumerate(node_rows)]
         links = [self._table("links", ("links", number), row) for number, row in enumerate(link_rows)]
         names = [str(node["name"]) for node in nodes if node["name"]]
         self._check_names(top, names)
         store = store_table(self._table("store", ("store",), self._subtable(raw, "store")), self._mistake)
-        built_links = [self._link(number, link, link_rows[number], names) for number, link in enumerate(links)]
+        built_links = [self._read_link(number, link, link_rows[number], names) for number, link in enumerate(links)]
         usable = [
             msgspec.structs.replace(link, number=number)
-            for link, number in zip(built_links, self._numbers(links), strict=True)
+            for link, number in zip(built_links, self._assign_link_numbers(links), strict=True)
             if link is not None
         ]
         self._check_links(usable)
         self._check_engine(top["engine"], links)
         self._check_paths_between(names, usable, len(usable) == len(link_rows))
-        built_nodes = self._nodes(nodes, usable)
+        built_nodes = self._read_nodes(nodes, usable)
         if quorum["two_node"] and len(node_rows) != 2:
             self._mistake(
                 ("quorum", "two_node"),
@@ -119,8 +119,8 @@ class SettingsReader(ArbiterRules):
         self._check_token(top["token_min_ms"], top["token_ms"])
         self._check_absolute(("watchdog", "device"), watchdog["device"], say("mistakes.write-watchdog"))
         self._check_absolute(("log_file",), top["log_file"], say("mistakes.begin-or-empty"))
-        if self.mistakes:
-            raise SettingsError(sorted(self.mistakes, key=lambda mistake: mistake.line or 1_000_000))
+        if self.errors:
+            raise SettingsError(sorted(self.errors, key=lambda error: error.line or 1_000_000))
         return make(
             **{**top, "self_fence_command": tuple(top["self_fence_command"])},
             quorum=_quorum_of(quorum),
@@ -164,7 +164,7 @@ class SettingsReader(ArbiterRules):
         self._mistake((name,), say("mistakes.no-table"), say("mistakes.write-table", name=name))
         return {}
 
-    def _rows(self, name: str, raw: dict[str, Any]) -> list[dict[str, Any]]:
+    def _read_rows(self, name: str, raw: dict[str, Any]) -> list[dict[str, Any]]:
         value = raw.get(name)
         limit = NODES_MAX if name == "nodes" else LINKS_MAX
         if value is None or value == []:
@@ -179,34 +179,34 @@ class SettingsReader(ArbiterRules):
             self._mistake(
                 (name,), say("mistakes.many-rows", count=len(value), name=name, most=limit), say("mistakes.remove-some")
             )
-            raise SettingsError(self.mistakes[-1:])  # any other error may be a mere consequence of this one
+            raise SettingsError(self.errors[-1:])  # any other error may be a mere consequence of this one
         return value
 
     def _unknown_keys(self, raw: dict[str, Any]) -> None:
         known = [option.name for option in OPTIONS if not option.table] + list(TABLES)
-        self._unknown_in((), raw, known)
+        self._check_keys_in((), raw, known)
         for name in TABLES:
             value = raw.get(name)
             keys = [option.name for option in OPTIONS if option.table == name]
             if isinstance(value, dict):
-                self._unknown_in((name,), value, keys)
+                self._check_keys_in((name,), value, keys)
             elif isinstance(value, list):
                 for number, row in enumerate(value):
                     if isinstance(row, dict):
-                        self._unknown_in((name, number), row, keys)
+                        self._check_keys_in((name, number), row, keys)
 
-    def _unknown_in(self, path: Path, table: dict[str, Any], known: Sequence[str]) -> None:
+    def _check_keys_in(self, path: Path, table: dict[str, Any], known: Sequence[str]) -> None:
         for key in table:
             if key in known:
                 continue
-            near = difflib.get_close_matches(key, known, n=1, cutoff=0.6)
+            close_matches = difflib.get_close_matches(key, known, n=1, cutoff=0.6)
             tables = {option.table for option in OPTIONS if option.name == key}
             elsewhere = [table or "the top" for table in ("", *TABLES) if table in tables]
             if elsewhere:
                 at_top = elsewhere[0] == "the top"
                 remedy = say("mistakes.of-top") if at_top else say("mistakes.of-table", table=elsewhere[0])
-            elif near:
-                remedy = say("mistakes.did-you-mean", name=near[0])
+            elif close_matches:
+                remedy = say("mistakes.did-you-mean", name=close_matches[0])
             else:
                 remedy = say("mistakes.see-reference")
             self._mistake((*path, key), say("mistakes.unknown-key"), remedy)
@@ -215,12 +215,12 @@ class SettingsReader(ArbiterRules):
 
     def _table(self, table: str, path: Path, raw: dict[str, Any]) -> dict[str, Any]:
         return {
-            option.name: self._value(option, (*path, option.name), raw.get(option.name))
+            option.name: self._read_value(option, (*path, option.name), raw.get(option.name))
             for option in OPTIONS
             if option.table == table
         }
 
-    def _value(self, option: SettingsKey, path: Path, value: Any) -> Any:
+    def _read_value(self, option: SettingsKey, path: Path, value: Any) -> Any:
         fallback = _fallback(option)
         if value is None:
             if option.required:
@@ -228,15 +228,19 @@ class SettingsReader(ArbiterRules):
                     path, say("mistakes.missing"), say("mistakes.write-key", name=option.name, text=option.text)
                 )
             return fallback
-        wrong = _wrong_kind(option.kind, value)
-        if wrong:
-            self._mistake(path, wrong, _REMEDIES[option.kind])
+        type_error = _type_error(option.kind, value)
+        if type_error:
+            self._mistake(path, type_error, _REMEDIES[option.kind])
             return fallback
         if option.values and value not in option.values:
-            near = difflib.get_close_matches(str(value), [str(one) for one in option.values], n=1, cutoff=0.6)
-            known = tuple(str(one) for one in option.values)
+            close_matches = difflib.get_close_matches(
+                str(value), [str(allowed) for allowed in option.values], n=1, cutoff=0.6
+            )
+            known = tuple(str(allowed) for allowed in option.values)
             remedy = (
-                say("mistakes.use-or-mean", names=known, name=near[0]) if near else say("mistakes.use-one", names=known)
+                say("mistakes.use-or-mean", names=known, name=close_matches[0])
+                if close_matches
+                else say("mistakes.use-one", names=known)
             )
             self._mistake(path, say("mistakes.no-value", value=repr(value)), remedy)
             return fallback
@@ -258,10 +262,10 @@ class SettingsReader(ArbiterRules):
             seen.setdefault(name, number)
         node = top["node"]
         if node and names and node not in names:
-            near = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
+            close_matches = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
             hint = (
-                say("mistakes.did-you-mean", name=near[0])
-                if near
+                say("mistakes.did-you-mean", name=close_matches[0])
+                if close_matches
                 else say("mistakes.add-node-or-use", names=tuple(names))
             )
             self._mistake(("node",), say("mistakes.not-in-nodes", node=node), hint)
@@ -277,7 +281,7 @@ class SettingsReader(ArbiterRules):
                     say("mistakes.write-udp"),
                 )
 
-    def _link(self, number: int, link: dict[str, Any], raw: dict[str, Any], names: list[str]) -> Link | None:
+    def _read_link(self, number: int, link: dict[str, Any], raw: dict[str, Any], names: list[str]) -> Link | None:
         path: Path = ("links", number)
         kind = link["kind"]
         if kind not in _LINK_KEYS:
@@ -291,149 +295,157 @@ class SettingsReader(ArbiterRules):
                     say("mistakes.remove-or-change-kind"),
                 )
         if kind == "serial":
-            return self._serial(path, link, raw, names)
-        before = len(self.mistakes)
-        version = self._addresses(path, link["addresses"], raw, names)
+            return self._read_serial_link(path, link, raw, names)
+        errors_before = len(self.errors)
+        version = self._check_addresses(path, link["addresses"], raw, names)
         if kind == "multicast":
             self._check_group(path, link["group"], version)
         elif kind == "broadcast":
             self._check_broadcast(path, link["broadcast"], version)
-        if version is None or len(self.mistakes) > before:
+        if version is None or len(self.errors) > errors_before:
             return None
         name, port = link["name"], link["port"]
-        addresses = {node: _as_the_kernel_writes(address) for node, address in link["addresses"].items()}
+        addresses = {node: _canonical_address(address) for node, address in link["addresses"].items()}
         if kind == "multicast":
-            group = _as_the_kernel_writes(link["group"])
+            group = _canonical_address(link["group"])
             return MulticastLink(name=name, port=port, addresses=addresses, group=group, ttl=link["ttl"])
         if kind == "broadcast":
             return BroadcastLink(name=name, port=port, addresses=addresses, broadcast=link["broadcast"])
         return UdpLink(name=name, port=port, addresses=addresses)
 
-    def _numbers(self, links: list[dict[str, Any]]) -> list[int]:
+    def _assign_link_numbers(self, links: list[dict[str, Any]]) -> list[int]:
         """Return the number of each link: the one in the file, or else the next free one."""
-        written = [link["number"] for link in links if link["number"] is not None]
-        for number in sorted({each for each in written if written.count(each) > 1}):
+        explicit = [link["number"] for link in links if link["number"] is not None]
+        for number in sorted({candidate for candidate in explicit if explicit.count(candidate) > 1}):
             self._mistake(("links",), say("mistakes.number-twice", number=number), say("mistakes.own-number"))
-        free = (number for number in itertools.count() if number not in written)
+        free = (number for number in itertools.count() if number not in explicit)
         return [next(free) if link["number"] is None else link["number"] for link in links]
 
-    def _addresses(self, path: Path, given: Any, raw: dict[str, Any], names: list[str]) -> int | None:
+    def _check_addresses(self, path: Path, addresses: Any, raw: dict[str, Any], names: list[str]) -> int | None:
         """Validate the addresses of a link. Return the IP version that they all share, or None if there is none."""
-        where = (*path, "addresses")
-        if given is None:
+        key_path = (*path, "addresses")
+        if addresses is None:
             if "addresses" not in raw:
-                self._mistake(where, say("mistakes.missing"), say("mistakes.write-addresses"))
+                self._mistake(key_path, say("mistakes.missing"), say("mistakes.write-addresses"))
             return None
-        self._strangers(where, given, names)
-        missing = [name for name in names if name not in given]
+        self._check_node_names(key_path, addresses, names)
+        missing = [name for name in names if name not in addresses]
         if missing:
-            self._mistake(where, say("mistakes.no-address-for", nodes=tuple(missing)), say("mistakes.add-addresses"))
-        taken: dict[str, str] = {}
+            self._mistake(key_path, say("mistakes.no-address-for", nodes=tuple(missing)), say("mistakes.add-addresses"))
+        owners: dict[str, str] = {}
         versions: set[int] = set()
-        for node, text in given.items():
-            address = self._own_address(where, node, text)
+        for node, text in addresses.items():
+            address = self._parse_node_address(key_path, node, text)
             if address is None:
                 continue
-            if str(address) in taken:
+            if str(address) in owners:
                 self._mistake(
-                    where,
-                    say("mistakes.address-twice", address=text, one=taken[str(address)], other=node),
+                    key_path,
+                    say("mistakes.address-twice", address=text, one=owners[str(address)], other=node),
                     say("mistakes.own-address"),
                 )
-            taken.setdefault(str(address), node)
+            owners.setdefault(str(address), node)
             versions.add(address.version)
         if len(versions) > 1:
-            self._mistake(where, say("mistakes.mixed-addresses"), say("mistakes.one-kind"))
+            self._mistake(key_path, say("mistakes.mixed-addresses"), say("mistakes.one-kind"))
         return min(versions) if len(versions) == 1 else None
 
-    def _own_address(self, where: Path, node: str, text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    def _parse_node_address(
+        self, key_path: Path, node: str, text: str
+    ) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
         try:
             address = ipaddress.ip_address(text)
         except ValueError:
-            self._mistake(where, say("mistakes.no-address", value=text, node=node), say("mistakes.write-numeric"))
+            self._mistake(key_path, say("mistakes.no-address", value=text, node=node), say("mistakes.write-numeric"))
             return None
         if address.is_unspecified or address.is_multicast or text == "255.255.255.255":
-            self._mistake(where, say("mistakes.not-of-one", address=text, node=node), say("mistakes.nodes-own-address"))
+            self._mistake(
+                key_path, say("mistakes.not-of-one", address=text, node=node), say("mistakes.nodes-own-address")
+            )
         elif address.version == 6 and address.is_link_local:
             self._mistake(
-                where,
+                key_path,
                 say("mistakes.link-local", address=text, node=node),
                 say("mistakes.give-global"),
             )
         return address
 
     def _check_group(self, path: Path, text: str | None, version: int | None) -> None:
-        where = (*path, "group")
+        key_path = (*path, "group")
         example = "239.192.7.1" if version != 6 else "ff05::7:1"
         if text is None:
-            if where not in self.faulty:
-                self._mistake(where, say("mistakes.missing"), say("mistakes.write-group", example=example))
+            if key_path not in self.faulty:
+                self._mistake(key_path, say("mistakes.missing"), say("mistakes.write-group", example=example))
             return
         try:
             group = ipaddress.ip_address(text)
         except ValueError:
-            self._mistake(where, say("mistakes.no-ip", value=text), say("mistakes.write-multicast", example=example))
+            self._mistake(key_path, say("mistakes.no-ip", value=text), say("mistakes.write-multicast", example=example))
             return
         if not group.is_multicast:
             self._mistake(
-                where,
+                key_path,
                 say("mistakes.no-multicast", address=text),
                 say("mistakes.use-multicast"),
             )
         elif version is not None and group.version != version:
-            what = say("mistakes.other-version", address=text, version=group.version, others=version)
-            self._mistake(where, what, say("mistakes.use-group", example=example))
+            problem = say("mistakes.other-version", address=text, version=group.version, others=version)
+            self._mistake(key_path, problem, say("mistakes.use-group", example=example))
         elif group.version == 6 and (int(group) >> 112) & 0xF == 1:
-            self._mistake(where, say("mistakes.scope-one", address=text), say("mistakes.use-scope"))
+            self._mistake(key_path, say("mistakes.scope-one", address=text), say("mistakes.use-scope"))
 
     def _check_broadcast(self, path: Path, text: str, version: int | None) -> None:
-        where = (*path, "broadcast")
+        key_path = (*path, "broadcast")
         if version == 6:
             self._mistake((*path, "addresses"), say("mistakes.no-broadcast-of-six"), say("mistakes.use-kind-multicast"))
         try:
             address = ipaddress.IPv4Address(text)
         except ValueError:
-            self._mistake(where, say("mistakes.no-ipv4", value=text), say("mistakes.write-broadcast"))
+            self._mistake(key_path, say("mistakes.no-ipv4", value=text), say("mistakes.write-broadcast"))
             return
         if address.is_multicast or address.is_unspecified:
-            self._mistake(where, say("mistakes.no-broadcast", address=text), say("mistakes.write-broadcast"))
+            self._mistake(key_path, say("mistakes.no-broadcast", address=text), say("mistakes.write-broadcast"))
 
-    def _serial(self, path: Path, link: dict[str, Any], raw: dict[str, Any], names: list[str]) -> SerialLink | None:
-        before = len(self.mistakes)
-        where = (*path, "devices")
-        given = link["devices"]
-        if given is None:
+    def _read_serial_link(
+        self, path: Path, link: dict[str, Any], raw: dict[str, Any], names: list[str]
+    ) -> SerialLink | None:
+        errors_before = len(self.errors)
+        key_path = (*path, "devices")
+        devices = link["devices"]
+        if devices is None:
             if "devices" not in raw:
-                self._mistake(where, say("mistakes.missing"), say("mistakes.write-devices"))
+                self._mistake(key_path, say("mistakes.missing"), say("mistakes.write-devices"))
             return None
-        self._strangers(where, given, names)
-        if len(given) != 2:
+        self._check_node_names(key_path, devices, names)
+        if len(devices) != 2:
             self._mistake(
-                where,
-                say("mistakes.serial-of-two", count=len(given)),
+                key_path,
+                say("mistakes.serial-of-two", count=len(devices)),
                 say("mistakes.name-two"),
             )
-        for node, text in given.items():
+        for node, text in devices.items():
             if not text.startswith("/"):
-                self._mistake(where, say("mistakes.no-device", value=text, node=node), say("mistakes.write-device"))
-        if len(self.mistakes) > before:
+                self._mistake(key_path, say("mistakes.no-device", value=text, node=node), say("mistakes.write-device"))
+        if len(self.errors) > errors_before:
             return None
-        return SerialLink(name=link["name"], baud=link["baud"], devices=dict(given))
+        return SerialLink(name=link["name"], baud=link["baud"], devices=dict(devices))
 
-    def _strangers(self, where: Path, given: Mapping[str, str], names: list[str]) -> None:
-        for node in given:
+    def _check_node_names(self, key_path: Path, by_node: Mapping[str, str], names: list[str]) -> None:
+        for node in by_node:
             if node not in names:
-                near = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
+                close_matches = difflib.get_close_matches(node, names, n=1, cutoff=0.6)
                 self._mistake(
-                    where,
+                    key_path,
                     say("mistakes.no-node", node=node),
-                    say("mistakes.did-you-mean", name=near[0]) if near else say("mistakes.add-node-or-remove"),
+                    say("mistakes.did-you-mean", name=close_matches[0])
+                    if close_matches
+                    else say("mistakes.add-node-or-remove"),
                 )
 
     def _check_links(self, links: list[Link]) -> None:
         """Check that no two links share a name, a socket (address and port), a group or broadcast address, or a device."""
         names: dict[str, str] = {}
-        common: dict[tuple[str, int], str] = {}
+        destinations: dict[tuple[str, int], str] = {}
         sockets: dict[tuple[str, str, int], str] = {}
         devices: dict[tuple[str, str], str] = {}
         for link in links:
@@ -445,13 +457,19 @@ class SettingsReader(ArbiterRules):
             if isinstance(link, MulticastLink | BroadcastLink):
                 target = link.group if isinstance(link, MulticastLink) else link.broadcast
                 key = (str(ipaddress.ip_address(target)), link.port)
-                if key in common:
+                if key in destinations:
                     self._mistake(
                         ("links",),
-                        say("mistakes.listen-twice", one=common[key], other=link.name, address=target, port=link.port),
+                        say(
+                            "mistakes.listen-twice",
+                            one=destinations[key],
+                            other=link.name,
+                            address=target,
+                            port=link.port,
+                        ),
                         say("mistakes.other-port"),
                     )
-                common[key] = link.name
+                destinations[key] = link.name
             if not isinstance(link, SerialLink):
                 self._check_sockets(link, sockets)
             else:
@@ -472,13 +490,13 @@ class SettingsReader(ArbiterRules):
 
     def _check_sockets(self, link: NetworkLink, sockets: dict[tuple[str, str, int], str]) -> None:
         for node, address in link.addresses.items():
-            mine = (node, str(ipaddress.ip_address(address)), link.port)
-            if mine in sockets:
+            endpoint = (node, str(ipaddress.ip_address(address)), link.port)
+            if endpoint in sockets:
                 self._mistake(
                     ("links",),
                     say(
                         "mistakes.socket-twice",
-                        one=sockets[mine],
+                        one=sockets[endpoint],
                         other=link.name,
                         address=address,
                         port=link.port,
@@ -486,27 +504,27 @@ class SettingsReader(ArbiterRules):
                     ),
                     say("mistakes.other-network"),
                 )
-            sockets[mine] = link.name
+            sockets[endpoint] = link.name
 
     def _check_paths_between(self, names: list[str], links: list[Link], complete: bool) -> None:
         """Check that every pair of nodes is connected. Any valid network link connects all nodes."""
         if not complete or not links or any(not isinstance(link, SerialLink) for link in links):
             return
         joined = {frozenset(link.devices) for link in links if isinstance(link, SerialLink)}
-        for number, one in enumerate(names):
+        for number, name in enumerate(names):
             for other in names[number + 1 :]:
-                if frozenset((one, other)) not in joined:
+                if frozenset((name, other)) not in joined:
                     self._mistake(
                         ("links",),
-                        say("mistakes.no-path-between", one=one, other=other),
+                        say("mistakes.no-path-between", one=name, other=other),
                         say("mistakes.add-link-between"),
                     )
 
     # -- nodes --
 
-    def _nodes(self, rows: list[dict[str, Any]], links: list[Link]) -> list[ConfiguredNode]:
+    def _read_nodes(self, rows: list[dict[str, Any]], links: list[Link]) -> list[ConfiguredNode]:
         first = next((link for link in links if not isinstance(link, SerialLink)), None)
-        built: list[ConfiguredNode] = []
+        nodes: list[ConfiguredNode] = []
         owner: dict[int, str] = {}
         for number, row in enumerate(rows):
             name, node_id = row["name"], row["id"]
@@ -515,7 +533,7 @@ class SettingsReader(ArbiterRules):
             if node_id is None and ("nodes", number, "id") not in self.faulty:
                 node_id = _id_from_address(first.addresses.get(name)) if first else None
                 if node_id is None:
-                    if links or not self.mistakes:
+                    if links or not self.errors:
                         self._mistake(
                             ("nodes", number, "id"),
                             say("mistakes.no-id", node=name),
@@ -531,12 +549,12 @@ class SettingsReader(ArbiterRules):
                     say("mistakes.own-id"),
                 )
             owner.setdefault(node_id, name)
-            built.append(ConfiguredNode(name=name, id=node_id, votes=row["votes"]))
-        return built
+            nodes.append(ConfiguredNode(name=name, id=node_id, votes=row["votes"]))
+        return nodes
 
     def _mistake(self, path: Path, what: Said, remedy: Said) -> None:
         self.faulty.add(path)
-        self.mistakes.append(
+        self.errors.append(
             Mistake(source=self.source, line=line_of(path, self.lines), key=key_text(path), what=what, remedy=remedy)
         )
 
@@ -565,12 +583,12 @@ _REMEDIES: Mapping[SettingType, Sentence] = {
 }
 
 
-def _wrong_kind(kind: SettingType, value: Any) -> Sentence | None:
-    fits, code = _judged(kind, value)
+def _type_error(kind: SettingType, value: Any) -> Sentence | None:
+    fits, code = _check_type(kind, value)
     return None if fits else say(code, value=f"{value!r}"[:60])
 
 
-def _judged(kind: SettingType, value: Any) -> tuple[bool, str]:
+def _check_type(kind: SettingType, value: Any) -> tuple[bool, str]:
     """Return whether the value has the right type, and the message code to use if it does not."""
     match kind:
         case SettingType.TEXT:
@@ -586,7 +604,7 @@ def _judged(kind: SettingType, value: Any) -> tuple[bool, str]:
         case SettingType.SWITCH:
             return isinstance(value, bool), "mistakes.no-switch"
         case SettingType.WORDS:
-            return isinstance(value, list) and all(isinstance(word, str) for word in value), "mistakes.no-words"
+            return isinstance(value, list) and all(isinstance(item, str) for item in value), "mistakes.no-words"
         case SettingType.BY_NAME:
             return isinstance(value, dict), "mistakes.not-by-name"
         case SettingType.BY_NODE:

@@ -21,10 +21,10 @@ def host_and_port(text: str) -> tuple[str, int] | None:
     """Split `192.168.1.11:5480` or `[::1]:5480` into address and port. Return None if the text has neither form."""
     address, _, port = text.rpartition(":")
     try:
-        found = str(ipaddress.ip_address(address.removeprefix("[").removesuffix("]"))), int(port)
+        endpoint = str(ipaddress.ip_address(address.removeprefix("[").removesuffix("]"))), int(port)
     except ValueError:
         return None
-    return found if 1 <= found[1] <= 65_535 else None
+    return endpoint if 1 <= endpoint[1] <= 65_535 else None
 
 
 class ConfiguredNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,7 +113,7 @@ class WatchdogSettings(msgspec.Struct, frozen=True, kw_only=True):
 # cluster's small key-value store, and where etcd clients reach it (docs/store.md).
 
 
-Tell = Callable[[tuple[str | int, ...], Said, Said], None]  # reports an error: key path, problem, remedy
+AddError = Callable[[tuple[str | int, ...], Said, Said], None]  # reports an error: key path, problem, remedy
 
 
 _URL = lazy_pattern(r"https?://[^\s?#]+")
@@ -138,36 +138,36 @@ class AlertsTable(msgspec.Struct, frozen=True, kw_only=True):
         return f"{scheme}://{f'[{address}]' if ':' in address else address}:{port}"
 
 
-def alerts_table(table: Mapping[str, Any], mistake: Tell) -> AlertsTable:
+def alerts_table(table: Mapping[str, Any], add_error: AddError) -> AlertsTable:
     """Build [alerts] from the table's values, and report errors through `add_error`."""
     listen = None
     if table["answer_listen"]:
         listen = host_and_port(str(table["answer_listen"]))
         if listen is None:
-            mistake(
+            add_error(
                 ("alerts", "answer_listen"),
                 say("mistakes.no-socket", value=table["answer_listen"]),
                 say("mistakes.write-socket", port=5480),
             )
         elif ipaddress.ip_address(listen[0]).is_unspecified and not table["answer_url"]:
-            mistake(
+            add_error(
                 ("alerts", "answer_url"),
                 say("mistakes.no-answer-url"),
                 say("mistakes.write-answer-url"),
             )
     if table["answer_url"] and not _URL.fullmatch(table["answer_url"]):
-        mistake(
+        add_error(
             ("alerts", "answer_url"),
             say("mistakes.no-plain-address", value=table["answer_url"]),
             say("mistakes.begin-with-scheme"),
         )
     for name in ("answer_certificate", "answer_certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
-            mistake(
+            add_error(
                 ("alerts", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash")
             )
     if bool(table["answer_certificate"]) != bool(table["answer_certificate_key"]):
-        mistake(
+        add_error(
             ("alerts", "answer_certificate_key"),
             say("mistakes.certificate-alone"),
             say("mistakes.write-both-of-answers"),
@@ -196,7 +196,7 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
     metrics: tuple[str, int] | None = None  # the address and port for Prometheus, or None
 
     @property
-    def is_on(self) -> bool:
+    def is_enabled(self) -> bool:
         return self.listen is not None or self.metrics is not None
 
     @property
@@ -207,48 +207,48 @@ class ConsoleTable(msgspec.Struct, frozen=True, kw_only=True):
         return self.listen is None or (not self.certificate and ipaddress.ip_address(self.listen[0]).is_loopback)
 
 
-def console_table(table: Mapping[str, Any], mistake: Tell) -> ConsoleTable:
+def console_table(table: Mapping[str, Any], add_error: AddError) -> ConsoleTable:
     """Build [console] from the table's values, and report errors through `add_error`."""
     for name in ("certificate", "certificate_key"):
         if table[name] and not str(table[name]).startswith("/"):
-            mistake(
+            add_error(
                 ("console", name), say("mistakes.no-path", value=repr(table[name])), say("mistakes.begin-with-slash")
             )
     if bool(table["certificate"]) != bool(table["certificate_key"]):
         remedy = say("mistakes.write-both")
-        mistake(("console", "certificate_key"), say("mistakes.certificate-alone"), remedy)
+        add_error(("console", "certificate_key"), say("mistakes.certificate-alone"), remedy)
     names = tuple(table["names"] or ())
     for name in names:
         if not _is_host(name):
-            mistake(("console", "names"), say("mistakes.no-host", name=name), say("mistakes.write-host"))
+            add_error(("console", "names"), say("mistakes.no-host", name=name), say("mistakes.write-host"))
     if len(names) > NAMES_MAX:
-        mistake(
+        add_error(
             ("console", "names"),
             say("mistakes.many-names", count=len(names)),
             say("mistakes.write-at-most", most=NAMES_MAX),
         )
     return ConsoleTable(
-        listen=_console_address(table, "listen", mistake),
-        metrics=_console_address(table, "metrics_listen", mistake),
+        listen=_console_address(table, "listen", add_error),
+        metrics=_console_address(table, "metrics_listen", add_error),
         names=names,
         certificate=table["certificate"],
         certificate_key=table["certificate_key"],
     )
 
 
-def _console_address(table: Mapping[str, Any], name: str, mistake: Tell) -> tuple[str, int] | None:
+def _console_address(table: Mapping[str, Any], name: str, add_error: AddError) -> tuple[str, int] | None:
     text = str(table[name])
     if not text:
         return None
-    found = host_and_port(text)
-    if found is None:
+    endpoint = host_and_port(text)
+    if endpoint is None:
         port = 7480 if name == "listen" else 9664
-        mistake(("console", name), say("mistakes.no-socket", value=text), say("mistakes.write-socket", port=port))
-    elif found[1] < PRIVILEGED_PORTS:
+        add_error(("console", name), say("mistakes.no-socket", value=text), say("mistakes.write-socket", port=port))
+    elif endpoint[1] < PRIVILEGED_PORTS:
         remedy = say("mistakes.other-console-port", least=PRIVILEGED_PORTS)
-        mistake(("console", name), say("mistakes.port-of-root", port=found[1]), remedy)
+        add_error(("console", name), say("mistakes.port-of-root", port=endpoint[1]), remedy)
         return None
-    return found
+    return endpoint
 
 
 def _is_host(name: str) -> bool:
@@ -272,14 +272,14 @@ class StoreTable(msgspec.Struct, frozen=True, kw_only=True):
     allow: Mapping[str, str] = msgspec.field(default_factory=lambda: dict(PATRONI))
 
 
-def store_table(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
+def store_table(table: Mapping[str, Any], add_error: AddError) -> StoreTable:
     """Build [store] from the table's values.
 
     An unknown node name is only a warning, not an error, because a node that was renamed must still start.
     """
     nodes = tuple(table["nodes"] or ())
     if nodes and (len(nodes) != 2 or len({*nodes}) != 2):
-        mistake(("store", "nodes"), say("store.two-nodes"), say("store.write-two-nodes"))
+        add_error(("store", "nodes"), say("store.two-nodes"), say("store.write-two-nodes"))
         return StoreTable()
     allow = PATRONI if table["allow"] is None else dict(table["allow"])
     for user, prefix in allow.items():
@@ -289,25 +289,25 @@ def store_table(table: Mapping[str, Any], mistake: Tell) -> StoreTable:
             or not prefix.endswith("/")
             or not prefix.isprintable()
         ):
-            mistake(
+            add_error(
                 ("store", "allow"),
                 say("store.no-prefix", user=user, value=repr(prefix)[:60]),
                 say("store.write-prefix"),
             )
             return StoreTable(nodes=nodes)
-    return StoreTable(nodes=nodes, listen=_store_address(str(table["listen"]), mistake), allow=allow)
+    return StoreTable(nodes=nodes, listen=_store_address(str(table["listen"]), add_error), allow=allow)
 
 
-def _store_address(text: str, mistake: Tell) -> tuple[str, int] | None:
+def _store_address(text: str, add_error: AddError) -> tuple[str, int] | None:
     """Return the address and port on which the store listens. It must be loopback, where the kernel can identify the
     client.
     """
     if not text:
         return None
-    found = host_and_port(text)
-    if found is None:
-        mistake(("store", "listen"), say("mistakes.no-socket", value=text), say("store.write-listen", port=ETCD_PORT))
-    elif not ipaddress.ip_address(found[0]).is_loopback:
-        mistake(("store", "listen"), say("store.not-loopback", value=text), say("store.write-listen", port=ETCD_PORT))
+    endpoint = host_and_port(text)
+    if endpoint is None:
+        add_error(("store", "listen"), say("mistakes.no-socket", value=text), say("store.write-listen", port=ETCD_PORT))
+    elif not ipaddress.ip_address(endpoint[0]).is_loopback:
+        add_error(("store", "listen"), say("store.not-loopback", value=text), say("store.write-listen", port=ETCD_PORT))
         return None
-    return found
+    return endpoint

@@ -16,7 +16,7 @@ from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.words import SaidError, said_by
+from quorate.model.words import SaidError, error_message
 
 from . import Link, Mistake, Settings, SettingsError
 from .agreed import Agreed
@@ -25,35 +25,35 @@ from .parser import SettingsReader
 
 Raw = dict[str, Any]
 _WATCHDOG = "/dev/watchdog"  # a placeholder for each node's device; only the timeout is cluster-wide
-_PLACE = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
+_ROW_KEY = lazy_pattern(r"(nodes|links|arbiters)\[(\d+)\](?:\.(.*))?")
 
 
 class ChangeError(SaidError):
     """The change to the settings is not possible. The message has one line for each reason."""
 
 
-def raw_of(agreed: Agreed) -> Raw:
+def to_raw(agreed: Agreed) -> Raw:
     """Return the settings as plain values, including defaults. The caller may modify the result."""
     return {
         **{name: getattr(agreed, name) for name in SHARED},
         "quorum": msgspec.structs.asdict(agreed.quorum),
         "nodes": [msgspec.structs.asdict(node) for node in agreed.nodes],
-        "links": [_link(link) for link in agreed.links],
-        "arbiters": [_arbiter(arbiter) for arbiter in agreed.arbiters],
+        "links": [_raw_link(link) for link in agreed.links],
+        "arbiters": [_raw_arbiter(arbiter) for arbiter in agreed.arbiters],
     }
 
 
-def _link(link: Link) -> Raw:
-    found = {"name": link.name, "kind": link.kind, "number": link.number, **msgspec.structs.asdict(link)}
-    return {key: dict(value) if key in ("addresses", "devices") else value for key, value in found.items()}
+def _raw_link(link: Link) -> Raw:
+    row = {"name": link.name, "kind": link.kind, "number": link.number, **msgspec.structs.asdict(link)}
+    return {key: dict(value) if key in ("addresses", "devices") else value for key, value in row.items()}
 
 
-def _arbiter(arbiter: Arbiter) -> Raw:
+def _raw_arbiter(arbiter: Arbiter) -> Raw:
     row = {**msgspec.structs.asdict(arbiter), "options": dict(arbiter.options)}
     return row if arbiter.nature is Nature.VOTE else {key: row[key] for key in row if key not in ("votes", "hold")}
 
 
-class _Given(SettingsReader):
+class _RawReader(SettingsReader):
     """A settings parser that takes plain values instead of TOML text."""
 
     def __init__(self, raw: Raw) -> None:
@@ -64,49 +64,49 @@ class _Given(SettingsReader):
         return self._raw
 
 
-def examined(agreed: Agreed, raw: Raw) -> Agreed:
+def validate_raw(agreed: Agreed, raw: Raw) -> Agreed:
     """Validate `raw` and return `agreed` with its values, with addresses in canonical form. Raises ChangeError with all
     errors.
     """
-    given = {**raw, "node": raw["nodes"][0]["name"]}
+    values = {**raw, "node": raw["nodes"][0]["name"]}
     if agreed.watchdog_ms:
-        given["watchdog"] = {"device": _WATCHDOG, "timeout_ms": agreed.watchdog_ms}
+        values["watchdog"] = {"device": _WATCHDOG, "timeout_ms": agreed.watchdog_ms}
     try:
-        chosen = _Given(given).settings(Settings)
-        if chosen.engine == "corosync":
-            corosync_conf.write(chosen)
+        settings = _RawReader(values).settings(Settings)
+        if settings.engine == "corosync":
+            corosync_conf.format_conf(settings)
     except SettingsError as error:
         raise ChangeError(
-            say("changes.lines", sentences=tuple(_sentence(mistake, raw) for mistake in error.mistakes))
+            say("changes.lines", sentences=tuple(_error_message(problem, raw) for problem in error.mistakes))
         ) from None
     except ValueError as error:
-        raise ChangeError(said_by(error)) from None
-    return _kept(agreed, chosen)
+        raise ChangeError(error_message(error)) from None
+    return _with_change_state(agreed, settings)
 
 
-def _kept(agreed: Agreed, chosen: Settings) -> Agreed:
+def _with_change_state(agreed: Agreed, settings: Settings) -> Agreed:
     """Return the cluster-wide part of `settings`, with the fields that no file has (epoch, identity, former) taken from
     `agreed`.
     """
     return msgspec.structs.replace(
-        Agreed.of(chosen), epoch=agreed.epoch, identity=agreed.identity, former=agreed.former
+        Agreed.from_settings(settings), epoch=agreed.epoch, identity=agreed.identity, former=agreed.former
     )
 
 
-def _sentence(mistake: Mistake, raw: Raw) -> Said:
-    where = " ".join(_where(mistake.key, raw))
-    return say("changes.mistake", where=where, problem=mistake.advice) if where else mistake.advice
+def _error_message(problem: Mistake, raw: Raw) -> Said:
+    prefix = " ".join(_error_prefixes(problem.key, raw))
+    return say("changes.mistake", where=prefix, problem=problem.advice) if prefix else problem.advice
 
 
-def _where(key: str, raw: Raw) -> Iterator[str]:
+def _error_prefixes(key: str, raw: Raw) -> Iterator[str]:
     """Yield prefixes for an error, such as `link net0:` or `token_ms:`. Yield none if the message already names the
     setting.
     """
-    if found := _PLACE.fullmatch(key):
-        table, number, below = found[1], int(found[2]) - 1, found[3] or ""
+    if match := _ROW_KEY.fullmatch(key):
+        table, number, subkey = match[1], int(match[2]) - 1, match[3] or ""
         if table != "nodes":
             yield f"{table.removesuffix('s')} {raw[table][number].get('name', '')}:"
-        if below and below not in ("name", "addresses", "devices"):
-            yield f"{below.removeprefix('options.')}:"
+        if subkey and subkey not in ("name", "addresses", "devices"):
+            yield f"{subkey.removeprefix('options.')}:"
     elif key and key not in ("nodes", "links", "arbiters", "node"):
         yield f"{key.removeprefix('quorum.')}:"

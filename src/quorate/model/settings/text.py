@@ -19,7 +19,7 @@ from quorate.model.patterns import lazy_pattern
 from . import Settings, SettingsError
 from .agreed import Agreed
 from .options import OPTIONS, SHARED
-from .raw import Raw, raw_of
+from .raw import Raw, to_raw
 
 if TYPE_CHECKING:
     from tomlkit import TOMLDocument
@@ -29,28 +29,28 @@ _DEFAULTS = {(option.table, option.name): option.default for option in OPTIONS}
 _KEYS = {"nodes": "id", "links": "number", "arbiters": "name"}  # the key that identifies a row of each table
 
 
-def written(text: str, agreed: Agreed) -> str:
+def update_text(text: str, agreed: Agreed) -> str:
     """Return the text of quorate.toml, updated to the agreed settings. Raises SettingsError if `text` is not a valid
     configuration.
     """
     present = Settings.parse(text, "")
-    if Agreed.of(present).says_the_same(agreed) and present.node == _own_name(present, agreed):
+    if Agreed.from_settings(present).is_equivalent(agreed) and present.node == _own_name(present, agreed):
         return text
     for is_explicit in (False, True):
-        edited = _edited(text, present, agreed, is_explicit)
-        if _says(edited, present, agreed):
+        edited = _edit_in_place(text, present, agreed, is_explicit)
+        if _is_correct(edited, present, agreed):
             return edited
-    return _anew(text, present, agreed)
+    return _regenerate(text, present, agreed)
 
 
-def text_of(agreed: Agreed) -> str:
+def format_shared_part(agreed: Agreed) -> str:
     """Return the part of quorate.toml that is the same on all nodes."""
-    raw = raw_of(agreed)
+    raw = to_raw(agreed)
     blocks = [_Block("", False, "")]
     _set_table(blocks, "", {name: raw[name] for name in SHARED})
     _set_table(blocks, "quorum", raw["quorum"])
-    is_explicit = any(link.number != place for place, link in enumerate(agreed.links))
-    rows = "".join(_new_row(name, row, is_explicit) for name in _KEYS for row in raw[name])
+    is_explicit = any(link.number != index for index, link in enumerate(agreed.links))
+    rows = "".join(_format_row(name, row, is_explicit) for name in _KEYS for row in raw[name])
     tables = "".join(block.text for block in blocks) if len(blocks) > 1 else f"{blocks[0].text}\n"
     return f"{tables}{rows}".rstrip("\n") + "\n"
 
@@ -60,14 +60,14 @@ def _own_name(present: Settings, agreed: Agreed) -> str:
     return agreed.name_of(present.node_id) or present.node
 
 
-def _says(text: str, present: Settings, agreed: Agreed) -> bool:
+def _is_correct(text: str, present: Settings, agreed: Agreed) -> bool:
     """Return whether `text` parses to the agreed settings plus the node-local ones of `present`."""
     try:
-        found = Settings.parse(text, "")
+        parsed = Settings.parse(text, "")
     except SettingsError:
         return False
-    local = msgspec.structs.replace(agreed.over(present), node=_own_name(present, agreed), watchdog=found.watchdog)
-    return found == local and Agreed.of(found).watchdog_ms in (agreed.watchdog_ms, 0)
+    local = msgspec.structs.replace(agreed.apply_to(present), node=_own_name(present, agreed), watchdog=parsed.watchdog)
+    return parsed == local and Agreed.from_settings(parsed).watchdog_ms in (agreed.watchdog_ms, 0)
 
 
 class _Block(msgspec.Struct):
@@ -79,12 +79,12 @@ class _Block(msgspec.Struct):
     place: int = 0  # the index among the rows of this table, from 0
 
 
-def _blocks(text: str) -> list[_Block]:
+def _split_blocks(text: str) -> list[_Block]:
     blocks = [_Block("", False, "")]
     above: list[str] = []  # comments that may belong to the next header
     for line in text.splitlines(keepends=True):
         header = _HEADER.fullmatch(line.rstrip("\r\n"))
-        if header and not _is_below(header[2], blocks[-1]):
+        if header and not _is_subtable(header[2], blocks[-1]):
             rows = sum(block.name == header[2] for block in blocks)
             blocks.append(_Block(header[2], bool(header[1]), "".join([*above, line]), rows))
             above = []
@@ -97,45 +97,47 @@ def _blocks(text: str) -> list[_Block]:
     return blocks
 
 
-def _is_below(name: str, block: _Block) -> bool:
+def _is_subtable(name: str, block: _Block) -> bool:
     """Return whether a header such as [arbiters.options] belongs to the row above it."""
     return block.is_row and name.startswith(f"{block.name}.")
 
 
-def _left_over(text: str) -> str:
+def _trailing_comments(text: str) -> str:
     """Return the comments to keep when a table is removed. Those that follow it after an empty line are about something
     else.
     """
     lines = text.splitlines(keepends=True)
-    last = max((at for at, line in enumerate(lines) if line.strip() and not line.lstrip().startswith("#")), default=-1)
+    last = max(
+        (index for index, line in enumerate(lines) if line.strip() and not line.lstrip().startswith("#")), default=-1
+    )
     below = lines[last + 1 :]
-    first_empty = next((at for at, line in enumerate(below) if not line.strip()), len(below))
+    first_empty = next((index for index, line in enumerate(below) if not line.strip()), len(below))
     rest = below[first_empty + 1 :]
     return "".join(rest) if any(line.strip() for line in rest) else ""
 
 
-def _edited(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> str:
+def _edit_in_place(text: str, present: Settings, agreed: Agreed, is_explicit: bool) -> str:
     """Return the text with the agreed values filled in.
 
     If `is_explicit` is set, node ids and link numbers are written out even where the file leaves them implicit.
     """
-    wanted, former = raw_of(agreed), raw_of(Agreed.of(present))
-    blocks = _blocks(text)
+    new_raw, former = to_raw(agreed), to_raw(Agreed.from_settings(present))
+    blocks = _split_blocks(text)
     tables = {
-        "": {**{name: wanted[name] for name in SHARED}, "node": _own_name(present, agreed)},
-        "quorum": wanted["quorum"],
+        "": {**{name: new_raw[name] for name in SHARED}, "node": _own_name(present, agreed)},
+        "quorum": new_raw["quorum"],
         "watchdog": {"timeout_ms": agreed.watchdog_ms} if agreed.watchdog_ms and present.watchdog.device else {},
     }
     for name, values in tables.items():
         _set_table(blocks, name, values)
     raw = values_of(text)
     for name, key in _KEYS.items():
-        order = [row[key] for row in _in_order_of_file(name, raw, former)]
-        _set_rows(blocks, name, order, {row[key]: row for row in wanted[name]}, key, is_explicit)
+        order = [row[key] for row in _rows_in_file_order(name, raw, former)]
+        _set_rows(blocks, name, order, {row[key]: row for row in new_raw[name]}, key, is_explicit)
     return "".join(block.text for block in blocks).rstrip("\n") + "\n"
 
 
-def _in_order_of_file(name: str, raw: Raw, former: Raw) -> Sequence[Raw]:
+def _rows_in_file_order(name: str, raw: Raw, former: Raw) -> Sequence[Raw]:
     """Return the rows of a table in file order. The parser sorts nodes, but keeps the order of links and arbiters."""
     if name != "nodes":
         return list(former[name])
@@ -144,30 +146,30 @@ def _in_order_of_file(name: str, raw: Raw, former: Raw) -> Sequence[Raw]:
 
 
 def _set_table(blocks: list[_Block], name: str, values: Raw) -> None:
-    block = next((each for each in blocks if each.name == name), None)
+    block = next((candidate for candidate in blocks if candidate.name == name), None)
     if block is None:
-        lacking = {key: value for key, value in values.items() if value != _default(name, key, values)}
-        if lacking:
-            text = "".join(f"{key} = {_spelled(value)}\n" for key, value in lacking.items())
+        non_default = {key: value for key, value in values.items() if value != _default(name, key, values)}
+        if non_default:
+            text = "".join(f"{key} = {_format_value(value)}\n" for key, value in non_default.items())
             blocks.insert(1, _Block(name, False, f"{_gap(blocks[0].text)}[{name}]\n{text}\n"))
         return
-    _change(block, lambda document: document if not name else document[name], name, values)
+    _set_values(block, lambda document: document if not name else document[name], name, values)
 
 
 def _set_rows(
     blocks: list[_Block], name: str, order: Sequence[Any], rows: dict[Any, Raw], key: str, is_explicit: bool
 ) -> None:
     """Change, remove and add the rows of a table. `order` has the keys of the existing rows, in file order."""
-    for block in [each for each in blocks if each.name == name]:
+    for block in [candidate for candidate in blocks if candidate.name == name]:
         row = rows.pop(order[block.place], None)
         if row is None:
-            block.text = _left_over(block.text)
+            block.text = _trailing_comments(block.text)
             continue
         optional = () if is_explicit else ("id", "number")
-        _change(block, lambda document: document[name][0], name, row, optional)
-    last = max((at for at, block in enumerate(blocks) if block.name == name), default=len(blocks) - 1)
+        _set_values(block, lambda document: document[name][0], name, row, optional)
+    last = max((index for index, block in enumerate(blocks) if block.name == name), default=len(blocks) - 1)
     for row in reversed(rows.values()):
-        blocks.insert(last + 1, _Block(name, True, _gap(blocks[last].text) + _new_row(name, row, is_explicit)))
+        blocks.insert(last + 1, _Block(name, True, _gap(blocks[last].text) + _format_row(name, row, is_explicit)))
 
 
 def _gap(text: str) -> str:
@@ -175,7 +177,7 @@ def _gap(text: str) -> str:
     return "" if not text or text.endswith("\n\n") else "\n" if text.endswith("\n") else "\n\n"
 
 
-def _change(
+def _set_values(
     block: _Block, pick: Callable[[TOMLDocument], Any], name: str, values: Raw, optional: Sequence[str] = ()
 ) -> None:
     """Set values in a block, touching only those that differ. Keys in `optional` are not added if they are absent."""
@@ -185,15 +187,15 @@ def _change(
     table = pick(document)
     is_changed = False
     for key, value in values.items():
-        given = table.get(key)
-        plain = given.unwrap() if hasattr(given, "unwrap") else given
+        current = table.get(key)
+        plain = current.unwrap() if hasattr(current, "unwrap") else current
         if plain == value or (plain is None and (key in optional or value == _default(name, key, values))):
             continue
         if isinstance(value, dict) and _as_texts(plain) == value:
             continue
-        table[key] = tomlkit.value(_spelled(value))
+        table[key] = tomlkit.value(_format_value(value))
         is_changed = True
-    for key in [each for each in table if name in _KEYS and each not in values]:
+    for key in [existing for existing in table if name in _KEYS and existing not in values]:
         del table[key]  # the key belongs to the row's previous kind
         is_changed = True
     if is_changed:
@@ -223,38 +225,38 @@ def _default(table: str, key: str, values: Raw) -> Any:  # noqa: ANN401 - of any
     return _DEFAULTS.get((table, key))
 
 
-def _new_row(name: str, row: Raw, is_explicit: bool) -> str:
+def _format_row(name: str, row: Raw, is_explicit: bool) -> str:
     """Return the text of a new row as `quorate init` writes it. A node always gets its id."""
     kept = {
         key: value
         for key, value in row.items()
         if key == "id" or (key == "number" and is_explicit) or (key != "number" and value != _default(name, key, row))
     }
-    return "".join([f"[[{name}]]\n", *(f"{key} = {_spelled(value)}\n" for key, value in kept.items()), "\n"])
+    return "".join([f"[[{name}]]\n", *(f"{key} = {_format_value(value)}\n" for key, value in kept.items()), "\n"])
 
 
-def _spelled(value: Any) -> str:  # noqa: ANN401 - what TOML has
+def _format_value(value: Any) -> str:  # noqa: ANN401 - what TOML has
     match value:
         case bool():
             return "true" if value else "false"
         case int():
             return str(value)
         case dict():
-            return "{ " + ", ".join(f"{_key(key)} = {_spelled(each)}" for key, each in value.items()) + " }"
+            return "{ " + ", ".join(f"{_format_key(key)} = {_format_value(item)}" for key, item in value.items()) + " }"
         case _:
             return toml_text(str(value))
 
 
-def _key(name: str) -> str:
+def _format_key(name: str) -> str:
     return name if name.replace("-", "").replace("_", "").isalnum() and name.isascii() else toml_text(name)
 
 
-def _anew(text: str, present: Settings, agreed: Agreed) -> str:
+def _regenerate(text: str, present: Settings, agreed: Agreed) -> str:
     """Return a newly generated file with the updated values, without the comments and layout of the old one."""
     import tomlkit
 
-    raw, wanted = values_of(text), raw_of(agreed)
-    raw |= {**wanted, "node": _own_name(present, agreed)}
+    raw, new_raw = values_of(text), to_raw(agreed)
+    raw |= {**new_raw, "node": _own_name(present, agreed)}
     if agreed.watchdog_ms and present.watchdog.device:
         raw["watchdog"] = {**raw["watchdog"], "timeout_ms": agreed.watchdog_ms}
     return tomlkit.dumps({key: value for key, value in raw.items() if value != []})

@@ -89,23 +89,25 @@ class Book(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def tokens_of(secrets: Iterable[Secret]) -> tuple[Token, ...]:
-    found = (_read(secret, Token) for secret in secrets if secret.resource == TOKENS)
-    return tuple(token for token in found if token is not None)
+    tokens = (_decode_secret(secret, Token) for secret in secrets if secret.resource == TOKENS)
+    return tuple(token for token in tokens if token is not None)
 
 
 def book_of(secrets: Iterable[Secret]) -> Book:
     """Build the credential registry from these secrets. An entry from another release that cannot be decoded grants no
     access.
     """
-    known = list(secrets)
-    closed = (_read(secret, Closed) for secret in known if secret.resource == CLOSED)
-    keys = (secret.value or "" for secret in known if (secret.resource, secret.parameter) == (KEYS, SESSIONS))
+    all_secrets = list(secrets)
+    closed = (_decode_secret(secret, Closed) for secret in all_secrets if secret.resource == CLOSED)
+    keys = (secret.value or "" for secret in all_secrets if (secret.resource, secret.parameter) == (KEYS, SESSIONS))
     return Book(
-        key=next(keys, ""), tokens=tokens_of(known), closed={each.user: each.at for each in closed if each is not None}
+        key=next(keys, ""),
+        tokens=tokens_of(all_secrets),
+        closed={revocation.user: revocation.at for revocation in closed if revocation is not None},
     )
 
 
-def _read(secret: Secret, kind: type[Kind]) -> Kind | None:
+def _decode_secret(secret: Secret, kind: type[Kind]) -> Kind | None:
     try:
         return None if secret.value is None else decode_json(secret.value, kind)
     except msgspec.MsgspecError:

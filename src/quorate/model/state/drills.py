@@ -72,17 +72,17 @@ class DrillRecord(msgspec.Struct, frozen=True, kw_only=True):
     checks: tuple[ServiceCheck, ...] = ()
     drills: tuple[Drill, ...] = ()
 
-    def with_news(self, news: DrillRecord) -> DrillRecord:
+    def with_updates(self, updates: DrillRecord) -> DrillRecord:
         """Return the record with `updates` merged in.
 
         They replace the check of the same service and the drill with the same id, regardless of timestamps.
         """
-        checked = {check.service for check in news.checks}
+        checked = {check.service for check in updates.checks}
         checks = {
             check.service: check
-            for check in (*(check for check in self.checks if check.service not in checked), *news.checks)
+            for check in (*(check for check in self.checks if check.service not in checked), *updates.checks)
         }
-        drills = {drill.id: drill for drill in (*self.drills, *news.drills)}
+        drills = {drill.id: drill for drill in (*self.drills, *updates.drills)}
         return DrillRecord(
             checks=_newest(checks.values(), CHECKS_MAX),  # type: ignore[arg-type]
             drills=_newest(drills.values(), DRILLS_MAX),  # type: ignore[arg-type]
@@ -98,8 +98,8 @@ class KeepDrills(msgspec.Struct, frozen=True, kw_only=True, tag="keep-drills"):
 _decoder = msgspec.json.Decoder(DrillRecord)
 
 
-def _newest(found: Iterable[ServiceCheck | Drill], most: int) -> tuple[ServiceCheck | Drill, ...]:
-    return tuple(found)[-most:]
+def _newest(entries: Iterable[ServiceCheck | Drill], limit: int) -> tuple[ServiceCheck | Drill, ...]:
+    return tuple(entries)[-limit:]
 
 
 def render(record: DrillRecord) -> bytes:

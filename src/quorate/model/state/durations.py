@@ -14,10 +14,10 @@ from quorate.model.decoding import decoded
 
 NAME = "agent-times"
 ENTRIES_MAX = 20_000
-FORGOTTEN_S = 90 * 24 * 3600  # a longest run that is older than this is replaced by the next run
+LONGEST_EXPIRY_S = 90 * 24 * 3600  # a longest run that is older than this is replaced by the next run
 
 
-class Took(msgspec.Struct, frozen=True, kw_only=True):
+class ActionStats(msgspec.Struct, frozen=True, kw_only=True):
     """Duration statistics for one action of a resource."""
 
     runs: int = 0  # the number of successful runs
@@ -27,10 +27,10 @@ class Took(msgspec.Struct, frozen=True, kw_only=True):
     cut_off_ms: int = 0  # the longest timeout that was exceeded
 
 
-Durations = Mapping[str, Took]
+Durations = Mapping[str, ActionStats]
 """By `key`."""
 
-_decoder = msgspec.json.Decoder(dict[str, Took])
+_decoder = msgspec.json.Decoder(dict[str, ActionStats])
 
 
 def key(resource: str, operation: str, interval_ms: int = 0) -> str:
@@ -42,13 +42,13 @@ def key(resource: str, operation: str, interval_ms: int = 0) -> str:
     return f"{resource.partition(':')[0]} {operation} {interval_ms}"
 
 
-def render(found: Durations) -> bytes:
+def render(durations: Durations) -> bytes:
     """Return the contents of the file. If there are too many entries, the most recent are kept."""
-    kept = sorted(found.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
+    kept = sorted(durations.items(), key=lambda item: item[1].at)[-ENTRIES_MAX:]
     return msgspec.json.encode(dict(sorted(kept))) + b"\n"
 
 
-def parse(data: bytes) -> dict[str, Took]:
+def parse(data: bytes) -> dict[str, ActionStats]:
     """Return the durations in the contents of the file, or an empty dict if they are invalid."""
     try:
         return decoded(_decoder, data)
@@ -56,27 +56,27 @@ def parse(data: bytes) -> dict[str, Took]:
         return {}
 
 
-def with_run(before: Took, ms: int, at: int) -> Took:
-    if ms >= before.longest_ms or at - before.at > FORGOTTEN_S:
+def with_run(before: ActionStats, ms: int, at: int) -> ActionStats:
+    if ms >= before.longest_ms or at - before.at > LONGEST_EXPIRY_S:
         return msgspec.structs.replace(before, runs=before.runs + 1, longest_ms=ms, at=at)
     return msgspec.structs.replace(before, runs=before.runs + 1)
 
 
-def with_cut_off(before: Took, timeout_ms: int) -> Took:
+def with_timeout(before: ActionStats, timeout_ms: int) -> ActionStats:
     return msgspec.structs.replace(before, cut_off=before.cut_off + 1, cut_off_ms=max(before.cut_off_ms, timeout_ms))
 
 
-def merged(one: Durations, other: Durations) -> dict[str, Took]:
+def merge_durations(first: Durations, second: Durations) -> dict[str, ActionStats]:
     """Return the combined durations of two nodes."""
-    found = dict(one)
-    for name, took in other.items():
-        before = found.get(name, Took())
-        longest = max(before, took, key=lambda each: each.longest_ms)
-        found[name] = Took(
-            runs=before.runs + took.runs,
+    combined = dict(first)
+    for name, stats in second.items():
+        before = combined.get(name, ActionStats())
+        longest = max(before, stats, key=lambda candidate: candidate.longest_ms)
+        combined[name] = ActionStats(
+            runs=before.runs + stats.runs,
             longest_ms=longest.longest_ms,
             at=longest.at,
-            cut_off=before.cut_off + took.cut_off,
-            cut_off_ms=max(before.cut_off_ms, took.cut_off_ms),
+            cut_off=before.cut_off + stats.cut_off,
+            cut_off_ms=max(before.cut_off_ms, stats.cut_off_ms),
         )
-    return found
+    return combined

@@ -70,7 +70,7 @@ class JournalContents(msgspec.Struct, frozen=True, kw_only=True):
     damaged: bool  # invalid data follows, and an interrupted write does not explain it
 
 
-def sealed(number: int, promised: int, position: Position, xml: bytes) -> bytes:
+def encode_generation(number: int, promised: int, position: Position, xml: bytes) -> bytes:
     """Return the contents of `cib-N.xml`: the XML, followed by a comment with the metadata and a checksum."""
     body = xml if xml.endswith(b"\n") else xml + b"\n"
     fields = f"generation={number} promised={promised} lineage={position.lineage} index={position.index}"
@@ -79,7 +79,7 @@ def sealed(number: int, promised: int, position: Position, xml: bytes) -> bytes:
     return body + f"<!-- quorate-state {fields} sha256={digest} -->\n".encode()
 
 
-def unsealed(number: int, data: bytes) -> Generation | None:
+def decode_generation(number: int, data: bytes) -> Generation | None:
     """Decode the contents of the file of generation `number`. Return None if they are corrupt."""
     start = data.rfind(b"<!-- quorate-state ")
     match = _TRAILER.fullmatch(data, start) if start >= 0 else None
@@ -87,12 +87,12 @@ def unsealed(number: int, data: bytes) -> Generation | None:
         return None
     xml = data[: int(match[5])]
     position = Position(int(match[3]), int(match[4]))
-    if int(match[1]) != number or sealed(number, int(match[2]), position, xml) != data:
+    if int(match[1]) != number or encode_generation(number, int(match[2]), position, xml) != data:
         return None
     return Generation(number=number, promised=int(match[2]), position=position, xml=xml)
 
 
-def promise_text(promise: Promise) -> bytes:
+def encode_promise(promise: Promise) -> bytes:
     fields = f"promised={promise.promised} lineage={promise.lineage}"
     fields += f" generation={promise.generation} journal={promise.journal_bytes}"
     if promise.dirty or promise.forked:
@@ -112,7 +112,7 @@ def parse_promise(data: bytes) -> Promise | None:
         dirty=match[5] == b"1",
         forked=bytes.fromhex((match[6] or b"").decode()).decode(errors="replace"),
     )
-    return promise if promise_text(promise) == data else None
+    return promise if encode_promise(promise) == data else None
 
 
 def _digest(generation: int, *parts: bytes) -> bytes:
@@ -127,7 +127,7 @@ def journal_header(generation: int, position: Position) -> bytes:
     return header + _digest(generation, header)
 
 
-def framed(generation: int, position: Position, data: bytes) -> bytes:
+def encode_record(generation: int, position: Position, data: bytes) -> bytes:
     head = _RECORD.pack(len(data), position.lineage, position.index)
     return head + _digest(generation, head, data) + data
 

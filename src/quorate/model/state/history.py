@@ -44,12 +44,12 @@ class Reach(msgspec.Struct, frozen=True, array_like=True):
 Reaches = tuple[Reach, ...]
 
 
-def noted(known: Reaches, position: Position, request: str) -> Reaches:
+def with_change(reaches: Reaches, position: Position, request: str) -> Reaches:
     """Return the reaches after the change with the id `request`, which led to `position`."""
-    if known and known[-1].lineage == position.lineage:
-        return (*known[:-1], Reach(position.lineage, known[-1].first, position.index))
+    if reaches and reaches[-1].lineage == position.lineage:
+        return (*reaches[:-1], Reach(position.lineage, reaches[-1].first, position.index))
     mark = hashlib.blake2b(request.encode(), digest_size=8).hexdigest()
-    return (*known, Reach(position.lineage, mark, position.index))[-LINEAGES_MAX:]
+    return (*reaches, Reach(position.lineage, mark, position.index))[-LINEAGES_MAX:]
 
 
 def includes(whole: Reaches, part: Reaches) -> bool | None:
@@ -57,46 +57,46 @@ def includes(whole: Reaches, part: Reaches) -> bool | None:
     if not whole or not part:
         return None
     last = part[-1]
-    found = _same(whole, last)
-    if found is not None:
-        return found.index >= last.index
+    matching = _find_lineage(whole, last)
+    if matching is not None:
+        return matching.index >= last.index
     return None if len(whole) == LINEAGES_MAX and last.lineage < whole[0].lineage else False
 
 
-def parted_at(one: Reaches, other: Reaches) -> Position | None:
+def common_ancestor(ours: Reaches, theirs: Reaches) -> Position | None:
     """Return the last position that both histories contain, or None."""
-    for reach in reversed(one):
-        found = _same(other, reach)
-        if found is not None:
-            return Position(reach.lineage, min(reach.index, found.index))
+    for reach in reversed(ours):
+        matching = _find_lineage(theirs, reach)
+        if matching is not None:
+            return Position(reach.lineage, min(reach.index, matching.index))
     return None
 
 
 def changes_since(reaches: Reaches, base: Position) -> int:
     """Return the number of changes after `base`, which must be part of this history."""
     return sum(
-        each.index - (base.index if each.lineage == base.lineage else 0)
-        for each in reaches
-        if each.lineage >= base.lineage
+        reach.index - (base.index if reach.lineage == base.lineage else 0)
+        for reach in reaches
+        if reach.lineage >= base.lineage
     )
 
 
-def _same(reaches: Sequence[Reach], wanted: Reach) -> Reach | None:
-    return next((each for each in reaches if (each.lineage, each.first) == (wanted.lineage, wanted.first)), None)
+def _find_lineage(reaches: Sequence[Reach], target: Reach) -> Reach | None:
+    return next((reach for reach in reaches if (reach.lineage, reach.first) == (target.lineage, target.first)), None)
 
 
-def comment(reaches: Reaches) -> bytes:
-    words = "".join(f" {each.lineage}:{each.first}:{each.index}" for each in reaches)
-    return f"<!-- quorate-lineages{words} -->".encode() if reaches else b""
+def format_reaches_comment(reaches: Reaches) -> bytes:
+    entries = "".join(f" {reach.lineage}:{reach.first}:{reach.index}" for reach in reaches)
+    return f"<!-- quorate-lineages{entries} -->".encode() if reaches else b""
 
 
-def in_comment(document: bytes) -> Reaches:
+def parse_reaches_comment(document: bytes) -> Reaches:
     """Return the reaches from the comment in a stored configuration, or () if an earlier release wrote it."""
     start = document.rfind(b"<!-- quorate-lineages")
     match = _COMMENT.fullmatch(document, start) if start >= 0 else None
     if match is None:
         return ()
-    parts = (word.split(":") for word in match[1].decode().split())
+    parts = (entry.split(":") for entry in match[1].decode().split())
     return tuple(Reach(int(lineage), first, int(index)) for lineage, first, index in parts)
 
 
@@ -107,13 +107,13 @@ FORK_NAME = lazy_pattern(r"(?:fork|odd)-[A-Za-z0-9._-]{1,100}")
 NOTE_SUFFIX = ".lost"
 # a transient node attribute: the names of the node's forks that nobody has reviewed
 LOST = "#configuration-lost"
-LOST_TOLD_MAX = 5
+LOST_REPORTED_MAX = 5
 RECORD_BYTES_MAX = 256 * 1024 * 1024
 _MARK = b"\xffQH1"
 _HEAD = struct.Struct(">4sI8s")  # marker, payload length, payload digest
 
 
-class Whole(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
+class HistorySnapshot(msgspec.Struct, frozen=True, kw_only=True, tag="whole"):
     """A record with the complete configuration, without status, as it was stored at the time `at`."""
 
     position: Position
@@ -140,7 +140,7 @@ class Unreadable(msgspec.Struct, frozen=True):
     why: Sentence
 
 
-Record = Union[Whole, HistoryStep]
+Record = Union[HistorySnapshot, HistoryStep]
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)
@@ -153,44 +153,44 @@ def frame(record: Record) -> bytes:
 
 def records(data: bytes) -> Iterator[Record | Unreadable]:
     """Yield the records of one file in order. An incomplete frame that a power failure left at the end is ignored."""
-    return (record for record, _ in placed(data))
+    return (record for record, _ in records_with_offsets(data))
 
 
-def placed(data: bytes) -> Iterator[tuple[Record | Unreadable, int]]:
+def records_with_offsets(data: bytes) -> Iterator[tuple[Record | Unreadable, int]]:
     """Yield the records like `records`, each with the offset that follows it."""
-    at = 0
-    while 0 <= at < len(data):
-        payload = _payload(data, at)
+    offset = 0
+    while 0 <= offset < len(data):
+        payload = _payload(data, offset)
         if payload is None:
-            following = _next_frame(data, at + 1)
-            if following >= 0 or at == 0:
+            following = _next_frame(data, offset + 1)
+            if following >= 0 or offset == 0:
                 yield Unreadable(say("history.damaged")), following
-            at = following
+            offset = following
             continue
-        at += _HEAD.size + len(payload)
-        yield _record(payload), at
+        offset += _HEAD.size + len(payload)
+        yield _decode_record(payload), offset
 
 
-def _payload(data: bytes, at: int) -> bytes | None:
-    if len(data) - at < _HEAD.size:
+def _payload(data: bytes, offset: int) -> bytes | None:
+    if len(data) - offset < _HEAD.size:
         return None
-    mark, size, digest = _HEAD.unpack_from(data, at)
-    payload = data[at + _HEAD.size : at + _HEAD.size + size]
+    mark, size, digest = _HEAD.unpack_from(data, offset)
+    payload = data[offset + _HEAD.size : offset + _HEAD.size + size]
     return payload if mark == _MARK and len(payload) == size and _digest(payload) == digest else None
 
 
 def _next_frame(data: bytes, start: int) -> int:
     """Return the offset of the next intact frame, or -1 if there is none."""
-    at = data.find(_MARK, start)
-    while at >= 0 and _payload(data, at) is None:
-        at = data.find(_MARK, at + 1)
-    return at
+    offset = data.find(_MARK, start)
+    while offset >= 0 and _payload(data, offset) is None:
+        offset = data.find(_MARK, offset + 1)
+    return offset
 
 
-def _record(payload: bytes) -> Record | Unreadable:
-    unpacking = zlib.decompressobj()
+def _decode_record(payload: bytes) -> Record | Unreadable:
+    decompressor = zlib.decompressobj()
     try:
-        text = unpacking.decompress(payload, RECORD_BYTES_MAX)
+        text = decompressor.decompress(payload, RECORD_BYTES_MAX)
         return decoded(_decoder, text)
     except zlib.error:
         return Unreadable(say("history.damaged"))
@@ -224,15 +224,15 @@ class Fork(msgspec.Struct, frozen=True, kw_only=True):
     base: bytes = b""  # the common ancestor of both partitions, if it is known
 
 
-_forks: msgspec.msgpack.Decoder[Fork | None] = msgspec.msgpack.Decoder(Fork | None)
+_fork_decoder: msgspec.msgpack.Decoder[Fork | None] = msgspec.msgpack.Decoder(Fork | None)
 
 
 def decode_fork(data: bytes) -> Fork | None:
     """Decode a node's reply to `TakeFork`. Raises msgspec.MsgspecError."""
-    return decoded(_forks, data)
+    return decoded(_fork_decoder, data)
 
 
-def note_text(note: LossNote) -> bytes:
+def encode_note(note: LossNote) -> bytes:
     return msgspec.json.encode(note) + b"\n"
 
 

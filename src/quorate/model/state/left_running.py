@@ -24,21 +24,21 @@ _RESOURCE_CHARACTERS_MAX = 255
 
 def format_attribute(processes: Mapping[str, Sequence[str]]) -> str | None:
     """Return the attribute's value for the names of processes by resource, or None if there are none."""
-    return msgspec.json.encode(_bounded(processes)).decode() if processes else None
+    return msgspec.json.encode(_truncate(processes)).decode() if processes else None
 
 
-def sentences(node: str, value: str | None) -> list[Sentence]:
+def status_messages(node: str, value: str | None) -> list[Sentence]:
     """Return a message for each resource in a node's attribute, or none if this release cannot read the value."""
-    processes = _bounded(decode_attribute(value, dict[str, list[str]]) or {})
+    processes = _truncate(decode_attribute(value, dict[str, list[str]]) or {})
     return [say(CODE, resource=resource, node=node, processes=tuple(names)) for resource, names in processes.items()]
 
 
-def among(banners: Iterable[Sentence]) -> list[Sentence]:
+def select_messages(banners: Iterable[Sentence]) -> list[Sentence]:
     """Return the status messages that report processes left running."""
-    return [sentence for sentence in banners if sentence.code == CODE]
+    return [message for message in banners if message.code == CODE]
 
 
-def _bounded(processes: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
+def _truncate(processes: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
     bounded = {}
     for resource in sorted(processes)[:RESOURCES_MAX]:
         names = [one_line(name)[:_NAME_CHARACTERS_MAX] for name in processes[resource][:PROCESSES_MAX]]

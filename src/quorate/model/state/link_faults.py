@@ -54,8 +54,8 @@ def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: s
     """
     # By link, then by sender and receiver. 0 means that the sender does not adapt its packet size.
     limits: dict[str, dict[tuple[str, str], int]] = {}
-    for node, noticed in faults.items():
-        for fault in noticed:
+    for node, node_faults in faults.items():
+        for fault in node_faults:
             if of_node not in ("", node, fault.peer):
                 continue
             if fault.code == SMALL_MTU:
@@ -71,8 +71,8 @@ def format_mtu_faults(faults: Mapping[str, Iterable[KnownLinkFault]], of_node: s
 
 def format_faults(faults: Mapping[str, tuple[KnownLinkFault, ...]]) -> Iterator[Sentence]:
     """Describe all faults for the status. `faults` is keyed by the node that detected them."""
-    for node, noticed in sorted(faults.items()):
-        for fault in noticed:
+    for node, node_faults in sorted(faults.items()):
+        for fault in node_faults:
             if fault.code == NOT_OPEN:
                 yield say("manager.link-not-open", node=node, link=fault.link, cause=fault.cause)
     yield from format_mtu_faults(faults)

@@ -28,8 +28,8 @@ def encode(parts: Iterable[str]) -> str | None:
 
 def decode(value: str | None) -> tuple[OptionalPart, ...]:
     """Return the parts that a value of the attribute names. Other words are ignored."""
-    words = (value or "").split()
-    return tuple(part for part in PARTS if part in words)
+    names = (value or "").split()
+    return tuple(part for part in PARTS if part in names)
 
 
 def format_parts(node: str, parts: Iterable[OptionalPart]) -> Iterator[Sentence]:

@@ -62,7 +62,7 @@ class Frames:
         return _HEAD.pack(len(packed), zlib.crc32(packed)) + packed
 
 
-def opened(data: bytes) -> tuple[Opening, Iterator[bytes]]:
+def decode_recording(data: bytes) -> tuple[Opening, Iterator[bytes]]:
     """Return the opening of a file and an iterator over its other frames.
 
     Raises RecordingError. The iterator can raise it too, and the frames before that point are valid.
@@ -83,12 +83,12 @@ def opened(data: bytes) -> tuple[Opening, Iterator[bytes]]:
 
 
 def _frames(data: memoryview) -> Iterator[bytes]:
-    unpacker, at = zlib.decompressobj(), 0
-    while at < len(data):
-        if at + _HEAD.size > len(data):
+    unpacker, offset = zlib.decompressobj(), 0
+    while offset < len(data):
+        if offset + _HEAD.size > len(data):
             raise RecordingError(say("recordings.cut-off"))
-        length, checksum = _HEAD.unpack_from(data, at)
-        packed = data[at + _HEAD.size : at + _HEAD.size + length]
+        length, checksum = _HEAD.unpack_from(data, offset)
+        packed = data[offset + _HEAD.size : offset + _HEAD.size + length]
         if len(packed) < length:
             raise RecordingError(say("recordings.cut-off"))
         if zlib.crc32(packed) != checksum:
@@ -100,4 +100,4 @@ def _frames(data: memoryview) -> Iterator[bytes]:
         if unpacker.unconsumed_tail:
             raise RecordingError(say("recordings.part-long", most=FRAME_BYTES_MAX))
         yield unpacked
-        at += _HEAD.size + length
+        offset += _HEAD.size + length

@@ -36,32 +36,36 @@ class NodeUsage(msgspec.Struct, frozen=True, kw_only=True):
     services: tuple[ServiceUsage, ...] = ()
 
 
-def written(usage: NodeUsage) -> str:
+def format_usage(usage: NodeUsage) -> str:
     """Return the usage as the value of the attribute."""
-    largest = sorted(usage.services, key=lambda each: (-each.peak_mib, -each.cpu_percent, each.name))[:SERVICES_MAX]
-    told = (f"{each.name}={each.memory_mib}/{each.peak_mib}/{each.cpu_percent}" for each in largest)
-    return " ".join((f"{usage.total_mib}/{usage.others_mib}/{usage.cpus}", *told))
+    largest = sorted(usage.services, key=lambda service: (-service.peak_mib, -service.cpu_percent, service.name))[
+        :SERVICES_MAX
+    ]
+    entries = (f"{service.name}={service.memory_mib}/{service.peak_mib}/{service.cpu_percent}" for service in largest)
+    return " ".join((f"{usage.total_mib}/{usage.others_mib}/{usage.cpus}", *entries))
 
 
-def read(node: str, text: str) -> NodeUsage | None:
+def parse_usage(node: str, text: str) -> NodeUsage | None:
     """Return the usage in a value of the attribute, or None if this release cannot parse it."""
     first, *rest = text.split() or [""]
-    if (whole := _numbers(first)) is None:
+    if (totals := _parse_triple(first)) is None:
         return None
-    return NodeUsage(node=node, total_mib=whole[0], others_mib=whole[1], cpus=whole[2], services=tuple(_services(rest)))
+    return NodeUsage(
+        node=node, total_mib=totals[0], others_mib=totals[1], cpus=totals[2], services=tuple(_parse_services(rest))
+    )
 
 
-def _services(words: Iterable[str]) -> Iterable[ServiceUsage]:
-    for word in words[:SERVICES_MAX] if isinstance(words, list) else words:
-        name, _, numbers = word.rpartition("=")
-        if name and (found := _numbers(numbers)) is not None:
-            yield ServiceUsage(name=name, memory_mib=found[0], peak_mib=found[1], cpu_percent=found[2])
+def _parse_services(entries: Iterable[str]) -> Iterable[ServiceUsage]:
+    for entry in entries[:SERVICES_MAX] if isinstance(entries, list) else entries:
+        name, _, numbers = entry.rpartition("=")
+        if name and (values := _parse_triple(numbers)) is not None:
+            yield ServiceUsage(name=name, memory_mib=values[0], peak_mib=values[1], cpu_percent=values[2])
 
 
-def _numbers(text: str) -> tuple[int, int, int] | None:
+def _parse_triple(text: str) -> tuple[int, int, int] | None:
     """Return the three numbers of `1/2/3`, or None. Further fields, which a newer release may add, are ignored."""
     parts = text.split("/")
     if len(parts) < 3 or not all(part.isascii() and part.isdecimal() and len(part) < 16 for part in parts[:3]):
         return None
-    one, two, three = map(int, parts[:3])
-    return one, two, three
+    first, second, third = map(int, parts[:3])
+    return first, second, third

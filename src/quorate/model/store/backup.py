@@ -39,7 +39,7 @@ class _File(msgspec.Struct, kw_only=True):
     binary: dict[str, str] = {}
 
 
-def values_of(rows: Mapping[bytes, KeyValue]) -> dict[bytes, bytes]:
+def persistent_values(rows: Mapping[bytes, KeyValue]) -> dict[bytes, bytes]:
     """Return the values of the keys without a lease, which outlive the programs that wrote them."""
     return {key: row.value for key, row in sorted(rows.items()) if not row.lease}
 
@@ -67,9 +67,9 @@ def decode(data: bytes) -> dict[bytes, bytes]:
         raise BackupError(say("store.no-backup", why=str(error))) from None
     if file.format != FORMAT:
         raise BackupError(say("store.no-backup", why=f'"format" is {file.format!r}, not {FORMAT!r}'))
-    found = {key.encode(): value.encode() for key, value in file.values.items()} | binary
-    if own := min((key for key in found if key.startswith(OWN)), default=b""):
-        raise BackupError(say("store.own-keys", value=OWN.decode(), key=own.decode(errors="replace")))
-    if len(found) > KEYS_MAX or sum(len(key) + len(value) for key, value in found.items()) > BYTES_MAX:
+    values = {key.encode(): value.encode() for key, value in file.values.items()} | binary
+    if reserved_key := min((key for key in values if key.startswith(OWN)), default=b""):
+        raise BackupError(say("store.own-keys", value=OWN.decode(), key=reserved_key.decode(errors="replace")))
+    if len(values) > KEYS_MAX or sum(len(key) + len(value) for key, value in values.items()) > BYTES_MAX:
         raise BackupError(say("store.full"))
-    return found
+    return values

@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.model.decoding import decoded
 
-from .entries import Crew
+from .entries import ReplicaSet
 
 View = tuple[int, ...]
 PIECE_BYTES = 48 * 1024
@@ -29,7 +29,7 @@ class StoreHello(msgspec.Struct, frozen=True, kw_only=True, tag="hello"):
     boot: str
     disk: str
     cluster: int
-    crew: Crew
+    crew: ReplicaSet
     length: int
     digest: int
     is_unbroken: bool  # in this boot, the node has had the whole state and a replica set of both disks
@@ -51,14 +51,14 @@ class Have(msgspec.Struct, frozen=True, kw_only=True, tag="have"):
     """The joiner reports that it has the whole state and this replica set on disk."""
 
     view: View
-    crew: Crew
+    crew: ReplicaSet
 
 
 class Take(msgspec.Struct, frozen=True, kw_only=True, tag="take"):
     """The source reports that it has this replica set on disk. The joiner must adopt it too."""
 
     view: View
-    crew: Crew
+    crew: ReplicaSet
 
 
 class Proposed(msgspec.Struct, frozen=True, kw_only=True, tag="entry"):

@@ -154,7 +154,7 @@ def is_within(key: bytes, start: bytes, end: bytes) -> bool:
 # same when the node is renamed, and changes when the disk is replaced.
 
 
-class Crew(msgspec.Struct, frozen=True, array_like=True):
+class ReplicaSet(msgspec.Struct, frozen=True, array_like=True):
     """The in-sync replica set: the disks that hold the store's values."""
 
     generation: int = 0  # increases with each new replica set
@@ -165,7 +165,7 @@ class Image(msgspec.Struct, frozen=True, kw_only=True):
     """A snapshot of the whole store, as one disk has it."""
 
     cluster: int = 0  # a random id that both disks share
-    crew: Crew = Crew()
+    crew: ReplicaSet = ReplicaSet()
     count: int = 0  # the number of entries applied to `rows` and `leases`
     digest: int = 0  # covers all entries up to the end of `tail`
     revision: int = 1
@@ -192,20 +192,20 @@ class UnbrokenMark(msgspec.Struct, frozen=True, kw_only=True):
     is_off: bool = False  # that boot is known to be powered off or reset
 
 
-class Added(msgspec.Struct, frozen=True, array_like=True, tag="entry"):
+class EntryRecord(msgspec.Struct, frozen=True, array_like=True, tag="entry"):
     """A journal record that holds the log entry with this number."""
 
     number: int
     entry: bytes
 
 
-class Manned(msgspec.Struct, frozen=True, array_like=True, tag="crew"):
+class ReplicaSetRecord(msgspec.Struct, frozen=True, array_like=True, tag="crew"):
     """A journal record that sets the in-sync replica set from here on."""
 
-    crew: Crew
+    crew: ReplicaSet
 
 
-Record = Added | Manned
+Record = EntryRecord | ReplicaSetRecord
 
 _image_decoder = msgspec.msgpack.Decoder(Image)
 _record_decoder: msgspec.msgpack.Decoder[Record] = msgspec.msgpack.Decoder(Record)
@@ -221,21 +221,21 @@ def decode_record(data: bytes) -> Record:
     return decoded(_record_decoder, data)
 
 
-def replayed(image: Image, records: Iterable[Record]) -> Image:
+def replay_journal(image: Image, records: Iterable[Record]) -> Image:
     """Return the snapshot with the journal's records appended. Raises ValueError if an entry is missing."""
-    tail, crew, digest = list(image.tail), image.crew, image.digest
+    tail, replica_set, digest = list(image.tail), image.crew, image.digest
     for record in records:
-        if isinstance(record, Manned):
-            crew = record.crew
+        if isinstance(record, ReplicaSetRecord):
+            replica_set = record.crew
             continue
         if record.number != image.count + len(tail) + 1:
             raise ValueError(f"entry {record.number} follows {image.count + len(tail)}")
         tail.append(record.entry)
-        digest = chained(digest, record.entry)
-    return msgspec.structs.replace(image, tail=tuple(tail), crew=crew, digest=digest)
+        digest = extend_digest(digest, record.entry)
+    return msgspec.structs.replace(image, tail=tuple(tail), crew=replica_set, digest=digest)
 
 
-def chained(digest: int, entry: bytes) -> int:
+def extend_digest(digest: int, entry: bytes) -> int:
     """Return the digest of a log after appending an entry.
 
     The digest covers all entries in order, so two logs with the same length and digest are equal.

@@ -256,7 +256,7 @@ def is_under(request: object, prefix: bytes) -> bool:
 
     Lease requests have no keys, so any client that knows a lease's number may renew or revoke it.
     """
-    return all(_begins(key, end, prefix) for key, end in _ranges(request))
+    return all(_is_range_under(key, end, prefix) for key, end in _ranges(request))
 
 
 def _ranges(request: object) -> Iterator[tuple[bytes, bytes]]:
@@ -275,14 +275,14 @@ def _ranges(request: object) -> Iterator[tuple[bytes, bytes]]:
             return
 
 
-def _begins(key: bytes, end: bytes, prefix: bytes) -> bool:
-    return key.startswith(prefix) and (not end or (end != b"\0" and end <= end_of(prefix)))
+def _is_range_under(key: bytes, end: bytes, prefix: bytes) -> bool:
+    return key.startswith(prefix) and (not end or (end != b"\0" and end <= prefix_end(prefix)))
 
 
-def end_of(prefix: bytes) -> bytes:
+def prefix_end(prefix: bytes) -> bytes:
     """Return the first key after all keys with this prefix, or a zero byte if there is none."""
-    short = prefix.rstrip(b"\xff")
-    return short[:-1] + bytes((short[-1] + 1,)) if short else b"\0"
+    stripped = prefix.rstrip(b"\xff")
+    return stripped[:-1] + bytes((stripped[-1] + 1,)) if stripped else b"\0"
 
 
 def is_disabled(answer: Unavailable) -> bool:
@@ -292,9 +292,9 @@ def is_disabled(answer: Unavailable) -> bool:
     return answer.code == DISABLED or (answer.because is not None and answer.because.code == f"store.{DISABLED}")
 
 
-def why_not(answer: Unavailable) -> Sentence:
+def unavailable_message(answer: Unavailable) -> Sentence:
     """Return the message that explains why the store cannot serve a request now."""
-    why = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
+    reason = say(f"store.{DISABLED if is_disabled(answer) else answer.code}", node=answer.about)
     if answer.because is not None and answer.code == "not-off":
-        why = say("store.not-off-because", node=answer.about, because=answer.because)
-    return say("store.may-count", why=why) if answer.may_count else why
+        reason = say("store.not-off-because", node=answer.about, because=answer.because)
+    return say("store.may-count", why=reason) if answer.may_count else reason

@@ -38,11 +38,11 @@ class Won(msgspec.Struct, frozen=True):
     other: str = ""  # the other node of the store
 
 
-def text_of(won: Won) -> str:
+def format_attribute(won: Won) -> str:
     return f"{won.keys},{won.claims},{won.why},{won.other}"
 
 
-def read(text: str | None) -> Won:
+def parse_attribute(text: str | None) -> Won:
     """Parse the value of the attribute. Malformed text, such as a value set by hand, gives an empty report."""
     parts = (text or "").split(",", 3)
     if len(parts) != 4 or not all(part.isascii() and part.isdecimal() and len(part) < 6 for part in parts[:2]):

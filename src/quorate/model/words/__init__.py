@@ -30,23 +30,23 @@ _BREAK = "\n"
 _PROBLEM, _REMEDY = "/problem", "/remedy"  # suffixes of a message code that select only that part
 
 
-def in_words(said: Said, language: str = LANGUAGES[0]) -> str:
+def in_words(message: Said, language: str = LANGUAGES[0]) -> str:
     """Return the text of a message in a language. A plain string is returned unchanged."""
-    if isinstance(said, str):
-        return said
-    return _Writer(language).vformat(_template(said.code, language), (), said.fields)
+    if isinstance(message, str):
+        return message
+    return _Formatter(language).vformat(_template(message.code, language), (), message.fields)
 
 
-def problem_and_remedy(said: Said) -> tuple[Said, Said]:
+def problem_and_remedy(message: Said) -> tuple[Said, Said]:
     """Split a message into the problem and the remedy. The remedy is "" if the template has no line break."""
-    if isinstance(said, str) or _BREAK not in _whole_template(said.code, LANGUAGES[0]):
-        return said, ""
-    return Sentence(said.code + _PROBLEM, said.fields), Sentence(said.code + _REMEDY, said.fields)
+    if isinstance(message, str) or _BREAK not in _whole_template(message.code, LANGUAGES[0]):
+        return message, ""
+    return Sentence(message.code + _PROBLEM, message.fields), Sentence(message.code + _REMEDY, message.fields)
 
 
 def _template(code: str, language: str) -> str:
-    whole = _whole_template(code.removesuffix(_PROBLEM).removesuffix(_REMEDY), language)
-    problem, _, remedy = whole.partition(_BREAK)
+    template = _whole_template(code.removesuffix(_PROBLEM).removesuffix(_REMEDY), language)
+    problem, _, remedy = template.partition(_BREAK)
     if code.endswith(_PROBLEM):
         return problem.rstrip(" .。")
     return remedy if code.endswith(_REMEDY) else problem + remedy
@@ -59,24 +59,24 @@ def _whole_template(code: str, language: str) -> str:
 
 @cache
 def table(language: str, part: str) -> Mapping[str, str]:
-    found: Mapping[str, str] = importlib.import_module(f"{__name__}.{language}.{part}").SENTENCES
-    return found
+    templates: Mapping[str, str] = importlib.import_module(f"{__name__}.{language}.{part}").SENTENCES
+    return templates
 
 
-def has_words(said: Said, language: str) -> bool:
+def can_localize(message: Said, language: str) -> bool:
     """Return whether the language has templates for this message and all nested ones, and the messages have the fields
     that these need.
 
     A message from another release may be unknown to this one.
     """
-    if isinstance(said, str):
+    if isinstance(message, str):
         return True
-    part, _, name = said.code.removesuffix(_PROBLEM).removesuffix(_REMEDY).partition(".")
+    part, _, name = message.code.removesuffix(_PROBLEM).removesuffix(_REMEDY).partition(".")
     template = table(language, part).get(name) if _has_table(language, part) else None
-    if template is None or not fields_of(template) <= said.fields.keys():
+    if template is None or not fields_of(template) <= message.fields.keys():
         return False
-    fields = (each for field in said.fields.values() for each in (field if isinstance(field, tuple) else (field,)))
-    return all(has_words(each, language) for each in fields if isinstance(each, Sentence))
+    fields = (item for field in message.fields.values() for item in (field if isinstance(field, tuple) else (field,)))
+    return all(can_localize(item, language) for item in fields if isinstance(item, Sentence))
 
 
 @cache
@@ -88,24 +88,24 @@ def _has_table(language: str, part: str) -> bool:
     return True
 
 
-def readable(said: object, text: str) -> Said:
+def message_or_fallback(message: object, text: str) -> Said:
     """Return the message, or the fallback `text` if this release cannot format it because another release or a user
     wrote it.
     """
-    if not isinstance(said, Sentence):
+    if not isinstance(message, Sentence):
         return text
     try:
-        in_words(said)
+        in_words(message)
     except (LookupError, TypeError, ValueError, AttributeError, ImportError, RecursionError):
         return text
-    return said
+    return message
 
 
 def fields_of(template: str) -> set[str]:
     return {field for _, field, _, _ in string.Formatter().parse(template) if field}
 
 
-class _Writer(string.Formatter):
+class _Formatter(string.Formatter):
     def __init__(self, language: str) -> None:
         self._language = language
         self._formats = importlib.import_module(f"{__name__}.{language}").FORMATS
@@ -114,14 +114,14 @@ class _Writer(string.Formatter):
         if isinstance(value, Sentence):
             value = in_words(value, self._language)
         elif isinstance(value, tuple):
-            value = tuple(one_line(in_words(each, self._language)) for each in value)
+            value = tuple(one_line(in_words(item, self._language)) for item in value)
         elif isinstance(value, str):
             value = one_line(value)
-        if (known := self._formats.get(format_spec)) is not None:
-            return str(known(value))
+        if (formatter := self._formats.get(format_spec)) is not None:
+            return str(formatter(value))
         if "|" in format_spec:
-            one, several = format_spec.split("|")
-            return one if value == 1 or (isinstance(value, tuple) and len(value) == 1) else several
+            singular, plural = format_spec.split("|")
+            return singular if value == 1 or (isinstance(value, tuple) and len(value) == 1) else plural
         return str(super().format_field(value, format_spec))
 
 
@@ -131,17 +131,17 @@ class _Writer(string.Formatter):
 class SaidError(ValueError):
     """An error with a localized message, which is in `said`. `str` formats it in English on demand."""
 
-    def __init__(self, said: Said) -> None:
-        super().__init__(said)
-        self.said = said
+    def __init__(self, message: Said) -> None:
+        super().__init__(message)
+        self.said = message
 
     def __str__(self) -> str:
         return in_words(self.said)
 
 
-def said_by(error: BaseException) -> Said:
+def error_message(error: BaseException) -> Said:
     """Return the localized message of an error, or its plain text if it has none, as with errors from Python or a
     library.
     """
-    said: Said | None = getattr(error, "said", None)
-    return str(error) if said is None else said
+    message: Said | None = getattr(error, "said", None)
+    return str(error) if message is None else message

@@ -15,26 +15,26 @@ from quorate.model.words import in_words
 from quorate.model.words.english.reports import SENTENCES
 
 
-def sentence(code: str, fields: Mapping[str, Said], *, whole: bool = True) -> str:
+def format_report(code: str, fields: Mapping[str, Said], *, whole: bool = True) -> str:
     """Return the text of a report.
 
     An empty field counts as absent when a template is chosen, unless no template fits otherwise. If `whole` is set, the
     fields that the template does not use are appended.
     """
-    told = {name: in_words(value) for name, value in fields.items()}
-    present = {name: value for name, value in told.items() if value}
-    for known in (present, told):
+    texts = {name: in_words(value) for name, value in fields.items()}
+    present = {name: value for name, value in texts.items() if value}
+    for available in (present, texts):
         for template in SENTENCES.get(code, ()):
             try:
-                text = _one_line(template.format_map(known)).rstrip(" :;")
+                text = _one_line(template.format_map(available)).rstrip(" :;")
             except (KeyError, IndexError, ValueError):
                 continue
             rest = {name: value for name, value in present.items() if f"{{{name}}}" not in template}
-            return f"{text} ({_listed(rest)})" if rest and whole else text
-    return _listed(told) or code
+            return f"{text} ({_format_fields(rest)})" if rest and whole else text
+    return _format_fields(texts) or code
 
 
-def _listed(fields: Mapping[str, str]) -> str:
+def _format_fields(fields: Mapping[str, str]) -> str:
     return " ".join(f"{name}={_one_line(value)}" for name, value in fields.items())
 
 

@@ -44,10 +44,10 @@ from .judge import Authenticator, Refused
 # console itself may read the status, without the configuration's secrets, and forward signed answers to alerts.
 
 
-_FOLLOWING: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
+_FOLLOW_UP_REQUESTS: Final = (protocol.Fate, protocol.WaitIdle)  # These only ask about requests that were already made.
 _ATTRIBUTES: Final = ("standby", "maintenance")
-BY_LINK: Final = ("now", "no")  # The answers that may be given through the signed link in an alert.
-OPERATING: Final = (
+ANSWERS_BY_LINK: Final = ("now", "no")  # The answers that may be given through the signed link in an alert.
+OPERATE_XPATHS: Final = (
     "//nodes/node/instance_attributes/nvpair[@name='standby']",
     "//nodes/node/instance_attributes/nvpair[@name='maintenance']",
     "//resources//meta_attributes/nvpair[@name='maintenance']",
@@ -56,10 +56,10 @@ OPERATING: Final = (
     "//crm_config/cluster_property_set/nvpair[@name='maintenance-mode']",
     "//constraints/rsc_location[starts-with(@id,'cli-')]",
 )
-_WHO = "visitor"
+_ACL_USER = "visitor"
 
 
-def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
+def _scope_violation(principal: Judged, node: str, request: protocol.Request) -> str:
     """Return why the user's scope does not permit a request, or "" if it does. `node` is the node that an alert link
     may answer for.
     """
@@ -68,16 +68,16 @@ def _refuses(who: Judged, node: str, request: protocol.Request) -> str:
         isinstance(request, protocol.CibChange) and not is_patch
     ):
         return f"The console never asks for this ({type(request).__name__})"
-    if isinstance(request, _FOLLOWING):
+    if isinstance(request, _FOLLOW_UP_REQUESTS):
         return ""
-    if who.incident:
-        if isinstance(request, protocol.TakeoverAsked) and request.node == node and request.word in BY_LINK:
+    if principal.incident:
+        if isinstance(request, protocol.TakeoverAsked) and request.node == node and request.word in ANSWERS_BY_LINK:
             return ""
-        return f"This link shows the incident {who.incident} and nothing else"
+        return f"This link shows the incident {principal.incident} and nothing else"
     if isinstance(request, protocol.StatusQuery):
         return ""
-    if who.scope == "read" or (who.scope == "operate" and not _is_operating(request)):
-        return f"This needs a wider scope, and yours is {who.scope}"
+    if principal.scope == "read" or (principal.scope == "operate" and not _is_operating(request)):
+        return f"This needs a wider scope, and yours is {principal.scope}"
     return ""
 
 
@@ -88,7 +88,7 @@ def _is_operating(request: protocol.Request) -> bool:
     return not isinstance(request, protocol.AttributeSet) or (request.name in _ATTRIBUTES and not request.pattern)
 
 
-def _exceeds(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
+def _check_operate_patch(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
     """Return an exit code and a reason if a patch exceeds the scope `operate`, and otherwise (0, "").
 
     The patch must be for exactly this version of the configuration. The manager in turn checks that it is for the
@@ -101,28 +101,28 @@ def _exceeds(document: bytes, patch: bytes, now: int) -> tuple[int, str]:
         return ExitCode.DATAERR, f"This is no patch: {error}"
     if source is None or any(source.get(name) != cib.root.get(name) for name in ("admin_epoch", "epoch")):
         return ExitCode.OLD, "The configuration has changed since"
-    _with_lists(cib)
-    if not acl.is_restricted(cib, _WHO, now):
+    _install_operate_acls(cib)
+    if not acl.is_restricted(cib, _ACL_USER, now):
         return ExitCode.SOFTWARE, "The scope operate cannot be judged with these options"
     request = protocol.CibChange(serial=0, request="", kind="patch", xml=patch)
-    entry = entries.Change(request="", origin="", client="console", user=_WHO, kind="patch", xml=patch, at=now)
-    found = changes.refusal(cib, request, _WHO, (), now) or changes.settled(cib, entry)
-    if isinstance(found, changes.ChangeRefusal) and found.rc:
+    entry = entries.Change(request="", origin="", client="console", user=_ACL_USER, kind="patch", xml=patch, at=now)
+    refusal = changes.refusal(cib, request, _ACL_USER, (), now) or changes.settled(cib, entry)
+    if isinstance(refusal, changes.ChangeRefusal) and refusal.rc:
         return ExitCode.INSUFFICIENT_PRIV, "This changes more of the configuration than the scope operate permits"
     return 0, ""
 
 
-def _with_lists(cib: Cib) -> None:
+def _install_operate_acls(cib: Cib) -> None:
     """Replace the CIB's ACLs with one role that may write `OPERATE_XPATHS`, and enable ACLs."""
     configuration = cib.configuration
-    for former in configuration.findall("acls"):
-        configuration.remove(former)
+    for old_acls in configuration.findall("acls"):
+        configuration.remove(old_acls)
     acls = etree.SubElement(configuration, "acls")
     role = etree.SubElement(acls, "acl_role", id="visitor-operate")
     etree.SubElement(role, "acl_permission", id="visitor-read", kind="read", xpath="/cib")
-    for place, xpath in enumerate(OPERATING):
-        etree.SubElement(role, "acl_permission", id=f"visitor-{place}", kind="write", xpath=xpath)
-    etree.SubElement(etree.SubElement(acls, "acl_target", id=_WHO), "role", id="visitor-operate")
+    for index, xpath in enumerate(OPERATE_XPATHS):
+        etree.SubElement(role, "acl_permission", id=f"visitor-{index}", kind="write", xpath=xpath)
+    etree.SubElement(etree.SubElement(acls, "acl_target", id=_ACL_USER), "role", id="visitor-operate")
     options = configuration.find("crm_config")
     if options is None:
         options = etree.SubElement(configuration, "crm_config")
@@ -134,8 +134,8 @@ def _with_lists(cib: Cib) -> None:
 
 
 CLIENT = "console"
-OWN = "root"  # The user as which the console itself reads.
-QUESTION_BYTES_MAX = 16 * 2**20  # Twice the largest body that the console accepts from a user.
+CONSOLE_USER = "root"  # The user as which the console itself reads.
+REQUEST_BYTES_MAX = 16 * 2**20  # Twice the largest body that the console accepts from a user.
 CONNECTIONS_MAX = CONSOLE_BACKEND.limits[CONNECTIONS].others
 REQUESTS_MAX = 32  # Per user and request type.
 ALL_REQUESTS_MAX = 2_048  # Per connection.
@@ -144,7 +144,7 @@ SMALL_BYTES, HELD_BYTES_MAX = 64 * 1024, 128 * 2**20
 LARGE_MAX = 8  # Replies with a CIB that the console has not read yet.
 ANSWER_SECONDS = 330.0
 RC_BUSY, RC_SILENT, RC_INTERNAL, RC_NO_SUCH = 11, 102, 70, ExitCode.NOSUCH.value
-LISTS = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
+ENABLE_ACL_XPATH = "/cib/configuration/crm_config//nvpair[@id-ref or @name='enable-acl']"
 BUSY = say("entry.busy")
 
 
@@ -154,26 +154,26 @@ class ConsoleSocket:
     `manager` is the path of the manager's socket. `report_error` is called for internal errors.
     """
 
-    def __init__(self, judge: Authenticator, manager: Path, complain: Callable[[str], None]) -> None:
-        self._judge, self._manager, self._complain = judge, manager, complain
+    def __init__(self, authenticator: Authenticator, manager: Path, report_error: Callable[[str], None]) -> None:
+        self._authenticator, self._manager, self._report_error = authenticator, manager, report_error
         self._connections = 0
-        self._held = 0  # The total size of the requests in flight.
-        self._under_way: Counter[tuple[str, type]] = Counter()
-        self._large = asyncio.Semaphore(LARGE_MAX)
-        self._shown = (b"", b"")  # The last CIB, and the same with secrets masked.
+        self._held_bytes = 0  # The total size of the requests in flight.
+        self._in_flight: Counter[tuple[str, type]] = Counter()
+        self._large_reply_slots = asyncio.Semaphore(LARGE_MAX)
+        self._masked_cache = (b"", b"")  # The last CIB, and the same with secrets masked.
 
     async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         tasks: set[asyncio.Task[None]] = set()
         self._connections += 1
         try:
             while self._connections <= CONNECTIONS_MAX:
-                request, size = await self._received(reader)
+                request, size = await self._read_request(reader)
                 if len(tasks) >= ALL_REQUESTS_MAX:
-                    self._held -= size
-                    await _say(writer, _reply(request, RC_BUSY, in_words(BUSY), {"code": "busy", "said": BUSY}))
+                    self._held_bytes -= size
+                    await _send(writer, _reply(request, RC_BUSY, in_words(BUSY), {"code": "busy", "said": BUSY}))
                     continue
                 tasks.add(task := asyncio.create_task(self._serve(request, writer)))
-                task.add_done_callback(partial(self._done, tasks, size))
+                task.add_done_callback(partial(self._on_request_done, tasks, size))
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
             pass  # The console has exited, or is of another release.
         finally:
@@ -182,36 +182,36 @@ class ConsoleSocket:
                 task.cancel()
             writer.close()
 
-    async def _received(self, reader: asyncio.StreamReader) -> tuple[visits.Request, int]:
+    async def _read_request(self, reader: asyncio.StreamReader) -> tuple[visits.Request, int]:
         """Read a request, and return it with its size, which counts toward the limit until it is answered.
 
         Raises OSError if the peer sends more than a genuine console would.
         """
-        length = await frames.read_length(reader, QUESTION_BYTES_MAX)
-        if length > SMALL_BYTES and self._held + length > HELD_BYTES_MAX:
+        length = await frames.read_length(reader, REQUEST_BYTES_MAX)
+        if length > SMALL_BYTES and self._held_bytes + length > HELD_BYTES_MAX:
             raise OSError("too much at once")
-        self._held += length
+        self._held_bytes += length
         try:
             return visits.decode(await reader.readexactly(length)), length
         except BaseException:
-            self._held -= length
+            self._held_bytes -= length
             raise
 
-    def _done(self, tasks: set[asyncio.Task[None]], size: int, task: asyncio.Task[None]) -> None:
+    def _on_request_done(self, tasks: set[asyncio.Task[None]], size: int, task: asyncio.Task[None]) -> None:
         tasks.discard(task)
-        self._held -= size
+        self._held_bytes -= size
 
     async def _serve(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         try:
-            await self._answer(request, writer)
-        except Refused as refused:
-            await _say(writer, _reply(request, refused.rc, str(refused), {"code": refused.code, "said": refused.said}))
+            await self._dispatch(request, writer)
+        except Refused as refusal:
+            await _send(writer, _reply(request, refusal.rc, str(refusal), {"code": refusal.code, "said": refusal.said}))
         except (OSError, TimeoutError, asyncio.IncompleteReadError) as error:
-            why = getattr(error, "strerror", None) or "no answer"
-            await _say(writer, _reply(request, RC_SILENT, f"The cluster does not run on this node ({why})"))
+            reason = getattr(error, "strerror", None) or "no answer"
+            await _send(writer, _reply(request, RC_SILENT, f"The cluster does not run on this node ({reason})"))
         except Exception as error:  # Nothing that the console sends may crash this process.
-            self._complain(f"a request of the console: {type(error).__name__}: {error}")
-            await _say(
+            self._report_error(f"a request of the console: {type(error).__name__}: {error}")
+            await _send(
                 writer, _reply(request, RC_INTERNAL, "The courier of this node has made a mistake. The log says more.")
             )
         finally:
@@ -220,60 +220,65 @@ class ConsoleSocket:
                 writer.close()
 
     @contextlib.contextmanager
-    def _place_of(self, user: str, request: protocol.Request) -> Iterator[None]:
+    def _request_slot(self, user: str, request: protocol.Request) -> Iterator[None]:
         """Count a request as in flight for a user while the block runs. Raises Refused if the user has too many of its
         type.
         """
-        place = user, type(request)
-        if self._under_way[place] >= REQUESTS_MAX:
+        key = user, type(request)
+        if self._in_flight[key] >= REQUESTS_MAX:
             raise Refused("busy", BUSY, RC_BUSY)
-        self._under_way[place] += 1
+        self._in_flight[key] += 1
         try:
             yield
         finally:
-            self._under_way[place] -= 1
-            self._under_way += Counter()  # Drops the entries whose count is zero.
+            self._in_flight[key] -= 1
+            self._in_flight += Counter()  # Drops the entries whose count is zero.
 
-    async def _answer(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
+    async def _dispatch(self, request: visits.Request, writer: asyncio.StreamWriter) -> None:
         if not CONSOLE_BACKEND.allows(Role.SERVICE, request):
             raise Refused("not-signed-in", "Only a visitor may ask for this, and none has proved who he is")
         match request:
             case visits.For():
-                await self._for(request, writer)
+                await self._serve_user_request(request, writer)
             case visits.Judge():
-                await _say(writer, _reply(request, data=await self._judged(request.proof)))
+                await _send(writer, _reply(request, data=await self._identify(request.proof)))
             case visits.CheckLink():
-                self._judge.look(request.code)
-                await _say(writer, _reply(request))
+                self._authenticator.check_code(request.code)
+                await _send(writer, _reply(request))
             case visits.Enter():
-                await _say(writer, _reply(request, data=self._judge.enter(request.code)))
+                await _send(writer, _reply(request, data=self._authenticator.enter(request.code)))
             case visits.OnDuty(incident=""):
-                await _say(writer, _reply(request, data=self._judge.duty(request.link)))
+                await _send(writer, _reply(request, data=self._authenticator.verify_alert_link(request.link)))
             case visits.OnDuty():
-                await _say(writer, _reply(request, data=self._judge.begin_duty(request.link, request.incident)))
+                await _send(
+                    writer,
+                    _reply(request, data=self._authenticator.start_alert_session(request.link, request.incident)),
+                )
             case visits.Guest():
-                await _say(writer, _reply(request, data=self._judge.guest(request)))
+                await _send(writer, _reply(request, data=self._authenticator.rate_limit_key(request)))
             case visits.Leave():
-                self._judge.leave(request.proof)
-                await _say(writer, _reply(request))
+                self._authenticator.leave(request.proof)
+                await _send(writer, _reply(request))
             case _:
-                await self._own(request, writer)
+                await self._serve_console_request(request, writer)
 
-    async def _judged(self, proof: str) -> Judged:
-        found = await self._judge.visitor(proof)
-        if not found.user or found.user in acl.UNRESTRICTED:
-            return found
-        return msgspec.structs.replace(found, is_restricted=await self._has_lists())
+    async def _identify(self, proof: str) -> Judged:
+        principal = await self._authenticator.authenticate(proof)
+        if not principal.user or principal.user in acl.UNRESTRICTED:
+            return principal
+        return msgspec.structs.replace(principal, is_restricted=await self._may_have_acls())
 
-    async def _has_lists(self) -> bool:
+    async def _may_have_acls(self) -> bool:
         """Return whether ACLs may be enabled: if any option set enables them, regardless of its rules, or if the
         manager does not say.
 
         Only the few relevant pairs are queried, because this runs for each request of a user while other requests wait.
         """
         try:
-            question = protocol.CibQuery(serial=1, xpath=LISTS, no_children=True, user=OWN, client=CLIENT)
-            answer = protocol.decode_answer(await self._asked(question))
+            query = protocol.CibQuery(
+                serial=1, xpath=ENABLE_ACL_XPATH, no_children=True, user=CONSOLE_USER, client=CLIENT
+            )
+            answer = protocol.decode_answer(await self._ask_manager(query))
         except (OSError, TimeoutError, asyncio.IncompleteReadError):
             return True
         if not isinstance(answer, protocol.Reply) or not isinstance(answer.data, bytes):
@@ -282,65 +287,71 @@ class ConsoleSocket:
             pair.get("id-ref") or is_true(pair.get("value")) for pair in parse_fragment(answer.data).iter("nvpair")
         )
 
-    async def _for(self, given: visits.For, writer: asyncio.StreamWriter) -> None:
-        who = await self._judge.visitor(given.proof)
-        with self._place_of(who.user or who.incident, given.request):
-            await self._let_through(who, given, writer)
+    async def _serve_user_request(self, envelope: visits.For, writer: asyncio.StreamWriter) -> None:
+        principal = await self._authenticator.authenticate(envelope.proof)
+        with self._request_slot(principal.user or principal.incident, envelope.request):
+            await self._authorize_and_forward(principal, envelope, writer)
 
-    async def _let_through(self, who: Judged, given: visits.For, writer: asyncio.StreamWriter) -> None:
-        request = given.request
-        if problem := _refuses(who, self._judge.node_of(given.proof), request):
+    async def _authorize_and_forward(
+        self, principal: Judged, envelope: visits.For, writer: asyncio.StreamWriter
+    ) -> None:
+        request = envelope.request
+        if problem := _scope_violation(principal, self._authenticator.node_of(envelope.proof), request):
             raise Refused("scope", problem)
-        if isinstance(request, protocol.CibChange) and who.scope != "configure":
-            await self._check(request.xml or b"")
+        if isinstance(request, protocol.CibChange) and principal.scope != "configure":
+            await self._require_operate_scope(request.xml or b"")
         if isinstance(request, protocol.TakeoverAsked):
-            request = msgspec.structs.replace(request, by=f"the link of {who.incident}" if who.incident else "")
-        named = msgspec.structs.replace(
-            request, user=who.user or OWN, groups=who.groups, client=CLIENT, serial=given.serial
+            request = msgspec.structs.replace(
+                request, by=f"the link of {principal.incident}" if principal.incident else ""
+            )
+        attributed = msgspec.structs.replace(
+            request, user=principal.user or CONSOLE_USER, groups=principal.groups, client=CLIENT, serial=envelope.serial
         )
-        await self._pass_on(named, writer)
+        await self._forward(attributed, writer)
 
-    async def _check(self, patch: bytes) -> None:
+    async def _require_operate_scope(self, patch: bytes) -> None:
         """Check that a patch stays within the scope `operate`. Raises Refused."""
-        answer = protocol.decode_answer(await self._asked(protocol.CibQuery(serial=1, user=OWN, client=CLIENT)))
+        answer = protocol.decode_answer(
+            await self._ask_manager(protocol.CibQuery(serial=1, user=CONSOLE_USER, client=CLIENT))
+        )
         if not isinstance(answer, protocol.Reply) or answer.rc or not isinstance(answer.data, bytes):
             raise Refused("disconnect", "The manager does not tell the configuration", RC_SILENT)
-        rc, problem = await asyncio.to_thread(_exceeds, answer.data, patch, clock.wall())
+        rc, problem = await asyncio.to_thread(_check_operate_patch, answer.data, patch, clock.wall())
         if rc:
             raise Refused("scope", problem, rc)
 
-    async def _own(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
+    async def _serve_console_request(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """Serve a request that the console makes for itself rather than for a user."""
-        request = msgspec.structs.replace(request, user=OWN, groups=(), client=CLIENT)
+        request = msgspec.structs.replace(request, user=CONSOLE_USER, groups=(), client=CLIENT)
         if isinstance(request, protocol.StatusQuery) and request.cib:
-            async with self._large:
-                found = protocol.decode_answer(await self._asked(request))
-                if isinstance(found, protocol.StatusReply) and found.cib is not None:
-                    found = msgspec.structs.replace(found, cib=await self._without_secrets(found.cib))
-                await _say(writer, found)
+            async with self._large_reply_slots:
+                answer = protocol.decode_answer(await self._ask_manager(request))
+                if isinstance(answer, protocol.StatusReply) and answer.cib is not None:
+                    answer = msgspec.structs.replace(answer, cib=await self._without_secrets(answer.cib))
+                await _send(writer, answer)
         elif isinstance(request, protocol.Subscribe):
-            await self._follow(request, writer)
+            await self._relay_subscription(request, writer)
         else:
-            await self._pass_on(request, writer)
+            await self._forward(request, writer)
 
     async def _without_secrets(self, document: bytes) -> bytes:
-        if self._shown[0] != document:
-            self._shown = (document, await asyncio.to_thread(Masks().xml, document))
-        return self._shown[1]
+        if self._masked_cache[0] != document:
+            self._masked_cache = (document, await asyncio.to_thread(Masks().xml, document))
+        return self._masked_cache[1]
 
-    async def _pass_on(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
-        async with self._large if isinstance(request, protocol.StatusQuery) else contextlib.nullcontext():
-            writer.write(frames.frame(await self._asked(request)))
+    async def _forward(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
+        async with self._large_reply_slots if isinstance(request, protocol.StatusQuery) else contextlib.nullcontext():
+            writer.write(frames.frame(await self._ask_manager(request)))
             await writer.drain()
 
-    async def _asked(self, request: protocol.Request) -> bytes:
+    async def _ask_manager(self, request: protocol.Request) -> bytes:
         """Send a request to the manager and return its undecoded answer. Raises OSError, TimeoutError or
         IncompleteReadError.
         """
         async with asyncio.timeout(ANSWER_SECONDS):
-            return await manager_client.pass_on(self._manager, request)
+            return await manager_client.ask_raw(self._manager, request)
 
-    async def _follow(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
+    async def _relay_subscription(self, request: protocol.Request, writer: asyncio.StreamWriter) -> None:
         """Relay the manager's notifications until the manager exits."""
         async with manager_client.answers_to(self._manager, request) as reader:
             while True:
@@ -352,7 +363,7 @@ def _reply(request: visits.Request, rc: int = 0, message: str = "", data: object
     return protocol.Reply(serial=request.serial, rc=rc, message=message, data=data)
 
 
-async def _say(writer: asyncio.StreamWriter, answer: protocol.Answer) -> None:
+async def _send(writer: asyncio.StreamWriter, answer: protocol.Answer) -> None:
     with contextlib.suppress(OSError):
         writer.write(frames.frame(protocol.encode(answer)))
         await writer.drain()

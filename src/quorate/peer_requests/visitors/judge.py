@@ -37,25 +37,25 @@ from .sessions import Codes, RevokedSessions, Session
 # was not found is looked up again on their next request, and nothing is revoked.
 
 
-YOUNG_NS = 2 * SECOND  # The directory service is asked at most this often per user.
-KEPT_NS = 3600 * SECOND  # How long cached groups are used while the directory service is silent.
+FRESH_NS = 2 * SECOND  # The directory service is asked at most this often per user.
+FALLBACK_NS = 3600 * SECOND  # How long cached groups are used while the directory service is silent.
 DIRECTORY_SECONDS = 5.0
-KNOWN_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
-_KNOWN_MAX = 1_000
+CACHED_USER_SECONDS = 0.5  # The shorter timeout for a user who is in the cache.
+_CACHE_MAX = 1_000
 T = TypeVar("T")
 # Separate, so that a hung lookup blocks nothing else.
 _DIRECTORY = ThreadPoolExecutor(max_workers=4, thread_name_prefix="directory")
 
 
-async def looked_up(find: Callable[..., T], *given: object) -> T:
+async def run_lookup(find: Callable[..., T], *args: object) -> T:
     """Call `find(*args)`, which queries the directory service, in a dedicated thread pool.
 
     However many callers wait for it, they do not block the other work of the peer RPC service.
     """
-    return await asyncio.get_running_loop().run_in_executor(_DIRECTORY, find, *given)
+    return await asyncio.get_running_loop().run_in_executor(_DIRECTORY, find, *args)
 
 
-class _Known(msgspec.Struct):
+class _CacheEntry(msgspec.Struct):
     groups: tuple[str, ...]
     at: int
 
@@ -65,8 +65,8 @@ class Accounts:
 
     def __init__(self, find: Callable[[str], tuple[str, ...]] = groups_of, now: Callable[[], int] = clock.now) -> None:
         self._find, self._now = find, now
-        self._known: dict[str, _Known] = {}
-        self._asking: dict[str, asyncio.Future[tuple[str, ...]]] = {}
+        self._cache: dict[str, _CacheEntry] = {}
+        self._lookups: dict[str, asyncio.Future[tuple[str, ...]]] = {}
 
     async def groups_of(self, user: str) -> tuple[str, ...]:
         """Return the groups of a user. Raises Gone or Silent.
@@ -75,37 +75,39 @@ class Accounts:
         """
         if user == "root" or user.isdecimal():
             return ()
-        known = self._known.get(user)
-        if known is not None and self._now() - known.at < YOUNG_NS:
-            return known.groups
-        asking = self._asking.get(user)
-        if asking is None:
-            asking = self._asking[user] = asyncio.get_running_loop().run_in_executor(_DIRECTORY, self._find, user)
-            asking.add_done_callback(lambda done: self._found(user, done))
+        cached = self._cache.get(user)
+        if cached is not None and self._now() - cached.at < FRESH_NS:
+            return cached.groups
+        lookup = self._lookups.get(user)
+        if lookup is None:
+            lookup = self._lookups[user] = asyncio.get_running_loop().run_in_executor(_DIRECTORY, self._find, user)
+            lookup.add_done_callback(lambda future: self._on_lookup_done(user, future))
         try:
-            return await asyncio.wait_for(asyncio.shield(asking), DIRECTORY_SECONDS if known is None else KNOWN_SECONDS)
+            return await asyncio.wait_for(
+                asyncio.shield(lookup), DIRECTORY_SECONDS if cached is None else CACHED_USER_SECONDS
+            )
         except Gone:
             raise
         except (Silent, TimeoutError):
-            if known is not None and self._now() - known.at < KEPT_NS:
-                return known.groups
+            if cached is not None and self._now() - cached.at < FALLBACK_NS:
+                return cached.groups
             raise Silent from None
 
-    def _found(self, user: str, done: asyncio.Future[tuple[str, ...]]) -> None:
-        del self._asking[user]
-        if done.cancelled():
+    def _on_lookup_done(self, user: str, future: asyncio.Future[tuple[str, ...]]) -> None:
+        del self._lookups[user]
+        if future.cancelled():
             return
-        error = done.exception()
+        error = future.exception()
         if error is None:
-            self._known.pop(user, None)
-            self._known[user] = _Known(done.result(), self._now())
-            while len(self._known) > _KNOWN_MAX:
-                del self._known[next(iter(self._known))]
+            self._cache.pop(user, None)
+            self._cache[user] = _CacheEntry(future.result(), self._now())
+            while len(self._cache) > _CACHE_MAX:
+                del self._cache[next(iter(self._cache))]
         elif isinstance(error, Gone):
-            self._known.pop(user, None)
+            self._cache.pop(user, None)
 
 
-LEFT = "console-left"  # In the state directory.
+REVOKED_SESSIONS_FILE = "console-left"  # In the state directory.
 CODE_CHARACTERS_MAX = 64
 _BOOK = msgspec.json.Decoder(Book)
 RC_PERMISSION, RC_UNAVAILABLE = 4, 102
@@ -127,31 +129,34 @@ class Authenticator:
 
     def __init__(
         self,
-        where: Places,
+        paths: Places,
         *,
         is_plain: bool,
         now: Callable[[], int] = clock.wall,
         accounts: Accounts | None = None,
         complain: Callable[[str], None] = lambda text: None,
     ) -> None:
-        self._where, self._is_plain, self.now = where, is_plain, now
+        self._paths, self._is_plain, self.now = paths, is_plain, now
         self._accounts = accounts or Accounts()
         self._codes = Codes()
-        self._left = RevokedSessions(now(), where.state / LEFT, complain)
-        self._mark = (0, 0)
-        self._book = Book()
+        self._revoked = RevokedSessions(now(), paths.state / REVOKED_SESSIONS_FILE, complain)
+        self._registry_version = (0, 0)
+        self._registry = Book()
         self._key = ""
 
-    async def visitor(self, proof: str) -> Judged:
+    async def authenticate(self, proof: str) -> Judged:
         """Identify a user from `proof`, which is a token or a session. Raises Refused."""
-        if not self.book().key:
+        if not self.registry().key:
             raise Refused("no-keys", say("entry.no-keys"), RC_UNAVAILABLE)
-        kind, _, given = proof.partition(" ")
-        return await (self._program(given) if kind == TOKEN else self._browser(proof))
+        kind, _, credential = proof.partition(" ")
+        return await (self._authenticate_token(credential) if kind == TOKEN else self._authenticate_session(proof))
 
-    async def _program(self, given: str) -> Judged:
-        digest = token_hash(given)
-        token = next((each for each in self.book().tokens if secrets.compare_digest(each.sha256, digest)), None)
+    async def _authenticate_token(self, token_text: str) -> Judged:
+        digest = token_hash(token_text)
+        token = next(
+            (candidate for candidate in self.registry().tokens if secrets.compare_digest(candidate.sha256, digest)),
+            None,
+        )
         if token is None:
             raise Refused("unknown-token", "This token is not known here, or it was revoked.")
         if token.ends_at <= self.now():
@@ -159,11 +164,11 @@ class Authenticator:
         groups = await self._groups_of(token.user)
         return Judged(user=token.user, groups=groups, scope=token.scope, client=f"token {token.name}")
 
-    async def _browser(self, proof: str) -> Judged:
+    async def _authenticate_session(self, proof: str) -> Judged:
         session = self._session(proof)
         if session is None:
             raise Refused("not-signed-in", say("entry.no-session"))
-        if not self._is_open(session):
+        if not self._is_valid(session):
             raise Refused("session-ended", say("entry.session-ended"))
         groups = await self._groups_of(session.user) if session.user else ()
         client = f"session {session.id}"
@@ -183,49 +188,49 @@ class Authenticator:
             raise Refused("no-groups", say("entry.no-groups", user=user), RC_UNAVAILABLE) from None
 
     def _session(self, proof: str) -> Session | None:
-        place = self._place()
-        kind, _, given = proof.partition(" ")
-        return None if place is None or kind != SESSION else sessions.read(given, self.key, place)
+        socket_id = self._socket_id()
+        kind, _, cookie = proof.partition(" ")
+        return None if socket_id is None or kind != SESSION else sessions.read(cookie, self.key, socket_id)
 
-    def _is_open(self, session: Session) -> bool:
-        closed_at = self.book().closed.get(session.user, 0)
+    def _is_valid(self, session: Session) -> bool:
+        closed_at = self.registry().closed.get(session.user, 0)
         is_current = closed_at < session.began_at if session.closed_at is None else closed_at == session.closed_at
-        return is_current and self.now() < session.ends_at and session.id not in self._left
+        return is_current and self.now() < session.ends_at and session.id not in self._revoked
 
-    def guest(self, asked: Guest) -> str:
+    def rate_limit_key(self, request: Guest) -> str:
         """Return the rate-limit key of a client with a valid session, login code or alert link, or "" for an anonymous
         client.
         """
-        key = self.book().key
-        for proof in asked.proofs:
-            if (session := self._session(proof)) is not None and self._is_open(session):
+        key = self.registry().key
+        for proof in request.proofs:
+            if (session := self._session(proof)) is not None and self._is_valid(session):
                 return f"session {session.id}"
-        if asked.code and self._codes.look(asked.code, self.now()) is not None:
-            return f"link {token_hash(asked.code)}"
-        is_marked = secrets.compare_digest(mark(asked.link, key).encode(), asked.mark.encode())
-        is_ours = bool(key and asked.link) and (is_marked or signed.read(asked.link, Duty, key, DUTY) is not None)
-        return f"link {token_hash(asked.link)}" if is_ours else ""
+        if request.code and self._codes.peek(request.code, self.now()) is not None:
+            return f"link {token_hash(request.code)}"
+        is_marked = secrets.compare_digest(mark(request.link, key).encode(), request.mark.encode())
+        is_ours = bool(key and request.link) and (is_marked or signed.read(request.link, Duty, key, DUTY) is not None)
+        return f"link {token_hash(request.link)}" if is_ours else ""
 
     def invite(self, user: str, scope: Scope, by: str) -> str:
         """Return the code of a new login link for `user`, requested by `by`."""
-        self.book()
+        self.registry()
         return self._codes.make(user, scope, self.now(), by)
 
-    def look(self, code: str) -> None:
+    def check_code(self, code: str) -> None:
         """Check the code of a login link without consuming it. Raises Refused if it is not valid."""
-        self.book()
-        if len(code) > CODE_CHARACTERS_MAX or self._codes.look(code, self.now()) is None:
-            raise self._void(code)
+        self.registry()
+        if len(code) > CODE_CHARACTERS_MAX or self._codes.peek(code, self.now()) is None:
+            raise self._invalid_code_error(code)
 
     def enter(self, code: str) -> Entered:
         """Consume the code of a login link, and start a session. Raises Refused."""
-        self.look(code)
-        invited = self._codes.spend(code, self.now())
+        self.check_code(code)
+        invited = self._codes.consume(code, self.now())
         assert invited is not None
         now = self.now()
         # For a user who logs in again in the second in which their sessions were closed.
-        began_at = max(now, self.book().closed.get(invited.user, 0) + 1)
-        return self._begin(
+        began_at = max(now, self.registry().closed.get(invited.user, 0) + 1)
+        return self._start_session(
             Session(
                 id=secrets.token_hex(16),
                 user=invited.user,
@@ -235,24 +240,24 @@ class Authenticator:
             )
         )
 
-    def _void(self, code: str) -> Refused:
+    def _invalid_code_error(self, code: str) -> Refused:
         if self._codes.is_used(code):
             return Refused("used-link", say("entry.used-link"))
         return Refused("old-link", say("entry.void-link"))
 
-    def duty(self, link: str) -> Duty:
+    def verify_alert_link(self, link: str) -> Duty:
         """Verify the signed link of an alert, and return what the alert was about. Raises Refused."""
-        found = signed.read(link, Duty, self.book().key, DUTY)
-        if found is None:
+        duty = signed.read(link, Duty, self.registry().key, DUTY)
+        if duty is None:
             raise Refused("forged-link", say("entry.forged-link"))
-        if found.until <= self.now():
+        if duty.until <= self.now():
             raise Refused("old-link", say("entry.old-link"))
-        return found
+        return duty
 
-    def begin_duty(self, link: str, incident: str) -> Entered:
+    def start_alert_session(self, link: str, incident: str) -> Entered:
         """Start a session that may see only one incident, for the holder of an alert link. Raises Refused."""
-        duty = self.duty(link)
-        return self._begin(
+        duty = self.verify_alert_link(link)
+        return self._start_session(
             Session(
                 id=secrets.token_hex(16),
                 user="",
@@ -267,43 +272,43 @@ class Authenticator:
     def leave(self, proof: str) -> None:
         """Log out: revoke the session in `proof`."""
         session = self._session(proof)
-        if session is not None and self._is_open(session):
-            self._left.add(session.id, session.ends_at, self.now())
+        if session is not None and self._is_valid(session):
+            self._revoked.add(session.id, session.ends_at, self.now())
 
-    def _begin(self, session: Session) -> Entered:
-        place = self._place()
-        if place is None:
+    def _start_session(self, session: Session) -> Entered:
+        socket_id = self._socket_id()
+        if socket_id is None:
             raise Refused("no-socket", say("entry.no-socket"), RC_UNAVAILABLE)
-        session = msgspec.structs.replace(session, closed_at=self.book().closed.get(session.user, 0))
-        return Entered(cookie=sessions.signed(session, self.key, place), seconds=session.ends_at - self.now())
+        session = msgspec.structs.replace(session, closed_at=self.registry().closed.get(session.user, 0))
+        return Entered(cookie=sessions.sign_session(session, self.key, socket_id), seconds=session.ends_at - self.now())
 
-    def _place(self) -> str | None:
+    def _socket_id(self) -> str | None:
         """Return the id of the listening socket that sessions are bound to, "" if they are not bound, or None if there
         is no socket now.
         """
-        return (place_of(self._where.run) or None) if self._is_plain else ""
+        return (place_of(self._paths.run) or None) if self._is_plain else ""
 
     @property
     def key(self) -> str:
         """The key with which this node signs sessions. Raises OSError."""
         if not self._key:
-            self._key = sessions.key_in(self._where.state)
+            self._key = sessions.load_or_create_key(self._paths.state)
         return self._key
 
-    def book(self) -> Book:
+    def registry(self) -> Book:
         """Return the console's current registry of keys, tokens and revocations. If it cannot be read, an empty one
         admits nobody.
         """
-        path = self._where.console / BOOK
+        path = self._paths.console / BOOK
         try:
-            facts = os.stat(path)
-            if (mark := (facts.st_ino, facts.st_mtime_ns)) != self._mark:
-                former, self._book = self._book, decoded(_BOOK, Path(path).read_bytes())
-                self._mark = mark
-                for user in self._book.closed.keys() - {
-                    user for user, at in former.closed.items() if at == self._book.closed.get(user)
+            info = os.stat(path)
+            if (version := (info.st_ino, info.st_mtime_ns)) != self._registry_version:
+                previous, self._registry = self._registry, decoded(_BOOK, Path(path).read_bytes())
+                self._registry_version = version
+                for user in self._registry.closed.keys() - {
+                    user for user, at in previous.closed.items() if at == self._registry.closed.get(user)
                 }:
                     self._codes.close(user)  # Invalidates the login links that were issued earlier.
         except (OSError, msgspec.MsgspecError):
-            self._book, self._mark = Book(), (0, 0)
-        return self._book
+            self._registry, self._registry_version = Book(), (0, 0)
+        return self._registry

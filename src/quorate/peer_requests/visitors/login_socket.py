@@ -30,18 +30,18 @@ from quorate.model.settings import Settings
 from quorate.model.state.console import AUTHORITY_FILE, CERTIFICATE
 from quorate.model.untrusted import decode_json
 
-from .judge import Authenticator, looked_up
+from .judge import Authenticator, run_lookup
 
-QUESTION_BYTES_MAX = 4096
-QUESTION_SECONDS = 10.0
+REQUEST_BYTES_MAX = 4096
+REQUEST_SECONDS = 10.0
 RC_PERMISSION, RC_UNAVAILABLE = 4, 69
 
 
 class LoginSocket:
     """Issues login links to local users, who are identified by the peer credentials of their connection."""
 
-    def __init__(self, judge: Authenticator, chosen: Settings, where: Places) -> None:
-        self._judge, self._chosen, self._where = judge, chosen, where
+    def __init__(self, authenticator: Authenticator, settings: Settings, paths: Places) -> None:
+        self._authenticator, self._settings, self._paths = authenticator, settings, paths
         self._connections: ConnectionQuota[asyncio.StreamWriter] = ConnectionQuota(LOGIN.limits[CONNECTIONS])
 
     async def connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -52,9 +52,9 @@ class LoginSocket:
             if evicted is not writer:
                 if evicted is not None:
                     evicted.transport.abort()
-                async with asyncio.timeout(QUESTION_SECONDS):
-                    question = decode_json(await read(reader, QUESTION_BYTES_MAX), Open)
-                answer = msgspec.json.encode(await self._answer(question, connection))
+                async with asyncio.timeout(REQUEST_SECONDS):
+                    request = decode_json(await read(reader, REQUEST_BYTES_MAX), Open)
+                answer = msgspec.json.encode(await self._answer(request, connection))
                 writer.write(frame(answer))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
@@ -64,44 +64,44 @@ class LoginSocket:
             with contextlib.suppress(OSError):
                 writer.close()
 
-    async def _answer(self, question: Open, connection: socket.socket) -> Opened:
+    async def _answer(self, request: Open, connection: socket.socket) -> Opened:
         _, uid, gid = peer_of(connection)
         is_trusted = is_root(uid)
-        is_member = not is_trusted and is_in_group(connection, gid, await looked_up(group_id, GROUP))
-        if not LOGIN.allows(Role.ROOT if is_trusted else Role.RESTRICTED if is_member else Role.OTHER, question):
+        is_member = not is_trusted and is_in_group(connection, gid, await run_lookup(group_id, GROUP))
+        if not LOGIN.allows(Role.ROOT if is_trusted else Role.RESTRICTED if is_member else Role.OTHER, request):
             return Opened(rc=RC_PERMISSION, problem=f"only root and members of {GROUP} may open the console")
-        own = "root" if uid == 0 else await looked_up(_name_of, uid)
-        user = question.user or own
-        if not is_trusted and user != own:
+        caller = "root" if uid == 0 else await run_lookup(_name_of, uid)
+        user = request.user or caller
+        if not is_trusted and user != caller:
             return Opened(
-                rc=RC_PERMISSION, problem=f"{own} may open the console for himself only; root may for everybody"
+                rc=RC_PERMISSION, problem=f"{caller} may open the console for himself only; root may for everybody"
             )
-        if not self._judge.book().key:
+        if not self._authenticator.registry().key:
             return Opened(
                 rc=RC_UNAVAILABLE, problem="the cluster has not given this console its keys yet; try again in a moment"
             )
         try:
-            base, fingerprint, authority = self._place()
+            base, fingerprint, authority = self._url_and_fingerprints()
         except (OSError, ValueError) as error:
             return Opened(rc=RC_UNAVAILABLE, problem=f"the console does not listen yet: {error}")
-        url = f"{base}/enter?code={self._judge.invite(user, question.scope, own)}"
+        url = f"{base}/enter?code={self._authenticator.invite(user, request.scope, caller)}"
         return Opened(url=url, user=user, fingerprint=fingerprint, authority=authority)
 
-    def _place(self) -> tuple[str, str, str]:
+    def _url_and_fingerprints(self) -> tuple[str, str, str]:
         """Return the console's base URL and the fingerprints of its certificate and of the authority.
 
         Raises OSError or ValueError if they are not available yet.
         """
-        if self._chosen.console.listen is None:
+        if self._settings.console.listen is None:
             raise ValueError("listen is not set under [console] in quorate.toml")
-        if not place_of(self._where.run):
+        if not place_of(self._paths.run):
             raise ValueError("it is being started; try again in a moment")
-        base = address_of(self._chosen, names_of(self._chosen)[0])
-        if self._chosen.console.is_plain:
+        base = address_of(self._settings, names_of(self._settings)[0])
+        if self._settings.console.is_plain:
             return base, "", ""
-        authority = self._where.console / AUTHORITY_FILE
+        authority = self._paths.console / AUTHORITY_FILE
         signed_by = fingerprint(authority.read_text()) if authority.exists() else ""
-        return base, fingerprint(Path(self._where.console / CERTIFICATE).read_text()), signed_by
+        return base, fingerprint(Path(self._paths.console / CERTIFICATE).read_text()), signed_by
 
 
 def fingerprint(certificate: str) -> str:

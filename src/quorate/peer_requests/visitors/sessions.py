@@ -47,37 +47,37 @@ class Session(msgspec.Struct, frozen=True, kw_only=True):
     )
 
 
-def signed(session: Session, key: str, place: str) -> str:
+def sign_session(session: Session, key: str, socket_id: str) -> str:
     """Return a session as signed text. `socket_id` is the listening socket that it is bound to, or "" for any on this
     node.
     """
-    return sign(session, key, f"session {place}")
+    return sign(session, key, f"session {socket_id}")
 
 
-def read(text: str, key: str, place: str) -> Session | None:
+def read(text: str, key: str, socket_id: str) -> Session | None:
     """Return the session in a signed text, or None if it was not signed with this key for this socket."""
-    return read_signed(text, Session, key, f"session {place}")
+    return read_signed(text, Session, key, f"session {socket_id}")
 
 
-def key_in(state: Path) -> str:
+def load_or_create_key(state: Path) -> str:
     """Return this node's session key, creating it if it is missing or incomplete. Raises OSError."""
     path = state / KEY
     try:
-        found = path.read_text("ascii", "replace").strip()
+        existing = path.read_text("ascii", "replace").strip()
     except FileNotFoundError:
-        found = ""
-    if len(found) == _KEY_CHARACTERS:
-        return found
-    made = secrets.token_hex(_KEY_CHARACTERS // 2)
-    atomic_file.write(path, f"{made}\n".encode(), 0o600)
-    return made
+        existing = ""
+    if len(existing) == _KEY_CHARACTERS:
+        return existing
+    new_key = secrets.token_hex(_KEY_CHARACTERS // 2)
+    atomic_file.write(path, f"{new_key}\n".encode(), 0o600)
+    return new_key
 
 
 # Sessions that were logged out before they expired stay revoked when the console restarts. Each is one line, with its
 # id and expiry time, in a file that is opened with root privileges.
 
 
-_FEW = 1_000
+_PRUNE_SLACK = 1_000
 
 
 class RevokedSessions:
@@ -87,44 +87,46 @@ class RevokedSessions:
     used.
     """
 
-    def __init__(self, now: int, path: Path | None = None, complain: Callable[[str], None] = lambda text: None) -> None:
-        self._ends: dict[str, int] = {}
-        self._complain = complain
-        self._file = -1
-        self._looked_at = 0  # How many were left when expired ones were last removed.
+    def __init__(
+        self, now: int, path: Path | None = None, report_error: Callable[[str], None] = lambda text: None
+    ) -> None:
+        self._expiry_by_id: dict[str, int] = {}
+        self._report_error = report_error
+        self._fd = -1
+        self._count_after_pruning = 0  # How many were left when expired ones were last removed.
         if path is None:
             return
         try:
-            self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+            self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
             self._read(now)
         except OSError as error:
-            complain(f"{path}: {error.strerror}")
+            report_error(f"{path}: {error.strerror}")
 
     def __contains__(self, session: str) -> bool:
-        return session in self._ends
+        return session in self._expiry_by_id
 
     def add(self, session: str, ends_at: int, now: int) -> None:
-        if len(self._ends) > 2 * self._looked_at + _FEW:
-            self._ends = {each: until for each, until in self._ends.items() if until > now}
-            self._looked_at = len(self._ends)
-        self._ends[session] = ends_at
+        if len(self._expiry_by_id) > 2 * self._count_after_pruning + _PRUNE_SLACK:
+            self._expiry_by_id = {session_id: until for session_id, until in self._expiry_by_id.items() if until > now}
+            self._count_after_pruning = len(self._expiry_by_id)
+        self._expiry_by_id[session] = ends_at
         try:
             self._write({session: ends_at})
         except OSError as error:
-            self._complain(f"who left the console may come back after its next start: {error.strerror}")
+            self._report_error(f"who left the console may come back after its next start: {error.strerror}")
 
     def _read(self, now: int) -> None:
-        lines = os.pread(self._file, os.fstat(self._file).st_size, 0).decode("ascii", "replace").splitlines()
-        known = (line.split(" ") for line in lines)
-        self._ends = {
-            each[0]: int(each[1]) for each in known if len(each) == 2 and each[1].isdecimal() and int(each[1]) > now
+        lines = os.pread(self._fd, os.fstat(self._fd).st_size, 0).decode("ascii", "replace").splitlines()
+        rows = (line.split(" ") for line in lines)
+        self._expiry_by_id = {
+            row[0]: int(row[1]) for row in rows if len(row) == 2 and row[1].isdecimal() and int(row[1]) > now
         }
-        os.ftruncate(self._file, 0)
-        self._write(self._ends)
+        os.ftruncate(self._fd, 0)
+        self._write(self._expiry_by_id)
 
     def _write(self, sessions: dict[str, int]) -> None:
-        if self._file >= 0:
-            os.write(self._file, "".join(f"{session} {ends_at}\n" for session, ends_at in sessions.items()).encode())
+        if self._fd >= 0:
+            os.write(self._fd, "".join(f"{session} {ends_at}\n" for session, ends_at in sessions.items()).encode())
 
 
 # The one-time codes of login links. Each is valid once, for a few minutes, and only in this process. There is no I/O
@@ -134,7 +136,7 @@ class RevokedSessions:
 CODES_MAX = 64  # Per requester.
 
 
-class Invited(msgspec.Struct, frozen=True, kw_only=True):
+class Invitation(msgspec.Struct, frozen=True, kw_only=True):
     """What a login link grants. `user` may log in with it, and `by` is the user who requested it."""
 
     user: str
@@ -149,44 +151,44 @@ class Codes:
     """
 
     def __init__(self) -> None:
-        self._open: dict[str, Invited] = {}
-        self._used: dict[str, Invited] = {}
+        self._open: dict[str, Invitation] = {}
+        self._used: dict[str, Invitation] = {}
 
     def make(self, user: str, scope: Scope, now: int, by: str) -> str:
         """Create the code for a login link. If the requester `by` already has `CODES_MAX`, their oldest one becomes
         invalid.
         """
-        self._forget(now)
+        self._drop_expired(now)
         _make_room(self._open, by)
         code = secrets.token_urlsafe(24)
-        self._open[token_hash(code)] = Invited(user=user, scope=scope, until=now + CODE_SECONDS, by=by)
+        self._open[token_hash(code)] = Invitation(user=user, scope=scope, until=now + CODE_SECONDS, by=by)
         return code
 
-    def look(self, code: str, now: int) -> Invited | None:
-        self._forget(now)
+    def peek(self, code: str, now: int) -> Invitation | None:
+        self._drop_expired(now)
         return self._open.get(token_hash(code))
 
     def is_used(self, code: str) -> bool:
         return token_hash(code) in self._used
 
-    def spend(self, code: str, now: int) -> Invited | None:
-        invited = self.look(code, now)
-        if invited is not None:
+    def consume(self, code: str, now: int) -> Invitation | None:
+        invitation = self.peek(code, now)
+        if invitation is not None:
             del self._open[token_hash(code)]
-            _make_room(self._used, invited.by)
-            self._used[token_hash(code)] = invited
-        return invited
+            _make_room(self._used, invitation.by)
+            self._used[token_hash(code)] = invitation
+        return invitation
 
     def close(self, user: str) -> None:
         """Invalidate all unused codes for `user`."""
-        self._open = {digest: each for digest, each in self._open.items() if each.user != user}
+        self._open = {digest: invitation for digest, invitation in self._open.items() if invitation.user != user}
 
-    def _forget(self, now: int) -> None:
-        self._open = {digest: each for digest, each in self._open.items() if each.until > now}
-        self._used = {digest: each for digest, each in self._used.items() if each.until > now}
+    def _drop_expired(self, now: int) -> None:
+        self._open = {digest: invitation for digest, invitation in self._open.items() if invitation.until > now}
+        self._used = {digest: invitation for digest, invitation in self._used.items() if invitation.until > now}
 
 
-def _make_room(codes: dict[str, Invited], by: str) -> None:
-    own = [digest for digest, each in codes.items() if each.by == by]
-    for digest in own[: len(own) - CODES_MAX + 1]:
+def _make_room(codes: dict[str, Invitation], by: str) -> None:
+    digests = [digest for digest, invitation in codes.items() if invitation.by == by]
+    for digest in digests[: len(digests) - CODES_MAX + 1]:
         del codes[digest]

@@ -52,7 +52,7 @@ class Outcome(Protocol):
     violation: str
 
 
-class ActsOutcome(Outcome, Protocol):
+class ScenarioOutcome(Outcome, Protocol):
     """The result of one seed of a scenario campaign."""
 
     virtual_s: float
@@ -74,14 +74,14 @@ def planted(bug: Bug | None) -> Iterator[None]:
 
 
 def outcomes(
-    run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, share: int = SHARE
+    run: Callable[[int], SomeOutcome], seeds: Sequence[int], jobs: int, chunk_size: int = SHARE
 ) -> Iterator[SomeOutcome]:
     """Run the seeds in `jobs` processes, and yield their outcomes in order."""
     if jobs <= 1:
         yield from map(run, seeds)
         return
     with get_context("fork").Pool(jobs) as pool:
-        yield from pool.imap(run, seeds, chunksize=share)
+        yield from pool.imap(run, seeds, chunksize=chunk_size)
 
 
 def first_caught(
@@ -102,7 +102,7 @@ def run_campaign(
     kinds: tuple[str, ...],
     bugs: Mapping[str, Bug],
     run_seed: Callable[..., SomeOutcome],
-    told: Callable[[Iterable[SomeOutcome], int, str], int],
+    print_outcomes: Callable[[Iterable[SomeOutcome], int, str], int],
 ) -> int:
     """Run the campaign that the options ask for, and return the exit code.
 
@@ -111,16 +111,16 @@ def run_campaign(
     """
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:
-        return caught(bugs, seeds, lambda bug: first_caught(run_seed, bug, seeds, options.jobs))
+        return run_mutants(bugs, seeds, lambda bug: first_caught(run_seed, bug, seeds, options.jobs))
     bug = bugs.get(options.mutant)
     run = functools.partial(run_seed, kinds=kinds or (bug.acts if bug is not None else ()), bug=bug)
-    found = outcomes(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
-    return told(found, options.trace, replay_options(options))
+    results = outcomes(run, seeds, options.jobs) if options.replay is None else [run(options.replay)]
+    return print_outcomes(results, options.trace, replay_options(options))
 
 
-def digest_with(digest: int, seed: int, of_seed: int) -> int:
+def digest_with(digest: int, seed: int, seed_digest: int) -> int:
     """Return a campaign's digest with one more seed added. The order of the seeds does not matter."""
-    return digest ^ ((of_seed * 2_654_435_761 + seed) & 0xFFFFFFFF)
+    return digest ^ ((seed_digest * 2_654_435_761 + seed) & 0xFFFFFFFF)
 
 
 class Totals:
@@ -133,7 +133,7 @@ class Totals:
         self.violations: Counter[str] = Counter()
         self.bad_seeds: list[int] = []
 
-    def add(self, outcome: ActsOutcome) -> bool:
+    def add(self, outcome: ScenarioOutcome) -> bool:
         """Count a seed. Return whether it has the first violation of its kind, which is the one that is printed with
         its trace.
         """
@@ -152,11 +152,11 @@ class Totals:
         return f"{self.seeds} seeds: {len(self.bad_seeds)} violations; {self.virtual_s / 3600:.1f} h of virtual time"
 
 
-def counted(counts: Counter[str]) -> str:
+def format_counts(counts: Counter[str]) -> str:
     return ", ".join(f"{name} {count}" for name, count in sorted(counts.items()))
 
 
-def print_violation(outcome: ActsOutcome, lines: int, options: str, about: str = "") -> None:
+def print_violation(outcome: ScenarioOutcome, lines: int, options: str, about: str = "") -> None:
     """Print the last `lines` lines of the trace, the violation, and the command that replays it."""
     for line in outcome.trace[-lines:] if lines else ():
         print("   ", line)
@@ -171,7 +171,7 @@ def replay_options(options: argparse.Namespace) -> str:
     )
 
 
-def asked_for(
+def parse_options(
     arguments: Sequence[str], command: str, description: str, acts: Collection[str], bugs: Collection[str]
 ) -> tuple[argparse.Namespace, tuple[str, ...]]:
     """Parse a campaign's command line. Return the options and the names of the selected scenarios."""
@@ -199,20 +199,20 @@ def asked_for(
     return options, kinds
 
 
-def caught(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], Outcome | None]) -> int:
+def run_mutants(bugs: Mapping[str, Bug], seeds: Sequence[int], hunt: Callable[[Bug], Outcome | None]) -> int:
     """Try each mutant in turn, and return exit code 1 if any escapes.
 
     `hunt` returns the outcome of the first seed that exposes a mutant, or None.
     """
     escaped = 0
     for name, bug in bugs.items():
-        found = hunt(bug)
-        escaped += found is None
-        told = (
-            f"caught by seed {found.seed:4}: {found.violation[:100]}"
-            if found
+        outcome = hunt(bug)
+        escaped += outcome is None
+        summary = (
+            f"caught by seed {outcome.seed:4}: {outcome.violation[:100]}"
+            if outcome
             else f"ESCAPED {len(seeds)} seeds  ({bug.text})"
         )
-        print(f"{name:28} {told}", flush=True)
+        print(f"{name:28} {summary}", flush=True)
     print(f"{len(bugs) - escaped} of {len(bugs)} planted bugs caught, each within {len(seeds)} seeds")
     return 1 if escaped else 0

@@ -29,10 +29,10 @@ from quorate.simulation.network import Network
 from quorate.simulation.world import World
 
 _LATE_NS = 300 * MILLISECOND  # The longest delay of a late quorum callback.
-_REFUSED = 0.1
+_REFUSAL_CHANCE = 0.1
 _QUEUE_MAX = 50
-_LOSS_THAT_TELLS = 0.1  # With this much loss on every link, the token is occasionally lost.
-_REFORMS = 0.02  # Multiplied by the loss rate, this is the chance of a lost token at each scan.
+_TOKEN_LOSS_THRESHOLD = 0.1  # With this much loss on every link, the token is occasionally lost.
+_REFORM_FACTOR = 0.02  # Multiplied by the loss rate, this is the chance of a lost token at each scan.
 
 
 class Host(Protocol):
@@ -47,8 +47,8 @@ class Host(Protocol):
         """A number that differs for each run of the engine process, or 0 while there is none."""
         ...
 
-    def heard(self, event: interface.Event, client: int) -> None: ...
-    def heard_quorum(self, event: interface.Event) -> None: ...
+    def on_group_event(self, event: interface.Event, client: int) -> None: ...
+    def on_quorum_event(self, event: interface.Event) -> None: ...
 
 
 class _Entry(msgspec.Struct, frozen=True):
@@ -77,7 +77,7 @@ class _Daemon:
     def __init__(self, node: int) -> None:
         self.node = node
         self.highest_sequence = 0
-        self.quorum_told_at = 0
+        self.last_quorum_event_at = 0
         self.forget()
 
     def forget(self) -> None:
@@ -106,7 +106,7 @@ class SimulatedCorosync:
         self._nodes: dict[int, Host] = {}
         self._daemons: dict[int, _Daemon] = {}
         # A connected component that should become a ring -> since when.
-        self._wanted: dict[tuple[int, ...], int] = {}
+        self._pending_rings: dict[tuple[int, ...], int] = {}
         self._departed: tuple[int, ...] = ()
         world.after(token_ns // 20, self._scan)
 
@@ -114,23 +114,23 @@ class SimulatedCorosync:
         self._nodes[node.id] = node
         self._daemons[node.id] = _Daemon(node.id)
 
-    def started(self, node: int) -> None:
+    def on_started(self, node: int) -> None:
         self._daemons[node].forget()
         self._departed = tuple(other for other in self._departed if other != node)
         self._form((node,))
 
-    def ended(self, node: int, orderly: bool) -> None:
+    def on_exited(self, node: int, orderly: bool) -> None:
         self._daemons[node].forget()
         if orderly:
             self._departed += (node,)
 
-    def attached(self, node: int) -> None:
+    def on_client_attached(self, node: int) -> None:
         """Send the current quorum state to an engine that has connected to a running Corosync."""
         daemon = self._daemons[node]
         if daemon.ring is not None:
-            self._tell_quorum(daemon, daemon.ring)
+            self._send_quorum(daemon, daemon.ring)
 
-    def abandoned(self, node: int) -> None:
+    def on_client_exited(self, node: int) -> None:
         """Handle the exit of the engine process, which Corosync notices because its sockets close."""
         daemon = self._daemons[node]
         if daemon.ring is not None and daemon.client:
@@ -150,7 +150,7 @@ class SimulatedCorosync:
     def multicast(self, node: int, data: bytes) -> bool:
         daemon = self._daemons[node]
         busy = daemon.ring is None or not daemon.ring.is_synced or len(daemon.queue) >= _QUEUE_MAX
-        if busy or self._random.random() < _REFUSED:
+        if busy or self._random.random() < _REFUSAL_CHANCE:
             return False
         self._enqueue(daemon, _Entry("data", node, data))
         return True
@@ -191,47 +191,47 @@ class SimulatedCorosync:
         match entry.kind:
             case "data":
                 if sender in daemon.known:
-                    self._tell(daemon, interface.Received(node=sender, data=entry.data))
+                    self._notify_client(daemon, interface.Received(node=sender, data=entry.data))
             case "join":
                 if sender == daemon.node:
                     daemon.client_is_in = True
                 again = sender in daemon.known
                 daemon.known = tuple(sorted({*daemon.known, sender}))
                 left = (sender,) if again else ()
-                self._tell(daemon, interface.MembersChanged(members=daemon.known, left=left, joined=(sender,)))
+                self._notify_client(daemon, interface.MembersChanged(members=daemon.known, left=left, joined=(sender,)))
                 if sender == daemon.node:
-                    self._tell(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
+                    self._notify_client(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
             case "leave":
                 if sender in daemon.known:
                     daemon.known = tuple(node for node in daemon.known if node != sender)
                     if sender != daemon.node:
-                        self._tell(daemon, interface.MembersChanged(members=daemon.known, left=(sender,)))
+                        self._notify_client(daemon, interface.MembersChanged(members=daemon.known, left=(sender,)))
             case _:
-                self._synced(daemon, ring, entry.joined)
+                self._deliver_sync(daemon, ring, entry.joined)
 
-    def _synced(self, daemon: _Daemon, ring: _RingLog, joined: tuple[int, ...]) -> None:
+    def _deliver_sync(self, daemon: _Daemon, ring: _RingLog, joined: tuple[int, ...]) -> None:
         """Deliver the group's membership changes step by step, and then the new ring."""
         left = tuple(node for node in daemon.known if node not in daemon.together)
         if left:
             daemon.known = tuple(node for node in daemon.known if node not in left)
-            self._tell(daemon, interface.MembersChanged(members=daemon.known, left=left))
+            self._notify_client(daemon, interface.MembersChanged(members=daemon.known, left=left))
         new = [node for node in joined if node not in daemon.known]
         self._random.shuffle(new)
         for node in new:
             daemon.known = tuple(sorted({*daemon.known, node}))
-            self._tell(daemon, interface.MembersChanged(members=daemon.known, joined=(node,)))
+            self._notify_client(daemon, interface.MembersChanged(members=daemon.known, joined=(node,)))
         daemon.together = ring.members
-        self._tell(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
+        self._notify_client(daemon, interface.TotemChanged(ring=ring.id, nodes=ring.members))
 
-    def _tell(self, daemon: _Daemon, event: interface.Event) -> None:
+    def _notify_client(self, daemon: _Daemon, event: interface.Event) -> None:
         if daemon.client and daemon.client_is_in:
-            self._nodes[daemon.node].heard(event, daemon.client)
+            self._nodes[daemon.node].on_group_event(event, daemon.client)
 
     def _scan(self) -> None:
         """Compute the connected components, and form a ring from each that has been stable for long enough."""
         self.world.after(self.token_ns // 20, self._scan)
         components = self._components()
-        wanted: dict[tuple[int, ...], int] = {}
+        pending: dict[tuple[int, ...], int] = {}
         for component in components:
             rings = {self._daemons[node].ring.id: self._daemons[node].ring for node in component}  # type: ignore[union-attr]
             ring = next(iter(rings.values()))
@@ -242,21 +242,21 @@ class SimulatedCorosync:
                 if self._loses_the_token() and len(component) > 1:
                     self._form(component)
                 continue
-            since = self._wanted.get(component, self.world.now)
+            since = self._pending_rings.get(component, self.world.now)
             missing = {m for r in rings.values() if r is not None for m in r.members} - {*component, *self._departed}
-            patience = self.token_ns if missing else self.token_ns // 4
-            if self.world.now - since >= patience:
+            delay = self.token_ns if missing else self.token_ns // 4
+            if self.world.now - since >= delay:
                 self._form(component)
             else:
-                wanted[component] = since
-                self._perhaps_alone(component)
-        self._wanted = wanted
+                pending[component] = since
+                self._maybe_form_singletons(component)
+        self._pending_rings = pending
 
     def _loses_the_token(self) -> bool:
         loss = min(conditions.loss for conditions in self.network.conditions.values())
-        return loss >= _LOSS_THAT_TELLS and self._random.random() < loss * _REFORMS
+        return loss >= _TOKEN_LOSS_THRESHOLD and self._random.random() < loss * _REFORM_FACTOR
 
-    def _perhaps_alone(self, component: tuple[int, ...]) -> None:
+    def _maybe_form_singletons(self, component: tuple[int, ...]) -> None:
         """Sometimes let a node that wakes up and finds its ring gone first form a ring of its own."""
         for node in component:
             ring = self._daemons[node].ring
@@ -267,20 +267,20 @@ class SimulatedCorosync:
                     self._form((node,))
 
     def _components(self) -> list[tuple[int, ...]]:
-        found: list[list[int]] = []
+        components: list[list[int]] = []
         for node in sorted(self._nodes):
             if not self._runs(node) or self._daemons[node].ring is None:
                 continue
-            for component in found:
-                if all(self._hear_each_other(node, other) for other in component):
+            for component in components:
+                if all(self._are_connected(node, other) for other in component):
                     component.append(node)
                     break
             else:
-                found.append([node])
-        return [tuple(component) for component in found]
+                components.append([node])
+        return [tuple(component) for component in components]
 
-    def _hear_each_other(self, one: int, other: int) -> bool:
-        return all(self.network.unreachable_since(*pair) is None for pair in ((one, other), (other, one)))
+    def _are_connected(self, node: int, other: int) -> bool:
+        return all(self.network.unreachable_since(*pair) is None for pair in ((node, other), (other, node)))
 
     def _form(self, members: tuple[int, ...]) -> None:
         daemons = [self._daemons[node] for node in members]
@@ -291,27 +291,27 @@ class SimulatedCorosync:
         for daemon in daemons:
             if daemon.ring is not None and daemon.ring not in old:
                 old.append(daemon.ring)
-        for former in old:
-            self._close(former, [daemon for daemon in daemons if daemon.ring is former])
+        for old_ring in old:
+            self._close(old_ring, [daemon for daemon in daemons if daemon.ring is old_ring])
         for daemon in daemons:
             daemon.ring, daemon.position, daemon.highest_sequence = ring, 0, sequence
             if daemon.queue:
                 self.world.after(self._random.randint(50_000, MILLISECOND), lambda d=daemon: self._send(d))  # type: ignore[misc]
-            self._tell_quorum(daemon, ring)
+            self._send_quorum(daemon, ring)
         self.world.after(self._random.randint(1, 30) * MILLISECOND, lambda: self._finish(ring))
 
-    def _close(self, former: _RingLog, together: list[_Daemon]) -> None:
+    def _close(self, old_ring: _RingLog, together: list[_Daemon]) -> None:
         """Finish an old ring. The nodes that continue together deliver the same entries: at least all that any of them
         has.
         """
         nodes = tuple(daemon.node for daemon in together)
         held = max(daemon.position for daemon in together)
-        own = [index + 1 for index, entry in enumerate(former.entries) if entry.sender in nodes]
+        own_positions = [index + 1 for index, entry in enumerate(old_ring.entries) if entry.sender in nodes]
         delivers_own = self._random.random() < 0.5  # Behind a gap, a node may not deliver its own entries.
-        upto = max([held, *own[-1:]]) if delivers_own else held
-        upto = self._random.randint(upto, len(former.entries)) if delivers_own else upto
+        upto = max([held, *own_positions[-1:]]) if delivers_own else held
+        upto = self._random.randint(upto, len(old_ring.entries)) if delivers_own else upto
         for daemon in together:
-            self._pump(daemon, former, upto)
+            self._pump(daemon, old_ring, upto)
             daemon.together = tuple(node for node in nodes if node in (daemon.together or nodes))
 
     def _finish(self, ring: _RingLog) -> None:
@@ -336,16 +336,16 @@ class SimulatedCorosync:
         self._vetoes = vetoes
         for daemon in self._daemons.values():
             if daemon.ring is not None:
-                self._tell_quorum(daemon, daemon.ring)
+                self._send_quorum(daemon, daemon.ring)
 
     def has_vetoed_for(self, duration: int) -> bool:
         return self._vetoes and self.world.now - self._vetoes_since >= duration
 
-    def _tell_quorum(self, daemon: _Daemon, ring: _RingLog) -> None:
+    def _send_quorum(self, daemon: _Daemon, ring: _RingLog) -> None:
         late = self._random.random() < 0.2
         arrival = self.world.now + self._random.randint(0, _LATE_NS if late else 40 * MILLISECOND)
         # They share one connection, so an event never overtakes an earlier one.
-        daemon.quorum_told_at = max(arrival, daemon.quorum_told_at + 1)
+        daemon.last_quorum_event_at = max(arrival, daemon.last_quorum_event_at + 1)
         daemon.has_seen_all |= len(ring.members) == len(self._nodes)
         quorate = 2 * len(ring.members) > len(self._nodes) or (self._two_node and daemon.has_seen_all)
         event = interface.QuorumChanged(ring=ring.id, nodes=ring.members, quorate=quorate and not self._vetoes)
@@ -354,6 +354,6 @@ class SimulatedCorosync:
 
         def arrive() -> None:
             if run and node.engine_run == run and daemon.ring is ring:
-                node.heard_quorum(event)
+                node.on_quorum_event(event)
 
-        self.world.after(daemon.quorum_told_at - self.world.now, arrive)
+        self.world.after(daemon.last_quorum_event_at - self.world.now, arrive)

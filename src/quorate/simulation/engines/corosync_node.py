@@ -63,7 +63,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         self._corosync = corosync
         self._token_ms = corosync.token_ns // MILLISECOND
         self._client = 0
-        self._found = False
+        self._is_connected = False
         self._stopped_at = 0
         self._join: group.Join | None = None
         self._started_in = 0  # The last boot in which an engine has run.
@@ -83,18 +83,18 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     @property
     def engine_run(self) -> int:
-        return self.engine_process.run if self.engine_process.alive and self._found else 0
+        return self.engine_process.run if self.engine_process.alive and self._is_connected else 0
 
-    def heard(self, event: interface.Event, client: int) -> None:
+    def on_group_event(self, event: interface.Event, client: int) -> None:
         def arrive() -> None:
             if self._client == client:
-                self._tell_group(event)
-                self._tell_group(interface.Drained())
+                self._feed_engine(event)
+                self._feed_engine(interface.Drained())
 
-        self._guarded(self.engine_process, arrive)
+        self._run_in_process(self.engine_process, arrive)
 
-    def heard_quorum(self, event: interface.Event) -> None:
-        self._guarded(self.engine_process, lambda: self._tell_group(event))
+    def on_quorum_event(self, event: interface.Event) -> None:
+        self._run_in_process(self.engine_process, lambda: self._feed_engine(event))
 
     def _start_software(self) -> None:
         super()._start_software()
@@ -102,18 +102,20 @@ class CorosyncSimulatedNode(SimulatedNode):
 
     def _engine_loses_power(self) -> None:
         self.group = None
-        self._found = False
-        self._corosync.ended(self.id, orderly=False)
+        self._is_connected = False
+        self._corosync.on_exited(self.id, orderly=False)
 
     def kill_corosync(self) -> None:
         """Kill Corosync with SIGKILL. The engine finds its handles dead, and the supervisor restarts Corosync."""
         if not self.corosync_process.alive:
             return
         self._end(self.corosync_process)
-        self._corosync.ended(self.id, orderly=False)
+        self._corosync.on_exited(self.id, orderly=False)
         self.around.refuse(self.name)
         run = self.engine_process.run
-        self._guarded(self.engine_process, lambda: self._lose_corosync() if self.engine_process.run == run else None)
+        self._run_in_process(
+            self.engine_process, lambda: self._lose_corosync() if self.engine_process.run == run else None
+        )
         boot = self.machine.boot
         self.around.world.after(_RESTART_NS, lambda: self._start_corosync(boot))
 
@@ -139,17 +141,17 @@ class CorosyncSimulatedNode(SimulatedNode):
         if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
             slept = self.around.world.now - self._stopped_at if process.stopped_until else 0
             if slept > self._token_ms * MILLISECOND // 2:
-                process.backlog.insert(0, lambda: self._tell_group(interface.Paused(gap_ms=slept // MILLISECOND)))
+                process.backlog.insert(0, lambda: self._feed_engine(interface.Paused(gap_ms=slept // MILLISECOND)))
         super()._wake(process, run)
 
     def _end(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
             self.group = None
-            self._found = False
+            self._is_connected = False
             self._client += 1
             if self.corosync_process.alive:
-                self._corosync.abandoned(self.id)
+                self._corosync.on_client_exited(self.id)
             if self.departed or self.gave_up:
                 run = self.corosync_process.run
                 self.around.world.after(self.around.between(20, 500) * MILLISECOND, lambda: self._leave_ring(run))
@@ -158,7 +160,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         """Shut Corosync down cleanly, after its last client has exited."""
         if self.corosync_process.run == run:
             self._end(self.corosync_process)
-            self._corosync.ended(self.id, orderly=True)
+            self._corosync.on_exited(self.id, orderly=True)
 
     def _start_corosync(self, boot: int) -> None:
         process = self.corosync_process
@@ -170,7 +172,7 @@ class CorosyncSimulatedNode(SimulatedNode):
         ):
             process.run += 1
             process.alive = True
-            self._corosync.started(self.id)
+            self._corosync.on_started(self.id)
 
     def _start_engine(self) -> None:
         self._incarnations += 1
@@ -179,51 +181,51 @@ class CorosyncSimulatedNode(SimulatedNode):
         first_number = self.wall if self._started_in == self.machine.boot else 0
         self._started_in = self.machine.boot
         self.group = CorosyncGroup(NodeId(self.id), self._token_ms, first_number)
-        self._look_for_corosync(self.engine_process.run)
+        self._connect_to_corosync(self.engine_process.run)
 
-    def _look_for_corosync(self, run: int) -> None:
+    def _connect_to_corosync(self, run: int) -> None:
         process = self.engine_process
-        if process.run != run or not process.alive or self._found:
+        if process.run != run or not process.alive or self._is_connected:
             return
         if self.corosync_runs:
-            self._found = True
-            self._corosync.attached(self.id)
-            self._tell_group(interface.CorosyncFound())
+            self._is_connected = True
+            self._corosync.on_client_attached(self.id)
+            self._feed_engine(interface.CorosyncFound())
             return
-        self.around.world.after(_FIND_NS, lambda: self._guarded(process, lambda: self._look_for_corosync(run)))
+        self.around.world.after(_FIND_NS, lambda: self._run_in_process(process, lambda: self._connect_to_corosync(run)))
 
     def _lose_corosync(self) -> None:
-        if self._found:
-            self._found = False
+        if self._is_connected:
+            self._is_connected = False
             self._client += 1
-            self._tell_group(interface.Lost(cause="Corosync is gone"))
-            self._look_for_corosync(self.engine_process.run)
+            self._feed_engine(interface.Lost(cause="Corosync is gone"))
+            self._connect_to_corosync(self.engine_process.run)
 
     def _to_engine(self, event: engine_ev.Event) -> None:
-        translated = _translated(event)
+        translated = _translate_event(event)
         if translated is not None:
-            self._guarded(self.engine_process, lambda: self._tell_group(translated))
+            self._run_in_process(self.engine_process, lambda: self._feed_engine(translated))
 
-    def _tell_group(self, event: interface.Event) -> None:
+    def _feed_engine(self, event: interface.Event) -> None:
         events: deque[interface.Event] = deque([event])
         while events and self.group is not None:
             for effect in self.group.handle(events.popleft(), self.around.world.now):
-                self._carry_out(effect, events)
+                self._execute_engine_effect(effect, events)
 
-    def _carry_out(self, effect: interface.Effect, events: deque[interface.Event]) -> None:
+    def _execute_engine_effect(self, effect: interface.Effect, events: deque[interface.Event]) -> None:
         clock = self.around.world
         process = self.engine_process
         match effect:
             case interface.Multicast(data=data):
                 self._multicast(data, events)
             case interface.ToManager(event=event):
-                heard = group.decode_event(group.encode(event))
+                decoded_event = group.decode_event(group.encode(event))
                 run = process.run
-                clock.after(50_000, lambda: self._tell_manager(heard) if process.run == run else None)
+                clock.after(50_000, lambda: self._deliver_to_manager(decoded_event) if process.run == run else None)
             case interface.SetTimer(name=name, at=at):
                 process.timers[name] = at
                 run = process.run
-                clock.after(max(0, at - clock.now), lambda: self._engine_timer(name, at, run))
+                clock.after(max(0, at - clock.now), lambda: self._on_engine_timer(name, at, run))
             case interface.CancelTimer(name=name):
                 process.timers.pop(name, None)
             case interface.JoinGroup():
@@ -236,41 +238,41 @@ class CorosyncSimulatedNode(SimulatedNode):
             case interface.EngineReport(code=code, fields=fields):
                 self.around.world.note(self.name, code + " " + " ".join(f"{key}={value}" for key, value in fields))
 
-    def _tell_manager(self, event: group.EngineEvent) -> None:
+    def _deliver_to_manager(self, event: group.EngineEvent) -> None:
         """Deliver an event to the manager. If the engine has lost its state, the manager rejoins, as its real socket
         does.
         """
-        self.hears(event)
+        self.on_engine_event(event)
         if isinstance(event, group.EngineGone) and self._join is not None:
             self._to_engine(engine_ev.ManagerRequest(request=self._join))
 
-    def _manager_effect(self, effect: fx.Effect) -> None:
+    def _execute_effect(self, effect: fx.Effect) -> None:
         if isinstance(effect, fx.ToEngine):
             if isinstance(effect.request, group.Join):
                 self._join = effect.request
             elif isinstance(effect.request, group.Leave):
                 self._join = None
-        super()._manager_effect(effect)
+        super()._execute_effect(effect)
 
     def _multicast(self, data: bytes, events: deque[interface.Event]) -> None:
         """Multicast through Corosync. The call is accepted or refused, or blocks until a stopped Corosync resumes."""
-        if not self._found or not self.corosync_process.alive:
+        if not self._is_connected or not self.corosync_process.alive:
             return  # The handle is dead, and the engine will be notified of that.
         if self.corosync_runs:
             events.append(interface.Sent(accepted=self._corosync.multicast(self.id, data)))
             return
         self._wait_for_corosync(self.corosync_process.run)
-        again: deque[interface.Event] = deque()
+        retry_events: deque[interface.Event] = deque()
 
-        def answered() -> None:
-            self._multicast(data, again)
-            for event in again:
-                self._tell_group(event)
+        def retry() -> None:
+            self._multicast(data, retry_events)
+            for event in retry_events:
+                self._feed_engine(event)
 
-        self._guarded(self.engine_process, answered)
+        self._run_in_process(self.engine_process, retry)
 
 
-def _translated(event: engine_ev.Event) -> interface.Event | None:
+def _translate_event(event: engine_ev.Event) -> interface.Event | None:
     """Convert an event for the built-in engine into the equivalent event for the Corosync engine."""
     match event:
         case engine_ev.ManagerRequest(request=request):

@@ -25,7 +25,7 @@ from quorate.simulation.world import World
 HEADER_BYTES = 24
 
 
-class CalmConfiguration(EngineConfiguration, frozen=True):
+class ReducedBeatConfiguration(EngineConfiguration, frozen=True):
     """Sends four heartbeats per token timeout instead of ten, because heartbeats are a third of the cost of a run.
 
     The group layer's own simulation uses the full rate, and so does an adaptive token.
@@ -72,7 +72,7 @@ class HeartbeatEngines:
     def node(self, machine: SimulatedMachine, around: Surroundings, settings: ManagerConfiguration) -> SimulatedNode:
         assert settings.file is not None
         peers = tuple((NodeId(number), name) for name, number, _ in settings.nodes if name != machine.name)
-        configuration = CalmConfiguration(
+        configuration = ReducedBeatConfiguration(
             agreed=settings.file,
             node=NodeId(machine.id),
             nodes=tuple(NodeConfiguration(id=NodeId(number), name=name) for name, number, _ in settings.nodes),
@@ -101,10 +101,10 @@ class HeartbeatEngines:
             if not node.engine_process.alive:
                 return
             incarnation, sequence = datagram.incarnation, datagram.sequence
-            known, window = windows.get((source, link), (0, None))
-            if incarnation < known:
+            known_incarnation, window = windows.get((source, link), (0, None))
+            if incarnation < known_incarnation:
                 return
-            if window is None or incarnation > known:
+            if window is None or incarnation > known_incarnation:
                 window = ReplayWindow()
                 windows[source, link] = (incarnation, window)
             if window.is_replay(sequence):
@@ -168,7 +168,7 @@ class HeartbeatNode(SimulatedNode):
             if self.engine is not None:
                 self._engine_effects(self.engine.handle(event, self.now))
 
-        self._guarded(self.engine_process, run)
+        self._run_in_process(self.engine_process, run)
 
     def receive(self, event: engine_ev.PacketReceived) -> None:
         """Accept an authenticated packet from the network."""
@@ -188,19 +188,19 @@ class HeartbeatNode(SimulatedNode):
                     run = process.run
                     clock.after(
                         max(0, effect.at - self.now),
-                        lambda name=effect.name, at=effect.at, run=run: self._engine_timer(name, at, run),  # type: ignore[misc]
+                        lambda name=effect.name, at=effect.at, run=run: self._on_engine_timer(name, at, run),  # type: ignore[misc]
                     )
                 case engine_fx.CancelTimer():
                     process.timers.pop(effect.name, None)
                 case engine_fx.ToManager():
                     event, run = effect.event, self.manager_process.run
-                    clock.after(50_000, lambda event=event, run=run: self._hears(event, run))  # type: ignore[misc]
+                    clock.after(50_000, lambda event=event, run=run: self._deliver_to_manager(event, run))  # type: ignore[misc]
                 case engine_fx.StoreCounter():
                     self.machine.disk.counter = max(self.machine.disk.counter, effect.value)
                 case engine_fx.EngineReport():
                     pass
 
-    def _hears(self, event: group.EngineEvent, run: int) -> None:
+    def _deliver_to_manager(self, event: group.EngineEvent, run: int) -> None:
         """Model the manager's end of the socket.
 
         Events for an earlier manager process are dropped. If the engine reports that it has lost its state, the manager
@@ -208,6 +208,6 @@ class HeartbeatNode(SimulatedNode):
         """
         if self.manager_process.run != run:
             return
-        self.hears(event)
+        self.on_engine_event(event)
         if isinstance(event, group.EngineGone):
             self._to_engine(engine_ev.ManagerRequest(request=group.Join(incarnation=self._manager_incarnation)))

@@ -44,66 +44,66 @@ class ViewsNode(SimulatedNode):
         views.add(self)
 
     def renewals(self) -> Renewals:
-        former = self._last_renewals
-        present = self._views.renewals(self.id, self.now) if self.runs_engine == "heartbeat" else None
-        if present is not None:
-            peers = tuple(dict((*former.peers, *present.peers)).items())
+        previous = self._last_renewals
+        current = self._views.renewals(self.id, self.now) if self.runs_engine == "heartbeat" else None
+        if current is not None:
+            peers = tuple(dict((*previous.peers, *current.peers)).items())
             self._last_renewals = Renewals(
-                view=present.view, peers=peers, manager_at=present.manager_at or former.manager_at
+                view=current.view, peers=peers, manager_at=current.manager_at or previous.manager_at
             )
         return self._last_renewals
 
     def _engine_loses_power(self) -> None:
         self._last_renewals = Renewals()
-        self._views.ended(self.id)
+        self._views.on_exited(self.id)
 
     def stop_process(self, which: str, duration: int, is_killable: bool = True) -> None:
         super().stop_process(which, duration, is_killable)
         if which in ("engine", "both") and self.engine_process.alive:
-            self._views.slept(self.id)
+            self._views.on_stalled(self.id)
 
     def _wake(self, process: SimulatedProcess, run: int) -> None:
         if process is self.engine_process and process.run == run and process.stopped_until <= self.around.world.now:
-            self._views.woke(self.id)
+            self._views.on_resumed(self.id)
         super()._wake(process, run)
 
     def _end(self, process: SimulatedProcess) -> None:
         super()._end(process)
         if process is self.engine_process:
-            self._views.ended(self.id)
+            self._views.on_exited(self.id)
 
     def _start_engine(self) -> None:
         super()._start_engine()
         agreed, file = self.machine.disk.settings, self.manager_configuration
         if file.file is not None:
-            known = (
+            node_ids = (
                 [node.id for node in agreed.nodes] if agreed is not None else [number for _, number, _ in file.nodes]
             )
-            self.around.network.acquaint(self.id, known, self.runs_engine)
-        self._views.started(self.id, agreed)
+            self.around.network.set_known_peers(self.id, node_ids, self.runs_engine)
+        self._views.on_started(self.id, agreed)
 
     def _to_engine(self, event: engine_ev.Event) -> None:
         match event:
             case engine_ev.ManagerRequest(request=request):
-                self._guarded(self.engine_process, lambda: self._views.asked(self.id, request))
+                self._run_in_process(self.engine_process, lambda: self._views.on_request(self.id, request))
             case engine_ev.ManagerGone():
-                self._guarded(self.engine_process, lambda: self._views.manager_gone(self.id))
+                self._run_in_process(self.engine_process, lambda: self._views.manager_gone(self.id))
             case engine_ev.ManagerBack() if self.manager is not None:
                 join = group.Join(incarnation=self._manager_incarnation)
-                self._guarded(self.engine_process, lambda: self._views.asked(self.id, join))
+                self._run_in_process(self.engine_process, lambda: self._views.on_request(self.id, join))
             case engine_ev.StopRequested():
-                self._views.ended(self.id, said_goodbye=True)
+                self._views.on_exited(self.id, is_clean=True)
             case _:
                 pass
 
-    def _manager_effects(self, effects: list[fx.Effect]) -> None:
+    def _execute_effects(self, effects: list[fx.Effect]) -> None:
         """Execute the manager's effects. Requests reach the engine without the delay of a socket."""
         for effect in effects:
             if isinstance(effect, fx.ToEngine):
                 self._to_engine(engine_ev.ManagerRequest(request=effect.request))
             else:
                 self.around.observe(self.name, effect)
-                self._manager_effect(effect)
+                self._execute_effect(effect)
             if not self.manager_process.alive:
                 return
 

@@ -27,14 +27,14 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
         self.begin(cluster)
         self._excuse(cluster)
         if self.ns is not None:
-            cluster.world.after(self.ns, lambda: self.mend(cluster))
+            cluster.world.after(self.ns, lambda: self.repair(cluster))
 
-    def mend(self, cluster: SimulatedCluster) -> None:
+    def repair(self, cluster: SimulatedCluster) -> None:
         self.end(cluster)
         self._excuse(cluster)
 
     def _excuse(self, cluster: SimulatedCluster) -> None:
-        if nodes := self.hits(cluster):
+        if nodes := self.fenceable_nodes(cluster):
             cluster.excuse(*nodes)
 
     @property
@@ -48,12 +48,12 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True):
     def end(self, cluster: SimulatedCluster) -> None:
         """Undo the fault, if the cluster cannot recover from it by itself."""
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         """Return the nodes that may be fenced because of this fault. Fencing any other node is a violation."""
-        return cluster.places
+        return cluster.all_nodes
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         """Return a random fault of this type, or None if none is possible now. Only faults that a campaign draws need
         `draw` and `text`.
         """
@@ -69,23 +69,23 @@ class NodeFault(Fault, frozen=True, kw_only=True):
 
     node: str
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return (self.node,)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        node = running_node(cluster, luck)
-        return None if node is None else cls(node=node).drawn(luck)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
+        node = running_node(cluster, rng)
+        return None if node is None else cls(node=node).with_random_fields(rng)
 
-    def drawn(self, luck: random.Random) -> Self:
+    def with_random_fields(self, rng: random.Random) -> Self:
         """Return a copy with all fields other than the node drawn at random."""
         return self
 
-    def lasting(self, ns: int) -> Self:
+    def with_duration(self, ns: int) -> Self:
         return msgspec.structs.replace(self, ns=ns)
 
 
-def running_node(cluster: SimulatedCluster, luck: random.Random) -> str | None:
+def running_node(cluster: SimulatedCluster, rng: random.Random) -> str | None:
     """Return a random node that has power, or None."""
     names = [name for name, node in sorted(cluster.nodes.items()) if node.machine.is_on]
-    return luck.choice(names) if names else None
+    return rng.choice(names) if names else None

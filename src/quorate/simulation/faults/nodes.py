@@ -25,15 +25,15 @@ class PowerCut(NodeFault, frozen=True, kw_only=True):
     is_cord_out: bool = False
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.places[self.node].unplugged |= self.is_cord_out
-        cluster.places[self.node].power_off()
+        cluster.all_nodes[self.node].unplugged |= self.is_cord_out
+        cluster.all_nodes[self.node].power_off()
 
     def end(self, cluster: SimulatedCluster) -> None:
-        cluster.places[self.node].unplugged &= not self.is_cord_out
-        cluster.places[self.node].boot()
+        cluster.all_nodes[self.node].unplugged &= not self.is_cord_out
+        cluster.all_nodes[self.node].boot()
 
-    def drawn(self, luck: random.Random) -> Self:
-        return self.lasting(luck.randint(1, 40) * SECOND)
+    def with_random_fields(self, rng: random.Random) -> Self:
+        return self.with_duration(rng.randint(1, 40) * SECOND)
 
     def text(self) -> str:
         return f"{self.node} loses power for {self.seconds} s"
@@ -50,8 +50,8 @@ class Blackout(Fault, frozen=True, kw_only=True):
             cluster.world.after(off_ns, node.boot)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls(off_ns=tuple(luck.randint(1, 15_000) * MILLISECOND for _ in cluster.nodes))
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls(off_ns=tuple(rng.randint(1, 15_000) * MILLISECOND for _ in cluster.nodes))
 
     def text(self) -> str:
         return "all machines lose power"
@@ -66,8 +66,8 @@ class DiskFull(NodeFault, frozen=True, kw_only=True):
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].machine.disk.is_full = False
 
-    def drawn(self, luck: random.Random) -> Self:
-        return self.lasting(luck.randint(2, 20) * SECOND)
+    def with_random_fields(self, rng: random.Random) -> Self:
+        return self.with_duration(rng.randint(2, 20) * SECOND)
 
     def text(self) -> str:
         return f"the disk of {self.node} is full for {self.seconds} s"
@@ -87,12 +87,12 @@ class SlowDisk(Fault, frozen=True, kw_only=True):
         for name in self.nodes:
             cluster.nodes[name].machine.disk.delay_ns = DISK_DELAY_NS
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls(nodes=tuple(cluster.nodes), ns=luck.randint(5, 30) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls(nodes=tuple(cluster.nodes), ns=rng.randint(5, 30) * SECOND)
 
     def text(self) -> str:
         return f"all disks are slow for {self.seconds} s"
@@ -114,7 +114,7 @@ class Pause(NodeFault, frozen=True, kw_only=True):
             return  # The supervisor would restart the missing process during the pause.
         node.pause(self.ns, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
         cluster.notify(
-            lambda observer: observer.paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
+            lambda observer: observer.on_paused(self.node, with_watchdog=self.with_watchdog, with_clock=self.with_clock)
         )
 
     def text(self) -> str:
@@ -131,7 +131,7 @@ class WatchdogMissing(NodeFault, frozen=True, kw_only=True):
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].feeder.is_watchdog_missing = False
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
 
@@ -146,7 +146,7 @@ class ClockAhead(NodeFault, frozen=True, kw_only=True):
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.nodes[self.node].ahead_s = 0
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
 
@@ -188,10 +188,10 @@ class StopProcess(NodeFault, frozen=True, kw_only=True):
         assert self.ns is not None
         cluster.nodes[self.node].stop_process(self.which, self.ns, self.is_killable)
 
-    def drawn(self, luck: random.Random) -> Self:
-        which = luck.choice(("engine", "manager", "both"))
+    def with_random_fields(self, rng: random.Random) -> Self:
+        which = rng.choice(("engine", "manager", "both"))
         return msgspec.structs.replace(
-            self, which=which, ns=luck.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND
+            self, which=which, ns=rng.choice((300, 900, 1500, 3000, 5000, 12_000, 25_000)) * MILLISECOND
         )
 
     def text(self) -> str:
@@ -211,8 +211,8 @@ class AgentTrouble(Fault, frozen=True, kw_only=True):
         cluster.agent_faults.fail = cluster.agent_faults.slow = 0.0
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls(fail=luck.choice((0.05, 0.3)), hang=luck.choice((0.0, 0.1, 0.3)), ns=luck.randint(5, 30) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls(fail=rng.choice((0.05, 0.3)), hang=rng.choice((0.0, 0.1, 0.3)), ns=rng.randint(5, 30) * SECOND)
 
     def text(self) -> str:
         return f"agents fail {self.fail:.0%} and hang {self.hang:.0%} of the time for {self.seconds} s"
@@ -239,14 +239,14 @@ class ActionsFail(NodeFault, frozen=True, kw_only=True):
     operations: tuple[str, ...]
     hangs: bool = False
 
-    def _troubled(self, cluster: SimulatedCluster) -> set[tuple[str, str, str]]:
+    def _affected_actions(self, cluster: SimulatedCluster) -> set[tuple[str, str, str]]:
         return cluster.agents.hanging if self.hangs else cluster.agents.failing
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        self._troubled(cluster).update((self.node, self.resource, operation) for operation in self.operations)
+        self._affected_actions(cluster).update((self.node, self.resource, operation) for operation in self.operations)
 
     def end(self, cluster: SimulatedCluster) -> None:
-        self._troubled(cluster).difference_update(
+        self._affected_actions(cluster).difference_update(
             (self.node, self.resource, operation) for operation in self.operations
         )
 
@@ -257,16 +257,16 @@ class ServiceDies(NodeFault, frozen=True, kw_only=True):
     resource: str
 
     def begin(self, cluster: SimulatedCluster) -> None:
-        cluster.dies(self.node, self.resource)
+        cluster.crash_service(self.node, self.resource)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         running = [
-            cls(node=name, resource=each)
-            for name, node in cluster.places.items()
-            for each in sorted(node.machine.services)
+            cls(node=name, resource=resource)
+            for name, node in cluster.all_nodes.items()
+            for resource in sorted(node.machine.services)
         ]
-        return luck.choice(running) if running else None
+        return rng.choice(running) if running else None
 
     def text(self) -> str:
         return f"{self.resource} dies on {self.node}"
@@ -284,8 +284,8 @@ class KillCorosync(NodeFault, frozen=True, kw_only=True):
     def begin(self, cluster: SimulatedCluster) -> None:
         _corosync_node(cluster, self.node).kill_corosync()
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
-        return cluster.places  # The ring forms twice, so other nodes may briefly be separated too.
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
+        return cluster.all_nodes  # The ring forms twice, so other nodes may briefly be separated too.
 
     def text(self) -> str:
         return f"kill -9 of Corosync on {self.node}"
@@ -301,9 +301,9 @@ class KillEveryCorosync(Fault, frozen=True, kw_only=True):
             cluster.world.after(after_ns, _corosync_node(cluster, name).kill_corosync)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         after_ns = {
-            name: luck.randint(0, 300) * MILLISECOND
+            name: rng.randint(0, 300) * MILLISECOND
             for name, node in sorted(cluster.nodes.items())
             if node.machine.is_on
         }
@@ -318,8 +318,8 @@ class StopCorosync(StopProcess, frozen=True, kw_only=True):
 
     which: str = "corosync"
 
-    def drawn(self, luck: random.Random) -> Self:
-        return self.lasting(luck.choice((300, 900, 1500, 3000, 5000, 12_000)) * MILLISECOND)
+    def with_random_fields(self, rng: random.Random) -> Self:
+        return self.with_duration(rng.choice((300, 900, 1500, 3000, 5000, 12_000)) * MILLISECOND)
 
     def text(self) -> str:
         return f"Corosync of {self.node} stands still for {(self.ns or 0) / SECOND:.1f} s"
@@ -337,8 +337,8 @@ class Veto(Fault, frozen=True, kw_only=True):
         cluster.engine.veto(False)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls(ns=luck.randint(1, 20) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls(ns=rng.randint(1, 20) * SECOND)
 
     def text(self) -> str:
         return f"votequorum says no for {self.seconds} s"

@@ -40,11 +40,11 @@ class Partition(Fault, frozen=True, kw_only=True):
         cluster.wires_changed()
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
         names = sorted(cluster.nodes)
-        luck.shuffle(names)
-        cut = luck.randint(1, max(1, len(names) - 1))
-        return cls(sides=(tuple(names[:cut]), tuple(names[cut:])), ns=luck.randint(1, 40) * SECOND)
+        rng.shuffle(names)
+        cut = rng.randint(1, max(1, len(names) - 1))
+        return cls(sides=(tuple(names[:cut]), tuple(names[cut:])), ns=rng.randint(1, 40) * SECOND)
 
     def text(self) -> str:
         return f"{' | '.join(' '.join(side) for side in self.sides)} for {self.seconds} s"
@@ -71,13 +71,13 @@ class OneWayCut(Fault, frozen=True, kw_only=True):
 
     def end(self, cluster: SimulatedCluster) -> None:
         for wire in self._wires(cluster):
-            cluster.network.mend(*wire)
+            cluster.network.restore(*wire)
         cluster.wires_changed()
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        source, target = luck.sample(sorted(cluster.nodes), 2)
-        return cls(ways=((source, target),), ns=luck.randint(1, 30) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        source, target = rng.sample(sorted(cluster.nodes), 2)
+        return cls(ways=((source, target),), ns=rng.randint(1, 30) * SECOND)
 
     def text(self) -> str:
         return (
@@ -93,15 +93,15 @@ class CutLink(OneWayCut, frozen=True, kw_only=True):
     def of(cls, cluster: SimulatedCluster, links: Collection[str], ns: int | None = None) -> Self:
         return cls(ways=tuple(itertools.permutations(cluster.nodes, 2)), links=tuple(links), ns=ns)
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
-        is_parted = any(
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
+        is_partitioned = any(
             cluster.network.unreachable_since(source, target) is not None for source, target, _ in self._wires(cluster)
         )
-        return cluster.places if is_parted else ()
+        return cluster.all_nodes if is_partitioned else ()
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls.of(cluster, (luck.choice(cluster.network.links),), luck.randint(1, 30) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls.of(cluster, (rng.choice(cluster.network.links),), rng.randint(1, 30) * SECOND)
 
     def text(self) -> str:
         return f"link {' '.join(self.links or ())} is cut for {self.seconds} s"
@@ -124,12 +124,12 @@ class BadWire(Fault, frozen=True, kw_only=True):
         BadWire(chances=dict.fromkeys(self.chances, (0.0, 0.0, 0.0))).begin(cluster)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        links = cluster.network.links if luck.random() < 0.5 else (luck.choice(cluster.network.links),)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        links = cluster.network.links if rng.random() < 0.5 else (rng.choice(cluster.network.links),)
         chances = {
-            link: (luck.choice((0.01, 0.1, 0.3)), luck.choice((0.0, 0.1)), luck.choice((0.0, 0.2))) for link in links
+            link: (rng.choice((0.01, 0.1, 0.3)), rng.choice((0.0, 0.1)), rng.choice((0.0, 0.2))) for link in links
         }
-        return cls(chances=chances, ns=luck.randint(5, 40) * SECOND)
+        return cls(chances=chances, ns=rng.randint(5, 40) * SECOND)
 
     def text(self) -> str:
         return f"{' '.join(self.chances)} lose and reorder for {self.seconds} s"
@@ -142,7 +142,7 @@ class SlowLine(NodeFault, frozen=True, kw_only=True):
         assert self.ns is not None
         cluster.views.crowd(cluster.nodes[self.node].id, self.ns)
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
 
@@ -151,7 +151,7 @@ class RemoteCut(NodeFault, frozen=True, kw_only=True):
 
     def begin(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].is_plugged = False
-        cluster.calls.fell_silent(cluster.remotes[self.node])
+        cluster.calls.on_unreachable(cluster.remotes[self.node])
 
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.remotes[self.node].is_plugged = True
@@ -169,12 +169,12 @@ class DeviceTrouble(Fault, frozen=True, kw_only=True):
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.power_switch.fail = cluster.power_switch.hang = 0.0
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls(fail=luck.choice((0.3, 1.0)), hang=luck.choice((0.0, 0.3)), ns=luck.randint(5, 40) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls(fail=rng.choice((0.3, 1.0)), hang=rng.choice((0.0, 0.3)), ns=rng.randint(5, 40) * SECOND)
 
     def text(self) -> str:
         return f"the fence device fails {self.fail:.0%} of the time for {self.seconds} s"
@@ -191,20 +191,20 @@ class DeviceLies(Fault, frozen=True, kw_only=True):
     def end(self, cluster: SimulatedCluster) -> None:
         cluster.power_switch.lie = 0.0
 
-    def hits(self, cluster: SimulatedCluster) -> Collection[str]:
+    def fenceable_nodes(self, cluster: SimulatedCluster) -> Collection[str]:
         return ()
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self:
-        return cls(ns=luck.randint(5, 20) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self:
+        return cls(ns=rng.randint(5, 20) * SECOND)
 
     def text(self) -> str:
         return f"the fence device lies for {self.seconds} s"
 
 
-def some_arbiter(cluster: SimulatedCluster, luck: random.Random) -> str | None:
+def random_arbiter(cluster: SimulatedCluster, rng: random.Random) -> str | None:
     names = list(cluster.arbiters.models)
-    return luck.choice(names) if names else None
+    return rng.choice(names) if names else None
 
 
 class ArbiterDown(Fault, frozen=True, kw_only=True):
@@ -219,9 +219,9 @@ class ArbiterDown(Fault, frozen=True, kw_only=True):
         cluster.arbiters.models[self.arbiter].restart(cluster.world.now)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        arbiter = some_arbiter(cluster, luck)
-        return None if arbiter is None else cls(arbiter=arbiter, ns=luck.randint(1, 60) * SECOND)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
+        arbiter = random_arbiter(cluster, rng)
+        return None if arbiter is None else cls(arbiter=arbiter, ns=rng.randint(1, 60) * SECOND)
 
     def text(self) -> str:
         return f"{self.arbiter} is down for {self.seconds} s"
@@ -236,8 +236,8 @@ class ArbiterRestart(Fault, frozen=True, kw_only=True):
         cluster.arbiters.models[self.arbiter].restart(cluster.world.now)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        arbiter = some_arbiter(cluster, luck)
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
+        arbiter = random_arbiter(cluster, rng)
         return None if arbiter is None else cls(arbiter=arbiter)
 
     def text(self) -> str:
@@ -257,11 +257,11 @@ class ArbiterSlow(Fault, frozen=True, kw_only=True):
         cluster.arbiters.models[self.arbiter].slow_ns = 0
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        if (arbiter := some_arbiter(cluster, luck)) is None:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
+        if (arbiter := random_arbiter(cluster, rng)) is None:
             return None
         return cls(
-            arbiter=arbiter, slow_ms=luck.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=luck.randint(3, 40) * SECOND
+            arbiter=arbiter, slow_ms=rng.choice((300, 1_500, 1_990, 2_500, 7_000)), ns=rng.randint(3, 40) * SECOND
         )
 
     def text(self) -> str:
@@ -281,10 +281,10 @@ class ArbiterCut(Fault, frozen=True, kw_only=True):
         cluster.arbiters.models[self.arbiter].cut.discard(self.node)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
-        if (arbiter := some_arbiter(cluster, luck)) is None:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
+        if (arbiter := random_arbiter(cluster, rng)) is None:
             return None
-        return cls(arbiter=arbiter, node=luck.choice(sorted(cluster.nodes)), ns=luck.randint(3, 40) * SECOND)
+        return cls(arbiter=arbiter, node=rng.choice(sorted(cluster.nodes)), ns=rng.randint(3, 40) * SECOND)
 
     def text(self) -> str:
         return f"{self.node} does not reach {self.arbiter} for {self.seconds} s"
@@ -304,13 +304,13 @@ class ArbiterLies(Fault, frozen=True, kw_only=True):
         cluster.arbiters.models[self.arbiter].says.pop(self.node, None)
 
     @classmethod
-    def draw(cls, cluster: SimulatedCluster, luck: random.Random) -> Self | None:
+    def draw(cls, cluster: SimulatedCluster, rng: random.Random) -> Self | None:
         vetoing = [name for name, model in cluster.arbiters.models.items() if model.arbiter.nature is Nature.VETO]
         if not vetoing:
             return None
-        arbiter, node = luck.choice(vetoing), luck.choice(sorted(cluster.nodes))
-        says = luck.choice((Verdict.OBJECTS, Verdict.OBJECTS, Verdict.SILENT))
-        return cls(arbiter=arbiter, node=node, says=says, ns=luck.randint(3, 40) * SECOND)
+        arbiter, node = rng.choice(vetoing), rng.choice(sorted(cluster.nodes))
+        says = rng.choice((Verdict.OBJECTS, Verdict.OBJECTS, Verdict.SILENT))
+        return cls(arbiter=arbiter, node=node, says=says, ns=rng.randint(3, 40) * SECOND)
 
     def text(self) -> str:
         return f"{self.arbiter} says {self.says.value} to {self.node} for {self.seconds} s"

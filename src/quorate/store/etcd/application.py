@@ -15,9 +15,9 @@ from typing import Any, TypeVar
 import msgspec
 
 from quorate.host import accounts, clock
-from quorate.host.sockets.connections import user_at
-from quorate.host.web.entrance import greet
-from quorate.host.web.server import cut
+from quorate.host.sockets.connections import socket_owner
+from quorate.host.web.entrance import mark_authenticated
+from quorate.host.web.server import abort_connection
 from quorate.model.access.rules import Role
 from quorate.model.access.table import GATEWAY
 from quorate.model.ids import SECOND
@@ -26,16 +26,16 @@ from quorate.model.store.requests import PUBLIC, is_under
 
 from . import messages as etcd
 from .link import StoreLink
-from .messages import FAILED_PRECONDITION, INVALID, EtcdError, denied, missing, refusal_of
+from .messages import FAILED_PRECONDITION, INVALID, EtcdError, permission_error, refusal_of, unimplemented_error
 
 # Identify the user of a request, and the keys that this user may access. There are no passwords: on loopback, the
 # kernel knows which user owns the other end of a connection.
 
 
 ROOT = "root"
-KNOWN_NS = 60 * SECOND  # how long a user name is cached; a directory service may be slow
+NAME_CACHE_NS = 60 * SECOND  # how long a user name is cached; a directory service may be slow
 
-Place = tuple[str, int]
+Endpoint = tuple[str, int]
 
 
 class Users:
@@ -45,22 +45,22 @@ class Users:
     `on_denied` is called once with the name of each user who is refused.
     """
 
-    def __init__(self, allow: Mapping[str, str], complain: Callable[[str], None]) -> None:
+    def __init__(self, allow: Mapping[str, str], on_denied: Callable[[str], None]) -> None:
         self._allow = {ROOT: PUBLIC, **{user: prefix.encode() for user, prefix in allow.items()}}
-        self._complain = complain
+        self._on_denied = on_denied
         self._names: dict[int, tuple[str, int]] = {}
         self._uids = {ROOT: 0}
         self._refused: set[str] = set()
 
-    async def who(self, client: Place, server: Place) -> str:
+    async def identify(self, client: Endpoint, server: Endpoint) -> str:
         """Return the name of the user at the other end of a connection. Raises EtcdError."""
         try:
-            number = user_at(client, server)
+            uid = socket_owner(client, server)
         except OSError:
-            number = None
-        if number is None:
-            raise denied("unknown-user")
-        return ROOT if number == 0 else await self._name(number)
+            uid = None
+        if uid is None:
+            raise permission_error("unknown-user")
+        return ROOT if uid == 0 else await self._user_name(uid)
 
     def check(self, user: str, request: object) -> None:
         """Check that a user may make a request. Raises EtcdError if it touches keys outside the user's prefix."""
@@ -71,7 +71,7 @@ class Users:
     def check_path(self, user: str, path: str) -> None:
         """Check a request against the authorization table. Raises EtcdError."""
         if path not in GATEWAY.requests:
-            raise missing("no-such-call", path=path[:60])
+            raise unimplemented_error("no-such-call", path=path[:60])
         if not GATEWAY.allows(Role.ROOT if user == ROOT else Role.ALLOWED if user in self._allow else Role.OTHER, path):
             raise self._denial(user)
 
@@ -84,20 +84,20 @@ class Users:
     def _denial(self, user: str) -> EtcdError:
         if user not in self._refused:
             self._refused.add(user)
-            self._complain(user)
-        return denied("not-allowed", user=user)
+            self._on_denied(user)
+        return permission_error("not-allowed", user=user)
 
-    async def _name(self, number: int) -> str:
-        name, since = self._names.get(number, ("", 0))
-        if not name or clock.now() - since > KNOWN_NS:
+    async def _user_name(self, uid: int) -> str:
+        name, since = self._names.get(uid, ("", 0))
+        if not name or clock.now() - since > NAME_CACHE_NS:
             try:
-                name = await asyncio.to_thread(accounts.name_of, number)
+                name = await asyncio.to_thread(accounts.name_of, uid)
             except accounts.Gone:
-                name = f"#{number}"
+                name = f"#{uid}"
             except accounts.Silent:
-                name = name or f"#{number}"
-            self._names[number] = name, clock.now()
-            self._uids[name] = number
+                name = name or f"#{uid}"
+            self._names[uid] = name, clock.now()
+            self._uids[name] = uid
         return name
 
 
@@ -116,7 +116,7 @@ Send = Callable[[MutableMapping[str, Any]], Awaitable[None]]
 T = TypeVar("T")
 
 
-class _Gone(Exception):
+class _Disconnected(Exception):
     """The client disconnected before its request was complete."""
 
 
@@ -137,64 +137,68 @@ class Application:
         try:
             await self._serve(scope, receive, send)
         except EtcdError as refusal:
-            await _answer(send, refusal.status, refusal.told())
-        except _Gone:
+            await _send_json(send, refusal.status, refusal.to_json())
+        except _Disconnected:
             return
         except TimeoutError:  # the client does not read, so it would not read a clean end either
-            cut(scope)
+            abort_connection(scope)
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> None:
-        user = await self._users.who(scope["client"], scope["server"])
-        greet(scope, user)
+        user = await self._users.identify(scope["client"], scope["server"])
+        mark_authenticated(scope, user)
         if any(
             name == b"origin" for name, _ in scope["headers"]
         ):  # a web page in a local browser would otherwise act with its user's permissions
-            raise denied("from-browser")
-        body = await _body(receive)
+            raise permission_error("from-browser")
+        body = await _read_body(receive)
         if (path := scope["path"]) != "/version" and scope["method"] != "POST":
-            raise missing("no-such-call", path=f"{scope['method']} {path[:60]}")
+            raise unimplemented_error("no-such-call", path=f"{scope['method']} {path[:60]}")
         self._users.check_path(user, path)
         if len(body) > LARGE_BODY_BYTES:
             async with self._large_request_turn:
                 await asyncio.sleep(0)
         if path == "/version":
             await self._ask(_PROBE, requests.Found)
-            await _answer(send, 200, {"etcdserver": requests.ETCD_VERSION, "etcdcluster": requests.ETCD_VERSION})
+            await _send_json(send, 200, {"etcdserver": requests.ETCD_VERSION, "etcdcluster": requests.ETCD_VERSION})
         elif path == "/v3/watch":
             await self._watch(user, etcd.watch_request(etcd.parse(body)), receive, send)
         else:
-            answer = await self._answer(user, path, etcd.parse(body))
-            await _answer(send, 200, {"result": answer} if path == "/v3/lease/keepalive" else answer)
+            answer = await self._handle_call(user, path, etcd.parse(body))
+            await _send_json(send, 200, {"result": answer} if path == "/v3/lease/keepalive" else answer)
 
-    async def _answer(self, user: str, path: str, fields: etcd.Message) -> etcd.Message:
+    async def _handle_call(self, user: str, path: str, fields: etcd.Message) -> etcd.Message:
         match path:
             case "/v3/kv/range":
-                return etcd.found(*await self._ask(etcd.range_request(fields), requests.Found, user))
+                return etcd.range_response(*await self._ask(etcd.range_request(fields), requests.Found, user))
             case "/v3/kv/put":
-                return etcd.put_done(*await self._ask(etcd.put_request(fields), requests.TransactionDone, user))
+                return etcd.put_response(*await self._ask(etcd.put_request(fields), requests.TransactionDone, user))
             case "/v3/kv/deleterange":
-                return etcd.deleted(*await self._ask(etcd.delete_request(fields), requests.TransactionDone, user))
+                return etcd.delete_response(
+                    *await self._ask(etcd.delete_request(fields), requests.TransactionDone, user)
+                )
             case "/v3/kv/txn":
-                return etcd.transaction_done(
+                return etcd.transaction_response(
                     *await self._ask(etcd.transaction_request(fields), requests.TransactionDone, user)
                 )
             case "/v3/lease/grant":
-                return etcd.granted(*await self._ask(etcd.grant_request(fields), requests.Granted, user))
+                return etcd.lease_response(*await self._ask(etcd.grant_request(fields), requests.Granted, user))
             case "/v3/lease/keepalive":
-                return etcd.granted(*await self._ask(requests.Renew(etcd.lease_of(fields)), requests.Granted, user))
+                return etcd.lease_response(
+                    *await self._ask(requests.Renew(etcd.lease_of(fields)), requests.Granted, user)
+                )
             case "/v3/lease/revoke":
-                return etcd.put_done(
+                return etcd.put_response(
                     *await self._ask(requests.Revoke(etcd.lease_of(fields)), requests.TransactionDone, user)
                 )
             case "/v3/cluster/member/list":
                 head, _ = await self._ask(_PROBE, requests.Found)
-                return etcd.members(head, self._node, self._address)
+                return etcd.members_response(head, self._node, self._address)
             case "/v3/auth/authenticate":
                 await self._ask(_PROBE, requests.Found)
                 raise EtcdError(412, FAILED_PRECONDITION, "etcdserver: authentication is not enabled")
-        raise missing("no-such-call", path=path[:60])
+        raise unimplemented_error("no-such-call", path=path[:60])
 
-    async def _ask(self, request: requests.Request, wanted: type[T], user: str = "") -> tuple[etcd.Head, T]:
+    async def _ask(self, request: requests.Request, reply_type: type[T], user: str = "") -> tuple[etcd.Head, T]:
         """Send a request to the store, and return the header and the reply. Raises EtcdError.
 
         With a `user`, the keys are checked first. Without one, the request is the gateway's own probe of the store.
@@ -202,50 +206,50 @@ class Application:
         if user:
             self._users.check(user, request)
         link = self._lease_link if isinstance(request, requests.Grant | requests.Renew) else self._link
-        answered = await link.ask(request, self._users.uid_of(user))
-        answer = answered.answer
+        envelope = await link.ask(request, self._users.uid_of(user))
+        answer = envelope.answer
         if isinstance(answer, requests.Unavailable | requests.Refused):
             raise refusal_of(answer)
-        assert isinstance(answer, wanted)
-        return self._head(answered), answer
+        assert isinstance(answer, reply_type)
+        return self._head(envelope), answer
 
-    def _head(self, answered: requests.Answered) -> etcd.Head:
-        answer, revision = answered.answer, answered.revision
+    def _head(self, envelope: requests.Answered) -> etcd.Head:
+        answer, revision = envelope.answer, envelope.revision
         if isinstance(answer, requests.TransactionDone | requests.Found):
             revision = answer.revision
         elif isinstance(answer, requests.Seen):
             revision = answer.events[-1].revision
-        return etcd.Head(answered.cluster, self._member, revision, answered.generation)
+        return etcd.Head(envelope.cluster, self._member, revision, envelope.generation)
 
     async def _watch(self, user: str, request: requests.Watch, receive: Receive, send: Send) -> None:
         """Serve a watch until the client disconnects or events may have been missed."""
         self._users.check(user, request)
-        telling = asyncio.create_task(self._tell(user, request, send))
-        leaving = asyncio.create_task(_left(receive))
+        sender = asyncio.create_task(self._stream_events(user, request, send))
+        disconnect = asyncio.create_task(_wait_for_disconnect(receive))
         try:
-            await asyncio.wait({telling, leaving}, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait({sender, disconnect}, return_when=asyncio.FIRST_COMPLETED)
         finally:
-            telling.cancel()
-            leaving.cancel()
-            await asyncio.wait({telling, leaving})
-        if not telling.cancelled():
-            telling.result()  # re-raise its error for the client
+            sender.cancel()
+            disconnect.cancel()
+            await asyncio.wait({sender, disconnect})
+        if not sender.cancelled():
+            sender.result()  # re-raise its error for the client
 
-    async def _tell(self, user: str, request: requests.Watch, send: Send) -> None:
+    async def _stream_events(self, user: str, request: requests.Watch, send: Send) -> None:
         """Send the events of a watch to the client.
 
         Raises EtcdError if the watch cannot start, and TimeoutError if the client does not read.
         """
         has_begun = False
-        async with contextlib.aclosing(self._link.watch(request, self._users.uid_of(user))) as told:
-            async for answered in told:
-                answer = answered.answer
+        async with contextlib.aclosing(self._link.watch(request, self._users.uid_of(user))) as envelopes:
+            async for envelope in envelopes:
+                answer = envelope.answer
                 if isinstance(answer, requests.Unavailable | requests.Refused):
                     raise refusal_of(answer)
                 if not has_begun:
                     has_begun = True
                     await send({"type": "http.response.start", "status": 200, "headers": [_JSON]})
-                line = msgspec.json.encode({"result": etcd.watched(self._head(answered), answer)}) + b"\n"
+                line = msgspec.json.encode({"result": etcd.watch_response(self._head(envelope), answer)}) + b"\n"
                 await _send_in_time(send, line, is_last=False)
                 if isinstance(answer, requests.WatchEnded):
                     break
@@ -259,20 +263,20 @@ async def _send_in_time(send: Send, data: bytes, *, is_last: bool) -> None:
         await send({"type": "http.response.body", "body": data, "more_body": not is_last})
 
 
-async def _answer(send: Send, status: int, message: etcd.Message) -> None:
+async def _send_json(send: Send, status: int, message: etcd.Message) -> None:
     body = msgspec.json.encode(message)
     headers = [_JSON, (b"content-length", b"%d" % len(body))]
     await send({"type": "http.response.start", "status": status, "headers": headers})
     await send({"type": "http.response.body", "body": body})
 
 
-async def _body(receive: Receive) -> bytes:
+async def _read_body(receive: Receive) -> bytes:
     """Read the body of a request. Raises EtcdError."""
     body = b""
     while True:
         message = await receive()
         if message["type"] == "http.disconnect":
-            raise _Gone
+            raise _Disconnected
         body += bytes(message.get("body", b""))
         if len(body) > BODY_BYTES_MAX:
             raise EtcdError(413, INVALID, "etcdserver: request is too large")
@@ -280,6 +284,6 @@ async def _body(receive: Receive) -> bytes:
             return body
 
 
-async def _left(receive: Receive) -> None:
+async def _wait_for_disconnect(receive: Receive) -> None:
     while (await receive())["type"] != "http.disconnect":
         pass

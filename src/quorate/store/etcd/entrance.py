@@ -12,13 +12,13 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from quorate.host.sockets.admission import ConnectionQuota
-from quorate.host.sockets.connections import user_at
-from quorate.host.web.entrance import Entrance
+from quorate.host.sockets.connections import socket_owner
+from quorate.host.web.entrance import LimitedListener
 from quorate.model.access.table import CONNECTIONS, GATEWAY
 
 _LIMIT = GATEWAY.limits[CONNECTIONS]
 # All users outside `allow` share this uid, because one person with subordinate uids has thousands.
-_STRANGER = -1
+_OTHER_UID = -1
 
 
 def find_uids(names: Iterable[str]) -> set[int]:
@@ -30,7 +30,7 @@ def find_uids(names: Iterable[str]) -> set[int]:
     return uids
 
 
-class UserEntrance(Entrance):
+class UserEntrance(LimitedListener):
     """A listening socket that applies the gateway's per-user limits, even to connections that have sent nothing yet."""
 
     # never reached: the per-user limits apply first
@@ -44,12 +44,12 @@ class UserEntrance(Entrance):
     def accept(self) -> tuple[socket.socket, Any]:
         connection, address = super().accept()
         try:
-            uid = user_at(address[:2], connection.getsockname()[:2])
+            uid = socket_owner(address[:2], connection.getsockname()[:2])
         except OSError:
             uid = None
         self._quota.remove_closed(lambda other: other.fileno() < 0)
         if (
-            evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _STRANGER)
+            evicted := self._quota.add(connection, uid if uid is not None and uid in self._known else _OTHER_UID)
         ) is not None:
             with contextlib.suppress(OSError):  # the server reads EOF and closes the connection
                 evicted.shutdown(socket.SHUT_RDWR)

@@ -22,8 +22,8 @@ from quorate.model.store import requests
 
 from .messages import unavailable
 
-AGAIN_SECONDS = 0.2
-PATIENCE_SECONDS = 2.0  # how long to wait for a store that is being replaced
+RECONNECT_SECONDS = 0.2
+CONNECT_SECONDS = 2.0  # how long to wait for a store that is being replaced
 ANSWER_SECONDS = 8.0  # the store replies within 3 s, and is killed if it hangs for this long
 UNREAD_BYTES_MAX = 32 * 1024 * 1024  # for all watches together
 _FRAME_BYTES = 64  # the overhead that is counted for each queued frame
@@ -65,7 +65,7 @@ class StoreLink:
         self._writer: asyncio.StreamWriter | None = None
         self._connected = asyncio.Event()
         self._number = 0
-        self._asked: dict[int, asyncio.Future[requests.Answered]] = {}
+        self._pending: dict[int, asyncio.Future[requests.Answered]] = {}
         self._watches: dict[int, _Backlog] = {}
 
     async def run(self) -> None:
@@ -74,24 +74,24 @@ class StoreLink:
                 reader, self._writer = await asyncio.open_unix_connection(str(self._path))
                 self._connected.set()
                 while True:
-                    if self._take(await frames.read(reader, requests.FRAME_BYTES_MAX)):
+                    if self._dispatch(await frames.read(reader, requests.FRAME_BYTES_MAX)):
                         await asyncio.sleep(0)
             except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
                 pass  # the store process is being replaced
             finally:
-                self._break()
-            await asyncio.sleep(AGAIN_SECONDS)
+                self._disconnect()
+            await asyncio.sleep(RECONNECT_SECONDS)
 
-    def _take(self, frame: bytes) -> bool:
+    def _dispatch(self, frame: bytes) -> bool:
         """Pass a reply to the request or the watch that waits for it. Return whether it was for a watch."""
-        answered = requests.decode_answer(frame)
-        if (asked := self._asked.pop(answered.number, None)) is not None:
-            if not asked.done():
-                asked.set_result(answered)
-        elif (watch := self._watches.get(answered.number)) is not None:
+        envelope = requests.decode_answer(frame)
+        if (pending := self._pending.pop(envelope.number, None)) is not None:
+            if not pending.done():
+                pending.set_result(envelope)
+        elif (watch := self._watches.get(envelope.number)) is not None:
             watch.put(frame)
             while sum(backlog.size for backlog in self._watches.values()) > UNREAD_BYTES_MAX:
-                self._cancel_slowest(answered)
+                self._cancel_slowest(envelope)
             return True
         return False
 
@@ -101,17 +101,17 @@ class StoreLink:
         watch.put(
             requests.encode(msgspec.structs.replace(latest, number=number, answer=requests.WatchEnded(latest.revision)))
         )
-        self._end(number)
+        self._end_watch(number)
 
-    def _break(self) -> None:
+    def _disconnect(self) -> None:
         self._connected.clear()
         if self._writer is not None:
             self._writer.close()
             self._writer = None
-        asked, self._asked = self._asked, {}
-        for each in asked.values():
-            if not each.done():
-                each.set_exception(_Broken())
+        pending, self._pending = self._pending, {}
+        for future in pending.values():
+            if not future.done():
+                future.set_exception(_Broken())
         for watch in self._watches.values():
             watch.put(None)
         self._watches.clear()
@@ -121,20 +121,20 @@ class StoreLink:
         may_repeat = isinstance(request, requests.Read | requests.Grant | requests.Renew)
         for _ in range(2 if may_repeat else 1):
             try:
-                return await self._answer(await self._send(request, uid))
+                return await self._await_reply(await self._send(request, uid))
             except (_Broken, TimeoutError):
                 continue
-        why = say("store.not-now")
-        raise unavailable(why if may_repeat else say("store.may-count", why=why))
+        reason = say("store.not-now")
+        raise unavailable(reason if may_repeat else say("store.may-count", why=reason))
 
-    async def _answer(self, number: int) -> requests.Answered:
+    async def _await_reply(self, number: int) -> requests.Answered:
         answer: asyncio.Future[requests.Answered] = asyncio.get_running_loop().create_future()
-        self._asked[number] = answer
+        self._pending[number] = answer
         try:
             async with asyncio.timeout(ANSWER_SECONDS):
                 return await answer
         finally:
-            self._asked.pop(number, None)
+            self._pending.pop(number, None)
 
     async def watch(self, request: requests.Watch, uid: int | None = None) -> AsyncGenerator[requests.Answered, None]:
         """Yield all replies of the store to a watch.
@@ -149,9 +149,9 @@ class StoreLink:
                 if backlog.size:
                     await asyncio.sleep(0)  # a client that catches up must not monopolise the event loop
         finally:
-            self._end(number)
+            self._end_watch(number)
 
-    def _end(self, number: int) -> None:
+    def _end_watch(self, number: int) -> None:
         """End a watch."""
         if (watch := self._watches.pop(number, None)) is not None:
             watch.put(None)
@@ -163,7 +163,7 @@ class StoreLink:
         Another task reads the replies, so the reply cannot arrive before the caller waits for it.
         """
         try:
-            async with asyncio.timeout(PATIENCE_SECONDS):
+            async with asyncio.timeout(CONNECT_SECONDS):
                 await self._connected.wait()
         except TimeoutError:
             raise unavailable(say("store.not-now")) from None

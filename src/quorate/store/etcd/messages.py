@@ -19,7 +19,7 @@ import msgspec
 from quorate.model.sentences import Field, Said, say
 from quorate.model.store import requests
 from quorate.model.store.entries import Compare, Delete, Event, KeyValue, Put, Step, Transaction
-from quorate.model.store.requests import why_not
+from quorate.model.store.requests import unavailable_message
 from quorate.model.untrusted import decode_json
 from quorate.model.words import in_words
 
@@ -43,7 +43,7 @@ class EtcdError(Exception):
         super().__init__(text)
         self.status, self.code, self.text = status, code, text
 
-    def told(self) -> Mapping[str, str | int]:
+    def to_json(self) -> Mapping[str, str | int]:
         return {"error": self.text, "message": self.text, "code": self.code}
 
 
@@ -51,30 +51,30 @@ def invalid(text: str) -> EtcdError:
     return EtcdError(400, INVALID, text)
 
 
-def missing(code: str, **fields: Field) -> EtcdError:
+def unimplemented_error(code: str, **fields: Field) -> EtcdError:
     """Return the error for a feature that etcd has and this store does not."""
     return EtcdError(501, UNIMPLEMENTED, in_words(say(f"store.{code}", **fields)))
 
 
-def denied(code: str, **fields: Field) -> EtcdError:
+def permission_error(code: str, **fields: Field) -> EtcdError:
     return EtcdError(403, PERMISSION_DENIED, in_words(say(f"store.{code}", **fields)))
 
 
-def unavailable(why: Said) -> EtcdError:
-    return EtcdError(503, UNAVAILABLE, in_words(why))
+def unavailable(reason: Said) -> EtcdError:
+    return EtcdError(503, UNAVAILABLE, in_words(reason))
 
 
 def refusal_of(answer: requests.Unavailable | requests.Refused) -> EtcdError:
     """Translate a refusal by the store into an etcd error."""
     if isinstance(answer, requests.Unavailable):
-        return unavailable(why_not(answer))
+        return unavailable(unavailable_message(answer))
     status, code, text = _REFUSED.get(answer.code, (429, EXHAUSTED, ""))
     return EtcdError(status, code, text or in_words(say(f"store.{answer.code}", node=answer.about)))
 
 
 TTL_MIN, TTL_MAX = 2, 9_000_000_000  # seconds, as in etcd
 STEPS_MAX = 128
-_WHOLE = 2**63
+_INT64_LIMIT = 2**63
 _COMPARED = {"VALUE": ("value", "value"), "CREATE": ("created", "create_revision"), "MOD": ("changed", "mod_revision")}
 
 Message = Mapping[str, Any]
@@ -91,28 +91,28 @@ class Head(msgspec.Struct, frozen=True):
     revision: int
     term: int
 
-    def told(self) -> dict[str, str]:
-        named = {
+    def to_json(self) -> dict[str, str]:
+        fields = {
             "cluster_id": self.cluster,
             "member_id": self.member,
             "revision": self.revision,
             "raft_term": self.term,
         }
-        return {name: str(value) for name, value in named.items() if value}
+        return {name: str(value) for name, value in fields.items() if value}
 
 
 def parse(body: bytes) -> Message:
     """Decode the JSON of a request. Raises EtcdError."""
     try:
-        found = decode_json(body or b"{}")
+        document = decode_json(body or b"{}")
     except msgspec.DecodeError as error:
         raise invalid(f"this is not JSON: {error}") from None
-    return _message(found, "the request")
+    return _message(document, "the request")
 
 
 def range_request(fields: Message) -> requests.Read:
-    _only(fields, "key", "range_end", "serializable")
-    is_fresh = not _switch(fields, "serializable")
+    _check_fields(fields, "key", "range_end", "serializable")
+    is_fresh = not _boolean(fields, "serializable")
     return requests.Read(_key(fields), _bytes(fields, "range_end"), is_fresh)
 
 
@@ -129,7 +129,7 @@ def transaction_request(fields: Message) -> requests.Do:
 
 
 def grant_request(fields: Message) -> requests.Grant:
-    _only(fields, "TTL")  # an id that the client chooses could belong to another client
+    _check_fields(fields, "TTL")  # an id that the client chooses could belong to another client
     seconds = _number(fields, "TTL")
     if seconds > TTL_MAX:
         raise EtcdError(400, 11, "etcdserver: too large lease TTL")
@@ -137,20 +137,20 @@ def grant_request(fields: Message) -> requests.Grant:
 
 
 def lease_of(fields: Message) -> int:
-    _only(fields, "ID")
+    _check_fields(fields, "ID")
     return _number(fields, "ID")
 
 
 def watch_request(fields: Message) -> requests.Watch:
-    _only(fields, "create_request")
-    wanted = _message(fields.get("create_request"), "create_request")
-    _only(wanted, "key", "range_end", "start_revision")
-    return requests.Watch(_key(wanted), _bytes(wanted, "range_end"), _number(wanted, "start_revision"))
+    _check_fields(fields, "create_request")
+    create = _message(fields.get("create_request"), "create_request")
+    _check_fields(create, "key", "range_end", "start_revision")
+    return requests.Watch(_key(create), _bytes(create, "range_end"), _number(create, "start_revision"))
 
 
 def _transaction(fields: Message, *, is_nested: bool) -> Transaction:
-    _only(fields, "compare", "success", "failure")
-    compare = tuple(_compare(_message(each, "compare")) for each in _list(fields, "compare"))
+    _check_fields(fields, "compare", "success", "failure")
+    compare = tuple(_compare(_message(item, "compare")) for item in _list(fields, "compare"))
     then, otherwise = (_steps(_list(fields, name), is_nested=is_nested) for name in ("success", "failure"))
     return Transaction(compare, then, otherwise)
 
@@ -158,26 +158,26 @@ def _transaction(fields: Message, *, is_nested: bool) -> Transaction:
 def _compare(fields: Message) -> Compare:
     target = fields.get("target", "VERSION")
     if not isinstance(target, str) or target not in _COMPARED or fields.get("result", "EQUAL") != "EQUAL":
-        raise missing("no-such-compare")
-    what, name = _COMPARED[target]
-    _only(fields, "target", "result", "key", name)
-    return Compare(_key(fields), what, _bytes(fields, name) if what == "value" else _number(fields, name))  # type: ignore[arg-type]
+        raise unimplemented_error("no-such-compare")
+    attribute, name = _COMPARED[target]
+    _check_fields(fields, "target", "result", "key", name)
+    return Compare(_key(fields), attribute, _bytes(fields, name) if attribute == "value" else _number(fields, name))  # type: ignore[arg-type]
 
 
-def _steps(given: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
-    if len(given) > STEPS_MAX:
+def _steps(operations: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
+    if len(operations) > STEPS_MAX:
         raise invalid("etcdserver: too many operations in txn request")
     steps: list[Step] = []
-    for each in given:
-        match _message(each, "an operation"):
-            case {"request_put": fields, **more} if not more:
+    for operation in operations:
+        match _message(operation, "an operation"):
+            case {"request_put": fields, **others} if not others:
                 steps.append(_put(_message(fields, "request_put")))
-            case {"request_delete_range": fields, **more} if not more:
+            case {"request_delete_range": fields, **others} if not others:
                 steps.append(_delete(_message(fields, "request_delete_range")))
-            case {"request_txn": fields, **more} if not more and not is_nested:
+            case {"request_txn": fields, **others} if not others and not is_nested:
                 steps.append(_transaction(_message(fields, "request_txn"), is_nested=True))
             case _:
-                raise missing("no-such-step")
+                raise unimplemented_error("no-such-step")
     keys = [step.key for step in steps if isinstance(step, Put)]
     if len({*keys}) < len(keys):
         raise invalid("etcdserver: duplicate key given in txn request")
@@ -185,20 +185,20 @@ def _steps(given: Sequence[Any], *, is_nested: bool) -> tuple[Step, ...]:
 
 
 def _put(fields: Message) -> Put:
-    _only(fields, "key", "value", "lease")
+    _check_fields(fields, "key", "value", "lease")
     return Put(_key(fields), _bytes(fields, "value"), _number(fields, "lease"))
 
 
 def _delete(fields: Message) -> Delete:
-    _only(fields, "key", "range_end")
+    _check_fields(fields, "key", "range_end")
     return Delete(_key(fields), _bytes(fields, "range_end"))
 
 
-def _only(fields: Message, *known: str) -> None:
+def _check_fields(fields: Message, *known: str) -> None:
     """Refuse all fields except the `known` ones, unless they have their zero value. Raises EtcdError."""
     for name, value in fields.items():
         if name not in known and value not in (None, False, 0, "", "0", [], {}):
-            raise missing("no-such-field", field=name[:60])
+            raise unimplemented_error("no-such-field", field=name[:60])
 
 
 def _message(value: object, name: str) -> Message:
@@ -208,29 +208,29 @@ def _message(value: object, name: str) -> Message:
 
 
 def _list(fields: Message, name: str) -> Sequence[Any]:
-    found = fields.get(name) or []
-    if not isinstance(found, list):
+    value = fields.get(name) or []
+    if not isinstance(value, list):
         raise invalid(f"{name} is not a list")
-    return found
+    return value
 
 
-def _switch(fields: Message, name: str) -> bool:
-    found = fields.get(name) or False
-    if not isinstance(found, bool):
+def _boolean(fields: Message, name: str) -> bool:
+    value = fields.get(name) or False
+    if not isinstance(value, bool):
         raise invalid(f"{name} is not true or false")
-    return found
+    return value
 
 
 def _number(fields: Message, name: str) -> int:
     """Return a 64-bit number field, which may be written as a number or as a string."""
-    found = fields.get(name) or 0
+    value = fields.get(name) or 0
     try:
         number = (
-            int(found) if isinstance(found, int | str) and not isinstance(found, bool) and len(str(found)) <= 20 else -1
+            int(value) if isinstance(value, int | str) and not isinstance(value, bool) and len(str(value)) <= 20 else -1
         )
     except ValueError:
         number = -1
-    if not 0 <= number < _WHOLE:
+    if not 0 <= number < _INT64_LIMIT:
         raise invalid(f"{name} is not a whole number")
     return number
 
@@ -248,45 +248,45 @@ def _key(fields: Message) -> bytes:
     return key
 
 
-def found(head: Head, answer: requests.Found) -> Message:
+def range_response(head: Head, answer: requests.Found) -> Message:
     rows = [_row(key, row) for key, row in answer.rows]
-    return {"header": head.told(), **({"kvs": rows, "count": str(len(rows))} if rows else {})}
+    return {"header": head.to_json(), **({"kvs": rows, "count": str(len(rows))} if rows else {})}
 
 
-def put_done(head: Head, _answer: requests.TransactionDone) -> Message:
+def put_response(head: Head, _answer: requests.TransactionDone) -> Message:
     """Build the response to a put or to the revocation of a lease. It has only a header."""
-    return {"header": head.told()}
+    return {"header": head.to_json()}
 
 
-def deleted(head: Head, answer: requests.TransactionDone) -> Message:
-    return {"header": head.told(), **_count(answer.steps[0])}
+def delete_response(head: Head, answer: requests.TransactionDone) -> Message:
+    return {"header": head.to_json(), **_count(answer.steps[0])}
 
 
-def transaction_done(head: Head, answer: requests.TransactionDone) -> Message:
-    return _outcome(head.told(), answer)
+def transaction_response(head: Head, answer: requests.TransactionDone) -> Message:
+    return _outcome(head.to_json(), answer)
 
 
-def granted(head: Head, answer: requests.Granted) -> Message:
+def lease_response(head: Head, answer: requests.Granted) -> Message:
     """Build the response to the grant or renewal of a lease. Without `TTL`, the lease does not exist."""
     seconds = {"TTL": str(answer.ttl_ms // 1000)} if answer.ttl_ms > 0 else {}
-    return {"header": head.told(), "ID": str(answer.lease), **seconds}
+    return {"header": head.to_json(), "ID": str(answer.lease), **seconds}
 
 
-def members(head: Head, name: str, address: str) -> Message:
+def members_response(head: Head, name: str, address: str) -> Message:
     """Build the member list. It has only this node, because a lease must not move to another node's store."""
     member = {"ID": str(head.member), "name": name, "peerURLs": [address], "clientURLs": [address]}
-    return {"header": head.told(), "members": [member]}
+    return {"header": head.to_json(), "members": [member]}
 
 
-def watched(head: Head, answer: object) -> Message:
+def watch_response(head: Head, answer: object) -> Message:
     """Build the next message of a watch."""
     match answer:
         case requests.Seen():
-            return {"header": head.told(), "events": _encode_events(answer.events)}
+            return {"header": head.to_json(), "events": _encode_events(answer.events)}
         case requests.WatchEnded():
-            return {"header": head.told(), "canceled": True, "compact_revision": str(answer.oldest)}
+            return {"header": head.to_json(), "canceled": True, "compact_revision": str(answer.oldest)}
         case _:
-            return {"header": head.told(), "created": True}
+            return {"header": head.to_json(), "created": True}
 
 
 def _outcome(header: Message, answer: requests.TransactionDone) -> Message:
@@ -314,9 +314,9 @@ def _count(step: requests.TransactionDone | int | None) -> Message:
 
 def _row(key: bytes, row: KeyValue) -> Message:
     numbers = {"create_revision": row.created, "mod_revision": row.changed, "version": row.version}
-    value = {"value": _text(row.value)} if row.value else {}
+    value = {"value": _base64(row.value)} if row.value else {}
     lease = {"lease": str(row.lease)} if row.lease else {}
-    return {"key": _text(key), **{name: str(number) for name, number in numbers.items()}, **value, **lease}
+    return {"key": _base64(key), **{name: str(number) for name, number in numbers.items()}, **value, **lease}
 
 
 @functools.lru_cache(maxsize=4)
@@ -327,9 +327,9 @@ def _encode_events(events: tuple[Event, ...]) -> msgspec.Raw:
 
 def _event(event: Event) -> Message:
     if event.row is None:
-        return {"type": "DELETE", "kv": {"key": _text(event.key), "mod_revision": str(event.revision)}}
+        return {"type": "DELETE", "kv": {"key": _base64(event.key), "mod_revision": str(event.revision)}}
     return {"kv": _row(event.key, event.row)}
 
 
-def _text(data: bytes) -> str:
+def _base64(data: bytes) -> str:
     return base64.b64encode(data).decode("ascii")

@@ -28,53 +28,53 @@ from .link import StoreLink
 EXIT_CONFIGURATION = 78
 
 
-def address_of(place: tuple[str, int]) -> str:
+def format_url(endpoint: tuple[str, int]) -> str:
     """Format an address and a port as a URL."""
-    address, port = place
+    address, port = endpoint
     return f"http://{f'[{address}]' if ':' in address else address}:{port}"
 
 
 async def serve(
-    chosen: Settings, where: places.Places, log: Log, logs: LogForOthers, listening: socket.socket | None
+    settings: Settings, paths: places.Places, log: Log, logs: LogForOthers, listening: socket.socket | None
 ) -> None:
     """Serve until the process receives SIGTERM or SIGINT."""
-    assert chosen.store.listen is not None
-    address = address_of(chosen.store.listen)
+    assert settings.store.listen is not None
+    address = format_url(settings.store.listen)
     users = Users(
-        chosen.store.allow, lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)})
+        settings.store.allow, lambda user: log.write("warning", "store", {"what": say("store.refused-user", user=user)})
     )
-    link, lease_link = StoreLink(where.run / ETCD_SOCKET_NAME), StoreLink(where.run / ETCD_SOCKET_NAME)
-    server = make_server(Application(chosen.node, address, link, lease_link, users))
-    allowed = find_uids(chosen.store.allow)
-    unprivileged.give_up(ETCD_USER)
-    unprivileged.confine("etcd", [Need("run", str(where.run)), Need("read", "/etc/passwd")], log)
-    ended = asyncio.Event()
+    link, lease_link = StoreLink(paths.run / ETCD_SOCKET_NAME), StoreLink(paths.run / ETCD_SOCKET_NAME)
+    server = make_server(Application(settings.node, address, link, lease_link, users))
+    allowed = find_uids(settings.store.allow)
+    unprivileged.drop_privileges(ETCD_USER)
+    unprivileged.confine("etcd", [Need("run", str(paths.run)), Need("read", "/etc/passwd")], log)
+    stop_requested = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_reader(logs.fileno(), logs.take, log)
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, ended.set)
-    linked = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
-    served = None
+    for signal_number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signal_number, stop_requested.set)
+    link_tasks = {asyncio.create_task(link.run()), asyncio.create_task(lease_link.run())}
+    server_task = None
     if listening is not None:  # otherwise the supervisor restarts this process when the port is free
-        served = asyncio.create_task(server.serve([UserEntrance(listening, allowed)]))
+        server_task = asyncio.create_task(server.serve([UserEntrance(listening, allowed)]))
         log.write(
             "notice", "started", {"process": f"The store's interface for Patroni at {address}", "version": __version__}
         )
-    await ended.wait()
-    for task in linked:
+    await stop_requested.wait()
+    for task in link_tasks:
         task.cancel()  # this ends all watches
-    await asyncio.wait(linked)
-    if served is not None:
+    await asyncio.wait(link_tasks)
+    if server_task is not None:
         server.should_exit = True
-        await served
+        await server_task
 
 
-def run(chosen: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
+def run(settings: Settings, logs: LogForOthers, sockets: Mapping[str, socket.socket]) -> int:
     """Run the gateway in the forked process, and return its exit status."""
-    unprivileged.let_go(logs.fileno(), *(each.fileno() for each in sockets.values()))
-    log = Log(chosen.node, "etcd", chosen.log_file)
+    unprivileged.let_go(logs.fileno(), *(listener.fileno() for listener in sockets.values()))
+    log = Log(settings.node, "etcd", settings.log_file)
     try:
-        asyncio.run(serve(chosen, places.places(chosen), log, logs, sockets.get(ETCD)))
+        asyncio.run(serve(settings, places.places(settings), log, logs, sockets.get(ETCD)))
     except OSError as error:
         log.write("error", "cannot-start", {"error": f"the store's interface for Patroni: {error}"})
         return EXIT_CONFIGURATION

@@ -18,7 +18,7 @@ import msgspec
 from quorate.model.files.mistakes import Path
 from quorate.model.files.toml import NotToml, TooDeep, values_of
 from quorate.model.sentences import Said, say
-from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, text_of_file
+from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, decode_file
 from quorate.model.settings.parser import SettingsReader
 from quorate.model.settings.raw import Raw
 
@@ -54,7 +54,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
 
 def read(data: bytes, source: str) -> Document:
     """Parse a document. Raises SettingsError with all errors."""
-    return _DocumentReader(text_of_file(data, source), source).document()
+    return _DocumentReader(decode_file(data, source), source).document()
 
 
 class _DocumentReader(SettingsReader):
@@ -63,7 +63,7 @@ class _DocumentReader(SettingsReader):
         self._values: Raw = {}
 
     def document(self) -> Document:
-        values = self._parsed()
+        values = self._parse()
         if not values:
             raise self._unusable("it is empty", "`quorate apply --export` prints the document of a running cluster")
         resources = self._resources(self._subtable(values, RESOURCES))
@@ -73,13 +73,13 @@ class _DocumentReader(SettingsReader):
             self._mistake(("node",), "the document is the same for all nodes", "remove this line")
         self._values = values
         self._unknown_keys(values)
-        if self.mistakes:  # a key that is missing only because of a misspelling is not a separate error
-            raise SettingsError(sorted(self.mistakes, key=lambda mistake: mistake.line))
+        if self.errors:  # a key that is missing only because of a misspelling is not a separate error
+            raise SettingsError(sorted(self.errors, key=lambda error: error.line))
         if set(values) <= {"cluster"}:
             cluster = values.get("cluster", "")
             if not isinstance(cluster, str):
                 self._mistake(("cluster",), say("mistakes.no-text", value=repr(cluster)), say("mistakes.write-text"))
-                raise SettingsError(self.mistakes)
+                raise SettingsError(self.errors)
             return Document(source=self.source, cluster=cluster, resources=resources)
         if "nodes" not in values:
             key = next(key for key in values if key != "cluster")
@@ -88,11 +88,13 @@ class _DocumentReader(SettingsReader):
                 "a document has all settings or none",
                 "add [[nodes]] and the rest, as `quorate settings` prints them",
             )
-            raise SettingsError(self.mistakes)
+            raise SettingsError(self.errors)
         try:
             settings = self.settings(Settings)
         except SettingsError as error:  # the user did not write `node`, so errors about it are dropped
-            raise SettingsError([each for each in error.mistakes if each.key != "node"] or error.mistakes) from None
+            raise SettingsError(
+                [problem for problem in error.mistakes if problem.key != "node"] or error.mistakes
+            ) from None
         return Document(
             source=self.source, cluster=settings.cluster, settings=settings, values=values, resources=resources
         )
@@ -108,10 +110,10 @@ class _DocumentReader(SettingsReader):
         misplaced = [key for key in raw if key in _KEYS]
         for key in misplaced:
             self._mistake((key,), say("mistakes.unknown-key"), say("mistakes.of-table", table=RESOURCES))
-        self._unknown_in((), {key: None for key in raw if key not in misplaced}, [*known, RESOURCES])
+        self._check_keys_in((), {key: None for key in raw if key not in misplaced}, [*known, RESOURCES])
         super()._unknown_keys({key: value for key, value in raw.items() if key in known})
 
-    def _parsed(self) -> Raw:
+    def _parse(self) -> Raw:
         first = next(
             (line.strip() for line in self.text.splitlines() if line.strip() and not line.lstrip().startswith("#")), ""
         )
@@ -133,33 +135,33 @@ class _DocumentReader(SettingsReader):
 
     def _json(self) -> Raw:
         try:
-            found: Raw = json.loads(self.text, object_pairs_hook=self._object)
-            json.dumps(found, ensure_ascii=False).encode()  # reject unpaired surrogates
+            values: Raw = json.loads(self.text, object_pairs_hook=self._object)
+            json.dumps(values, ensure_ascii=False).encode()  # reject unpaired surrogates
         except json.JSONDecodeError as error:
             raise self._unusable(
                 f"it is not valid JSON ({error.msg})", say("mistakes.correct-line"), error.lineno
             ) from None
         except (ValueError, RecursionError) as error:
             raise self._unusable(f"it is not valid JSON ({error})", say("mistakes.correct-text")) from None
-        return found
+        return values
 
     def _object(self, pairs: list[tuple[str, Any]]) -> Raw:
         """Build a JSON object by TOML's rules: refuse duplicate keys, and drop null values."""
-        found: Raw = {}
+        values: Raw = {}
         for key, value in pairs:
-            if key in found:
+            if key in values:
                 raise self._unusable(f"the key {key} stands twice in one object", "remove one")
-            found[key] = value
-        return {key: value for key, value in found.items() if value is not None}
+            values[key] = value
+        return {key: value for key, value in values.items() if value is not None}
 
-    def _unusable(self, what: Said, remedy: Said, line: int = 0) -> SettingsError:
-        return SettingsError([Mistake(source=self.source, line=line, key="", what=what, remedy=remedy)])
+    def _unusable(self, problem: Said, remedy: Said, line: int = 0) -> SettingsError:
+        return SettingsError([Mistake(source=self.source, line=line, key="", what=problem, remedy=remedy)])
 
     def _resources(self, table: Raw) -> Resources:
-        self._unknown_in((RESOURCES,), table, _KEYS)
-        if wrong := list(_wrong_values(table)):
-            for mistake in wrong:
-                self._mistake(*mistake)
+        self._check_keys_in((RESOURCES,), table, _KEYS)
+        if errors := list(_resource_errors(table)):
+            for error in errors:
+                self._mistake(*error)
             return Resources()
         crm = table.get("crm", "")
         return Resources(
@@ -177,11 +179,11 @@ class _DocumentReader(SettingsReader):
         if key is None or not crm:
             return None
         rest = "\n".join(self.text.splitlines()[key - 1 :])
-        at = rest.find(crm)
-        return None if at < 0 else key - 1 + rest.count("\n", 0, at)
+        offset = rest.find(crm)
+        return None if offset < 0 else key - 1 + rest.count("\n", 0, offset)
 
 
-def _wrong_values(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
+def _resource_errors(table: Raw) -> Iterator[tuple[Path, Said, Said]]:
     crm, prune = table.get("crm", ""), table.get("prune", False)
     if not isinstance(crm, str):
         yield (RESOURCES, "crm"), "it is not text", "write the lines between ''' and '''"

@@ -19,7 +19,7 @@ from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
 from quorate.model.cib import Cib, options_at
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.effect import lines
+from quorate.model.settings.effect import describe_change
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
@@ -30,13 +30,13 @@ from ..commands import resources as running
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import Masks
-from ..shell.structure import detached
+from ..shell.structure import detach
 from ..simulate.summary import node_changes, resource_changes
 from ..simulate.timetable import Timetable
 from . import operator_state, resources, settings
 from .document import Document
 from .operator_state import after_maintenance
-from .settings import not_applied
+from .settings import unapplied_key_warnings
 
 # The outage that clients would notice is predicted from the scheduler's transition for the new configuration, with the
 # agents' last measured durations. A service is down from the beginning of its stop to the end of its start, and a
@@ -67,26 +67,32 @@ class Outage(msgspec.Struct, frozen=True, kw_only=True):
         return (*self.away_s, *self.stops, *self.lost)
 
 
-def predicted(present: Cib, result: Cib, now: LocalTime) -> Outage:
+def predict_outage(current: Cib, result: Cib, now: LocalTime) -> Outage:
     """Predict the outage that a change causes. `result` has the same status section as `current`."""
-    found = _of(result.copy().root, now)
+    outage = _transition_outage(result.copy().root, now)
     later = after_maintenance(result)
     if later is None:
-        return found
-    anyway = _of(present.copy().root if (root := after_maintenance(present)) is None else root, now).interrupted
-    deferred = tuple(name for name in _of(later, now).interrupted if name not in (*anyway, *found.interrupted))
-    return msgspec.structs.replace(found, deferred=deferred)
+        return outage
+    interrupted_anyway = _transition_outage(
+        current.copy().root if (root := after_maintenance(current)) is None else root, now
+    ).interrupted
+    deferred = tuple(
+        name
+        for name in _transition_outage(later, now).interrupted
+        if name not in (*interrupted_anyway, *outage.interrupted)
+    )
+    return msgspec.structs.replace(outage, deferred=deferred)
 
 
-def _of(root: etree._Element, now: LocalTime) -> Outage:
+def _transition_outage(root: etree._Element, now: LocalTime) -> Outage:
     """Run the scheduler on a CIB, and return the outage of its transition."""
-    done = schedule(root, now)
-    ws = done.working_set
+    transition = schedule(root, now)
+    ws = transition.working_set
     assert ws is not None
-    changes, times, masks = resource_changes(ws), Timetable(done.graph, ws), Masks()
+    changes, times, masks = resource_changes(ws), Timetable(transition.graph, ws), Masks()
     touched = {change.resource for change in changes if change.verb not in _UNNOTICED}
-    stopped, started = times.first_beginnings(("stop",)), times.last_ends(("start",))
-    demoted, promoted = times.first_beginnings(("demote",)), times.last_ends(("promote",))
+    stopped, started = times.first_start_times(("stop",)), times.last_end_times(("start",))
+    demoted, promoted = times.first_start_times(("demote",)), times.last_end_times(("promote",))
     services: dict[str, list[Resource]] = {}
     for rsc in ws.all_resources:
         if rsc.kind is ResourceVariant.PRIMITIVE and not rsc.is_fencing_device:
@@ -94,22 +100,23 @@ def _of(root: etree._Element, now: LocalTime) -> Outage:
     away_s: dict[str, float] = {}
     stops, lost, starts = [], [], []
     for name, instances in services.items():
-        leading = [rsc for rsc in instances if rsc.role is Role.PROMOTED]
-        serving = leading or [rsc for rsc in instances if rsc.running_on]
-        began, ended = (demoted, promoted) if leading else (stopped, started)
+        primaries = [rsc for rsc in instances if rsc.role is Role.PROMOTED]
+        serving = primaries or [rsc for rsc in instances if rsc.running_on]
+        begin_times, end_times = (demoted, promoted) if primaries else (stopped, started)
         if not serving:
             starts += [name] if name in started else []
         elif any(rsc.id not in touched for rsc in serving):
             continue
-        elif name in ended:
-            away_s[name] = round(max(ended[name] - began.get(name, 0), 100) / 1000, 1)
+        elif name in end_times:
+            away_s[name] = round(max(end_times[name] - begin_times.get(name, 0), 100) / 1000, 1)
         elif any(rsc.removed or rsc.target_role in (Role.STOPPED, Role.UNPROMOTED) for rsc in serving):
             stops.append(name)
         else:
             lost.append(name)
-    actions = [in_words(each) for each in node_changes(ws)]
+    actions = [in_words(node_change) for node_change in node_changes(ws)]
     actions += [
-        masks.text(f"{each.verb} {each.resource} ({each.details}) {each.reason.strip()}".strip()) for each in changes
+        masks.text(f"{action.verb} {action.resource} ({action.details}) {action.reason.strip()}".strip())
+        for action in changes
     ]
     return Outage(actions=tuple(actions), away_s=away_s, stops=tuple(stops), lost=tuple(lost), starts=tuple(starts))
 
@@ -162,7 +169,7 @@ class Applying:
 
     def plan(self) -> ApplyPlan:
         """Make the plan, without changing anything."""
-        return self._patiently(self._planned)
+        return self._with_retries(self._make_plan)
 
     def check_outage(self, plan: ApplyPlan) -> None:
         """Refuse the plan if its outage exceeds the limit."""
@@ -175,12 +182,12 @@ class Applying:
             problem = f"{names} would be away for about {outage.longest_s:g} s, and the limit is {limit:g} s"
             raise CommandFailed(Exit.UNSAFE, f"{problem}; raise the limit at a quiet time")
 
-    def carry_out(self, plan: ApplyPlan) -> None:
+    def execute(self, plan: ApplyPlan) -> None:
         """Apply the settings, and then the configuration."""
         if plan.agreed is not None:
             ChangedCluster(None).change(plan.agreed, self._limits.force)
             self.done.append("settings")
-            plan = self._again(plan)
+            plan = self._replan(plan)
         for _ in range(ATTEMPTS):
             try:
                 if plan.change.patch:
@@ -189,7 +196,7 @@ class Applying:
             except CommandFailed as failure:
                 if failure.code not in (Exit.DIGEST, Exit.OLD):
                     raise
-                plan = self._again(plan)
+                plan = self._replan(plan)
                 continue
             for node, name in plan.change.cleared:
                 self._clear(node, name)
@@ -208,11 +215,11 @@ class Applying:
                 raise
             problem = f"the cluster is still at work after {self._limits.wait_s} s"
             raise CommandFailed(Exit.TIMEOUT, f"{problem}; `crm status` shows what it does") from None
-        ws = running.look(self._backend, self._call.now())
+        ws = running.load_working_set(self._backend, self._call.now())
         if down := [
             name
             for name in (*plan.outage.starts, *plan.outage.away_s)
-            if not running.active(ws, name.partition(":")[0])[0]
+            if not running.count_active(ws, name.partition(":")[0])[0]
         ]:
             raise CommandFailed(
                 Exit.UNSATISFIED, f"{', '.join(down)} did not start; `quorate explain {down[0]}` says why"
@@ -222,22 +229,22 @@ class Applying:
         if self._backend.live:
             self._backend.set_attribute(name, None, node=node)
             return
-        for pair in operator_state.passing(self._backend.cib(), node, name):
+        for pair in operator_state.transient_pairs(self._backend.cib(), node, name):
             self._backend.change("delete", section="status", xml=etree.tostring(pair, with_tail=False))
 
-    def _patiently(self, work: Callable[[], _T]) -> _T:
+    def _with_retries(self, work: Callable[[], _T]) -> _T:
         """Call `work`, and retry after temporary failures until the wait time is over."""
         until = time.clock_gettime(time.CLOCK_BOOTTIME) + self._limits.wait_s
         while True:
             try:
                 return work()
             except CommandFailed as failure:
-                may_pass = isinstance(failure, NotReady) or failure.code in (Exit.DISCONNECT, Exit.TEMPFAIL)
-                if not may_pass or time.clock_gettime(time.CLOCK_BOOTTIME) >= until:
+                is_temporary = isinstance(failure, NotReady) or failure.code in (Exit.DISCONNECT, Exit.TEMPFAIL)
+                if not is_temporary or time.clock_gettime(time.CLOCK_BOOTTIME) >= until:
                     raise
             time.sleep(_POLL_SECONDS)
 
-    def _again(self, shown: ApplyPlan) -> ApplyPlan:
+    def _replan(self, shown: ApplyPlan) -> ApplyPlan:
         """Make the plan again, and fail if it differs from the one that was shown.
 
         The lines about nodes may differ if this run has added or removed nodes.
@@ -250,11 +257,11 @@ class Applying:
         self.check_outage(plan)
         return plan
 
-    def _planned(self) -> ApplyPlan:
+    def _make_plan(self) -> ApplyPlan:
         document, force, now = self._document, self._limits.force, self._call.now()
         status = self._status() if self._backend.live else None
-        present = self._backend.cib()
-        name = status.cluster if status is not None else options_at(present, now).cluster_name
+        current = self._backend.cib()
+        name = status.cluster if status is not None else options_at(current, now).cluster_name
         if document.cluster and name and name != document.cluster:
             problem = f"{document.source} is for the cluster {document.cluster}, and this is {name}"
             raise CommandFailed(Exit.CONFIG, f"{problem}; type the command on one of its nodes, or correct the name")
@@ -262,24 +269,30 @@ class Applying:
         agreed = None
         warnings: list[str] = []
         if cluster is not None and document.settings is not None:
-            agreed = settings.following(cluster.agreed, document.settings, cluster.here)
-            warnings += not_applied(document, cluster.settings)
+            agreed = settings.next_settings(cluster.agreed, document.settings, cluster.online_nodes)
+            warnings += unapplied_key_warnings(document, cluster.settings)
         elif document.settings is not None:
             warnings.append("the settings were not compared: a CIB in a file has none")
         nodes = document.settings.nodes if document.settings is not None else status.nodes if status is not None else ()
-        change = resources.change(self._call, document, present, {node.name: node.id for node in nodes}, force=force)
+        change = resources.plan_change(
+            self._call, document, current, {node.name: node.id for node in nodes}, force=force
+        )
         if status is not None:
             warnings += _absent_nodes(status, needs_all=agreed is not None or (bool(change.lines) and not force))
         if cluster is not None and agreed is not None:
-            warnings += _examined(cluster, agreed, force)
+            warnings += _check_settings(cluster, agreed, force)
         kept = tuple(operator_state.in_force(change.result))
         return ApplyPlan(
             agreed=agreed,
-            settings=() if cluster is None or agreed is None else tuple(map(in_words, lines(cluster.agreed, agreed))),
+            settings=()
+            if cluster is None or agreed is None
+            else tuple(map(in_words, describe_change(cluster.agreed, agreed))),
             change=change,
-            outage=predicted(present, _without_newcomers(change.result, present), now) if change.lines else Outage(),
+            outage=predict_outage(current, _without_new_nodes(change.result, current), now)
+            if change.lines
+            else Outage(),
             kept=kept,
-            ended=tuple(each for each in operator_state.in_force(present) if each not in kept),
+            ended=tuple(description for description in operator_state.in_force(current) if description not in kept),
             warnings=(*warnings, *change.warnings),
         )
 
@@ -295,17 +308,17 @@ class Applying:
                 raise
             remedy = "start it, or on a new machine first `quorate apply --local FILE`"
             raise NotReady(Exit.DISCONNECT, f"quorate does not run on this machine; {remedy}") from None
-        away = " and ".join(node.name for node in status.nodes if not node.manager)
+        offline = " and ".join(node.name for node in status.nodes if not node.manager)
         if not status.quorate:
             problem = f"{status.node} has no quorum ({status.votes} of {status.expected_votes} votes)"
-            remedy = f"start or reconnect {away}" if away else "`quorate status` shows what it waits for"
+            remedy = f"start or reconnect {offline}" if offline else "`quorate status` shows what it waits for"
             raise NotReady(Exit.QUORUM, f"{problem}; {remedy}")
         if not status.configuration_synced or status.dc is None:
             raise NotReady(Exit.TEMPFAIL, f"{status.node} is just joining the cluster; try again in a moment")
         return status
 
 
-def _examined(cluster: ChangedCluster, agreed: Agreed, force: bool) -> list[str]:
+def _check_settings(cluster: ChangedCluster, agreed: Agreed, force: bool) -> list[str]:
     try:
         return examine(cluster, agreed, force=force)
     except CommandFailed as failure:  # the caller adds "nothing was changed" itself
@@ -328,18 +341,18 @@ def _absent_nodes(status: protocol.StatusReply, *, needs_all: bool) -> Iterator[
             yield f"{node.name} is not up; it gets all changes when it starts"
 
 
-def _without_newcomers(result: Cib, present: Cib) -> Cib:
+def _without_new_nodes(result: Cib, current: Cib) -> Cib:
     """Return a copy of `result` without the new nodes.
 
     The scheduler would fence a node that is missing from the status section, but the cluster knows that a new node has
     never run anything.
     """
     known = {
-        each.get("uname")
-        for each in (*present.configuration.iterfind("nodes/node"), *present.status.iterchildren("node_state"))
+        element.get("uname")
+        for element in (*current.configuration.iterfind("nodes/node"), *current.status.iterchildren("node_state"))
     }
-    found = result.copy()
-    for node in found.configuration.findall("nodes/node"):
+    cib = result.copy()
+    for node in cib.configuration.findall("nodes/node"):
         if node.get("uname") not in known and node.get("type") != "remote":
-            detached(node)
-    return found
+            detach(node)
+    return cib

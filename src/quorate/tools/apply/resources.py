@@ -30,19 +30,19 @@ from ..shell.language.lexer import LanguageError
 from ..shell.language.others import PROPERTY_SET
 from ..shell.language.parse import parse
 from ..shell.language.resources import MEMBER
-from ..shell.levels.configure_load import LoadedLine, named_objects, ordered_lines, put_lines
+from ..shell.levels.configure_load import LoadedLine, defined_objects, ordered_lines, stage_lines
 from ..shell.session import Session
-from ..shell.structure import delete, detached, find, section
+from ..shell.structure import delete, detach, find, section
 from . import operator_state
 from .document import Document, Resources
 from .operator_state import put_node, set_roles
 
 WRITTEN_BY_CLUSTER = ("dc-version", "cluster-name", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh")
 # Properties that a new cluster starts with. Any other value was set by the operator.
-BORN_WITH = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
+INITIAL_PROPERTIES = ((OPTION, REFUSED), (FAILOVER_TIME, AUTO))
 _OPTIONS = ("property", "rsc_defaults", "op_defaults")
-_HOLDERS = ("group", "clone", "ms", "promotable", "bundle")
-_PEOPLE = ("user", "acl_target", "acl_group")
+_PARENT_KEYWORDS = ("group", "clone", "ms", "promotable", "bundle")
+_ACL_SUBJECTS = ("user", "acl_target", "acl_group")
 _LINE = re.compile(r"line (\d+): (.*)", re.DOTALL)
 
 
@@ -74,7 +74,7 @@ class _ApplySession(Session):
         """Discard the message: the diff already shows what else has changed."""
 
 
-def change(
+def plan_change(
     call: Invocation, document: Document, present: Cib, nodes: Mapping[str, int], *, force: bool
 ) -> ResourceChange:
     """Compute the change to the CIB that a document asks for.
@@ -84,30 +84,32 @@ def change(
     """
     session = _ApplySession(call, present)
     staged = session.staged
-    coming = _add_nodes(staged, nodes)
+    new_nodes = _add_nodes(staged, nodes)
     try:
         cleared = _stage(session, document.resources)
     except LanguageError as error:
-        raise CommandFailed(Exit.CONFIG, _placed(document, str(error))) from None
-    named = [node for node in coming if len(node)]
-    is_changed = _without(staged.cib, coming, named) != etree.tostring(present.configuration)
-    warnings = _checked(session, document, force) if is_changed else []
-    for node in coming:
+        raise CommandFailed(Exit.CONFIG, _format_with_location(document, str(error))) from None
+    named = [node for node in new_nodes if len(node)]
+    is_changed = _serialize_without_unnamed_nodes(staged.cib, new_nodes, named) != etree.tostring(present.configuration)
+    warnings = _verify(session, document, force) if is_changed else []
+    for node in new_nodes:
         if node not in named:
-            detached(node)
+            detach(node)
     staged.cib.touch()
-    found = restore.staged(present, staged.cib, int(call.now()), f"correct {document.source}") if is_changed else None
-    result = present.copy() if found is None else found.result
-    lines = [] if found is None else found.lines
+    prepared = (
+        restore.stage_change(present, staged.cib, int(call.now()), f"correct {document.source}") if is_changed else None
+    )
+    result = present.copy() if prepared is None else prepared.result
+    lines = [] if prepared is None else prepared.lines
     for uname, name in cleared:
-        for pair in operator_state.passing(result, uname, name):
+        for pair in operator_state.transient_pairs(result, uname, name):
             lines += [f"- node {uname}: {name}={pair.get('value')} until it reboots"]
-            detached(pair)
+            detach(pair)
     result.touch()
-    warnings += _running_and_removed(staged, int(call.now()), force)
+    warnings += _check_running_removals(staged, int(call.now()), force)
     return ResourceChange(
         result=result,
-        patch=b"" if found is None else found.patch,
+        patch=b"" if prepared is None else prepared.patch,
         lines=tuple(lines),
         cleared=cleared,
         warnings=tuple(warnings),
@@ -119,31 +121,33 @@ def _add_nodes(staged: StagedCib, nodes: Mapping[str, int]) -> list[Element]:
 
     Normally a new node gets its element only when it joins.
     """
-    known, holder = staged.node_names(), section(staged.configuration, "nodes")
+    known, nodes_section = staged.node_names(), section(staged.configuration, "nodes")
     added = [
-        etree.SubElement(holder, "node", id=str(id), uname=name) for name, id in nodes.items() if name not in known
+        etree.SubElement(nodes_section, "node", id=str(id), uname=name)
+        for name, id in nodes.items()
+        if name not in known
     ]
     staged.cib.touch()
     return added
 
 
-def _without(cib: Cib, coming: list[Element], named: list[Element]) -> bytes:
+def _serialize_without_unnamed_nodes(cib: Cib, new_nodes: list[Element], named: list[Element]) -> bytes:
     """Serialize the configuration, leaving out the new nodes that no crm line configures (those not in `named`)."""
-    unnamed = {node.get("uname") for node in coming if node not in named}
+    unnamed = {node.get("uname") for node in new_nodes if node not in named}
     configuration = cib.copy().configuration if unnamed else cib.configuration
     for node in configuration.findall("nodes/node"):
         if node.get("uname") in unnamed:
-            detached(node)
+            detach(node)
     return etree.tostring(configuration)
 
 
-def _placed(document: Document, text: str, line: int | None = None) -> str:
+def _format_with_location(document: Document, text: str, line: int | None = None) -> str:
     """Prefix a message with the document's file name and the line number in that file.
 
     `text` may begin with "line N: ", counted within the crm text. That number overrides `line`.
     """
-    if found := _LINE.fullmatch(text):
-        line, text = int(found[1]), found[2]
+    if match := _LINE.fullmatch(text):
+        line, text = int(match[1]), match[2]
     above = document.resources.lines_above
     if line is None:
         return f"{document.source}: {text}"
@@ -153,81 +157,85 @@ def _placed(document: Document, text: str, line: int | None = None) -> str:
     return f"{document.source}, line {line + above}: {text}"
 
 
-def _stage(session: _ApplySession, wanted: Resources) -> tuple[tuple[str, str], ...]:
+def _stage(session: _ApplySession, desired: Resources) -> tuple[tuple[str, str], ...]:
     """Apply the `[resources]` table to the session's staged CIB.
 
     Return the transient attributes to delete, as (node, attribute). Raises LanguageError.
     """
     staged = session.staged
     lines = [
-        msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, wanted.crm)
+        msgspec.structs.replace(line, comments=()) for line in ordered_lines(session, desired.crm)
     ]  # comments belong to the document and are not stored in the CIB
-    named = named_objects(lines) | {
-        (each.tag, each.get("id") or "") for line in lines for each in _inside_xml(staged, line)
+    named = defined_objects(lines) | {
+        (element.tag, element.get("id") or "") for line in lines for element in _xml_members(staged, line)
     }
-    if twice := next((name for _, name in sorted(named) if name in wanted.absent), None):
-        raise LanguageError(f"{twice} is defined, and is also in absent", remedy="remove it from one of them")
+    if conflict := next((name for _, name in sorted(named) if name in desired.absent), None):
+        raise LanguageError(f"{conflict} is defined, and is also in absent", remedy="remove it from one of them")
     with staged.step():
-        _remove(staged, wanted, named)
+        _remove_objects(staged, desired, named)
         _release_members(staged, lines, {name for _, name in named})
-        put_lines(session, [line for line in lines if line.keyword != "node"], whole=False)
+        stage_lines(session, [line for line in lines if line.keyword != "node"], whole=False)
         cleared = tuple(
-            each for line in lines if line.keyword == "node" for each in put_node(session, line, _parsed(staged, line))
+            attribute
+            for line in lines
+            if line.keyword == "node"
+            for attribute in put_node(session, line, _parse_line(staged, line))
         )
-        if wanted.prune:
+        if desired.prune:
             _prune_options(staged, lines)
-    before = {(each.keyword, each.id): each.element for each in objects(staged.original.configuration)}
+    before = {(item.keyword, item.id): item.element for item in objects(staged.original.configuration)}
     known = [
-        (before[each.keyword, each.id], each.element) for each in staged.objects() if (each.keyword, each.id) in before
+        (before[item.keyword, item.id], item.element) for item in staged.objects() if (item.keyword, item.id) in before
     ]
-    taken = taken_ids(staged.configuration)
+    used_ids = taken_ids(staged.configuration)
     for old, new in known:
         if new.tag in RESOURCE_TAGS:
-            operator_state.carry_over(taken, old, new)
-    set_roles(staged.configuration, wanted)
-    _keep_the_same(staged.cib, known)
+            operator_state.carry_over(used_ids, old, new)
+    set_roles(staged.configuration, desired)
+    _restore_unchanged(staged.cib, known)
     return cleared
 
 
-def _parsed(staged: StagedCib, line: LoadedLine) -> Element:
+def _parse_line(staged: StagedCib, line: LoadedLine) -> Element:
     try:
         return parse(line.words, staged.context())
     except LanguageError as error:
         raise LanguageError(f"line {line.number}: {error}") from None
 
 
-def _inside_xml(staged: StagedCib, line: LoadedLine) -> list[Element]:
+def _xml_members(staged: StagedCib, line: LoadedLine) -> list[Element]:
     """Return the resources nested in an `xml` line. A group written as XML also defines its members."""
-    return list(_parsed(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.words[0] == "xml" else []
+    return list(_parse_line(staged, line).iterdescendants(*RESOURCE_TAGS)) if line.words[0] == "xml" else []
 
 
-def _remove(staged: StagedCib, wanted: Resources, named: set[tuple[str, str]]) -> None:
+def _remove_objects(staged: StagedCib, desired: Resources, named: set[tuple[str, str]]) -> None:
     """Delete the objects that `absent` and `prune` select.
 
     The members of a group or clone are deleted with it, unless the document defines them.
     """
-    there = [each for each in objects(staged.configuration) if each.keyword != "node"]
+    existing = [item for item in objects(staged.configuration) if item.keyword != "node"]
     if node := next(
-        (name for name in staged.node_names() if name in wanted.absent and all(each.id != name for each in there)), None
+        (name for name in staged.node_names() if name in desired.absent and all(item.id != name for item in existing)),
+        None,
     ):
         raise LanguageError(f"resources.absent: {node} is a node", remedy="leave it out of [[nodes]] to remove it")
-    going = [each for each in there if (each.keyword, each.id) not in named and _goes(each, wanted)]
-    for each in going:
-        if each.keyword in _PEOPLE:  # delete by element, because a resource may have the same name
-            detached(each.element)
-    delete(staged.configuration, [each.id for each in going if each.keyword not in _PEOPLE])
+    obsolete = [item for item in existing if (item.keyword, item.id) not in named and _should_remove(item, desired)]
+    for item in obsolete:
+        if item.keyword in _ACL_SUBJECTS:  # delete by element, because a resource may have the same name
+            detach(item.element)
+    delete(staged.configuration, [item.id for item in obsolete if item.keyword not in _ACL_SUBJECTS])
     staged.cib.touch()
 
 
-def _goes(found: Object, wanted: Resources) -> bool:
+def _should_remove(item: Object, desired: Resources) -> bool:
     """Return whether the document removes an object. Properties and defaults are pruned separately, one nvpair at a
     time.
     """
-    if found.id in wanted.absent or any(
-        each.get("id") in wanted.absent for each in found.element.iterancestors(*CONTAINERS)
+    if item.id in desired.absent or any(
+        parent.get("id") in desired.absent for parent in item.element.iterancestors(*CONTAINERS)
     ):
         return True
-    return wanted.prune and found.keyword not in _OPTIONS and not operator_state.is_move(found)
+    return desired.prune and item.keyword not in _OPTIONS and not operator_state.is_move(item)
 
 
 def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]) -> None:
@@ -235,21 +243,21 @@ def _release_members(staged: StagedCib, lines: list[LoadedLine], named: set[str]
 
     This lets a member move from one group of the document to another, regardless of the order of their lines.
     """
-    for line in (each for each in lines if each.keyword in _HOLDERS):
-        for inner in _inside_xml(staged, line):
-            if (former := staged.cib.configured(inner.get("id") or "")) is not None:
-                detached(former)
-        element = _parsed(staged, line)
-        for mark in element.iterchildren(MEMBER):
-            member = staged.cib.configured(mark.get("id") or "")
-            holder = None if member is None else member.getparent()
+    for line in (candidate for candidate in lines if candidate.keyword in _PARENT_KEYWORDS):
+        for inner in _xml_members(staged, line):
+            if (former := staged.cib.find_configured(inner.get("id") or "")) is not None:
+                detach(former)
+        element = _parse_line(staged, line)
+        for reference in element.iterchildren(MEMBER):
+            member = staged.cib.find_configured(reference.get("id") or "")
+            parent = None if member is None else member.getparent()
             if (
                 member is not None
-                and holder is not None
-                and holder.tag in CONTAINERS
-                and holder.get("id") in named - {element.get("id")}
+                and parent is not None
+                and parent.tag in CONTAINERS
+                and parent.get("id") in named - {element.get("id")}
             ):
-                section(staged.configuration, "resources").append(detached(member))
+                section(staged.configuration, "resources").append(detach(member))
     staged.cib.touch()
 
 
@@ -259,23 +267,23 @@ def _prune_options(staged: StagedCib, lines: list[LoadedLine]) -> None:
     Other property sets are left alone, because agents keep their own data in them.
     """
     named: dict[str, set[str | None]] = {PROPERTY_SET: set()}
-    for line in (each for each in lines if each.keyword in _OPTIONS):
-        ((_, name),) = named_objects([line])
-        named.setdefault(name, set()).update(pair.get("name") for pair in _parsed(staged, line).iter("nvpair"))
-    for found in list(objects(staged.configuration)):
-        if found.keyword not in _OPTIONS or (found.keyword == "property" and found.id not in named):
+    for line in (candidate for candidate in lines if candidate.keyword in _OPTIONS):
+        ((_, name),) = defined_objects([line])
+        named.setdefault(name, set()).update(pair.get("name") for pair in _parse_line(staged, line).iter("nvpair"))
+    for item in list(objects(staged.configuration)):
+        if item.keyword not in _OPTIONS or (item.keyword == "property" and item.id not in named):
             continue
-        kept = {*named.get(found.id, ()), *operator_state.OF_CLUSTER, *operator_state.OF_RESOURCES}
-        for pair in found.element.findall("nvpair"):
-            if pair.get("name") not in kept and not is_the_clusters(pair):
-                detached(pair)
-        if found.id not in named and found.element.find("nvpair") is None:
-            detached(found.element)
+        kept = {*named.get(item.id, ()), *operator_state.CLUSTER_SWITCHES, *operator_state.RESOURCE_SWITCHES}
+        for pair in item.element.findall("nvpair"):
+            if pair.get("name") not in kept and not is_set_by_cluster(pair):
+                detach(pair)
+        if item.id not in named and item.element.find("nvpair") is None:
+            detach(item.element)
 
 
-def is_the_clusters(pair: Element) -> bool:
+def is_set_by_cluster(pair: Element) -> bool:
     """Return whether an nvpair is a property that the cluster writes itself."""
-    return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) in BORN_WITH
+    return pair.get("name") in WRITTEN_BY_CLUSTER or (pair.get("name"), pair.get("value")) in INITIAL_PROPERTIES
 
 
 # Comparison of elements by meaning, so that an equivalent element in the cluster can stay as it is. crm, pcs and
@@ -291,34 +299,34 @@ _SETS = ("meta_attributes", "instance_attributes", "utilization", "operations")
 Meaning = tuple[str, tuple[tuple[str, str], ...], tuple["Meaning", ...]]
 
 
-def _keep_the_same(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
+def _restore_unchanged(cib: Cib, objects: Iterable[tuple[Element, Element]]) -> None:
     """Restore the original XML of each object whose meaning has not changed, provided that its original ids are still
     free.
 
     `objects` holds pairs of the original element and its counterpart in `cib`.
     """
     cib.touch()
-    taken = set(cib.ids())
-    referenced = {each.get("id-ref") or "" for each in cib.configuration.iterfind(".//*[@id-ref]")}
+    used_ids = set(cib.ids())
+    referenced = {element.get("id-ref") or "" for element in cib.configuration.iterfind(".//*[@id-ref]")}
     for old, new in objects:
-        if _says_the_same(old, new, referenced) and taken.isdisjoint(_own_ids(old) - _own_ids(new)):
-            _put_back(old, new)
+        if _is_equivalent(old, new, referenced) and used_ids.isdisjoint(_own_ids(old) - _own_ids(new)):
+            _restore_element(old, new)
     cib.touch()
 
 
-def _says_the_same(old: Element, new: Element, referenced: Container[str]) -> bool:
+def _is_equivalent(old: Element, new: Element, referenced: Container[str]) -> bool:
     """Return whether two objects have the same meaning.
 
     Members are compared by name only, because they are separate objects. Ids are ignored unless they are in
     `referenced`, the ids that an `id-ref` points to.
     """
-    return _meaning(old, referenced) == _meaning(new, referenced)
+    return _canonical_form(old, referenced) == _canonical_form(new, referenced)
 
 
-def _put_back(old: Element, new: Element) -> None:
+def _restore_element(old: Element, new: Element) -> None:
     """Turn `new` into a copy of the equivalent element `old`, but keep the members of `new`."""
-    inside = iter(members(new))
-    children = [next(inside) if child.tag in RESOURCE_TAGS else copy.deepcopy(child) for child in old]
+    new_members = iter(members(new))
+    children = [next(new_members) if child.tag in RESOURCE_TAGS else copy.deepcopy(child) for child in old]
     new.attrib.clear()
     new.attrib.update({str(name): str(value) for name, value in old.attrib.items()})
     new[:] = children
@@ -331,42 +339,42 @@ def _own_ids(element: Element) -> set[str]:
     }
 
 
-def _meaning(element: Element, referenced: Container[str]) -> Meaning:
+def _canonical_form(element: Element, referenced: Container[str]) -> Meaning:
     keeps_id = element.tag in REFERENCES or element.get("id", "") in referenced
     attributes = tuple(
         sorted((str(name), str(value)) for name, value in element.attrib.items() if name != "id" or keeps_id)
     )
     children: list[Meaning] = []
     for child in element.iterchildren(etree.Element):
-        found = (
+        form = (
             ("member", (("id", child.get("id", "")),), ())
             if child.tag in RESOURCE_TAGS
-            else _meaning(child, referenced)
+            else _canonical_form(child, referenced)
         )
-        if found[0] not in _SETS or found[1] or found[2]:
-            children.append(found)
-    children.sort(key=_place)
+        if form[0] not in _SETS or form[1] or form[2]:
+            children.append(form)
+    children.sort(key=_sort_key)
     return str(element.tag), attributes, tuple(children)
 
 
-def _place(child: Meaning) -> tuple[str, str, str]:
+def _sort_key(child: Meaning) -> tuple[str, str, str]:
     """Return the sort key of a child. Two nvpairs with the same name keep their order, because the first one wins."""
     tag, attributes, _ = child
     values = dict(attributes) if tag in _UNORDERED else {}
     return tag, values.get("name", ""), f"{values.get('interval')} {values.get('role')}"
 
 
-def _checked(session: _ApplySession, document: Document, force: bool) -> list[str]:
+def _verify(session: _ApplySession, document: Document, force: bool) -> list[str]:
     """Check the staged configuration and return the warnings. Raises CommandFailed with the errors, unless `force` is
     set.
     """
     staged = session.staged
     errors: list[str] = []
-    warnings = [_placed(document, note) for note in session.notes]
-    for remark in staged.new_findings():
-        line = staged.origins.get(remark.about)
-        is_wrong = remark.error or (remark.is_misspelt and _is_new(staged, remark.about, remark.text))
-        (errors if is_wrong and not force else warnings).append(_placed(document, remark.text, line))
+    warnings = [_format_with_location(document, note) for note in session.notes]
+    for finding in staged.new_findings():
+        line = staged.origins.get(finding.about)
+        is_wrong = finding.error or (finding.is_misspelt and _is_new(staged, finding.about, finding.text))
+        (errors if is_wrong and not force else warnings).append(_format_with_location(document, finding.text, line))
     if errors:
         raise CommandFailed(Exit.CONFIG, "\n".join(errors))
     return warnings
@@ -377,18 +385,18 @@ def _is_new(staged: StagedCib, name: str, text: str) -> bool:
 
     A name that was accepted earlier must not block every later change to the same object.
     """
-    known = find(staged.original.configuration, name)
-    return known is None or not any(f"'{pair.get('name')}'" in text for pair in known.element.iter("nvpair"))
+    original = find(staged.original.configuration, name)
+    return original is None or not any(f"'{pair.get('name')}'" in text for pair in original.element.iter("nvpair"))
 
 
-def _running_and_removed(staged: StagedCib, now: int, force: bool) -> Iterator[str]:
+def _check_running_removals(staged: StagedCib, now: int, force: bool) -> Iterator[str]:
     """Refuse to remove a running resource, or yield a warning if `force` is set.
 
     A resource without a definition is stopped in arbitrary order, and in maintenance mode it is not stopped at all.
     """
     removed = staged.removed_resources()
     ws = unpack(staged.original.copy().root, now) if removed else None
-    running = [name for name in removed if ws is not None and resources.where(ws, name)]
+    running = [name for name in removed if ws is not None and resources.running_nodes(ws, name)]
     if running and not force:
         raise CommandFailed(
             Exit.UNSAFE,

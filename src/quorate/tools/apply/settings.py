@@ -24,7 +24,7 @@ from quorate.model.files.toml import values_of
 from quorate.model.masked_urls import has_masked_url, mask_urls
 from quorate.model.messages import enrolment
 from quorate.model.secrets import MASKED
-from quorate.model.settings import Settings, text_of_file
+from quorate.model.settings import Settings, decode_file
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.options import SHARED
 from quorate.model.settings.raw import Raw
@@ -33,41 +33,41 @@ from quorate.model.words import in_words
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import Masks
-from ..node_files import is_local, is_running, read_settings, write_whole
+from ..node_files import is_local, is_running, read_settings, write_atomically
 from ..setup.check import examine_link
 from . import resources
 from .document import Document
 
 
-def following(present: Agreed, wanted: Settings, here: Collection[str]) -> Agreed | None:
+def next_settings(present: Agreed, desired: Settings, online_nodes: Collection[str]) -> Agreed | None:
     """Return the settings to propose to the cluster, or None if it already has them.
 
     Raises CommandFailed if the settings differ in a way that a document cannot change.
     """
-    agreed = msgspec.structs.replace(Agreed.of(wanted), epoch=present.epoch, identity=present.identity)
+    agreed = msgspec.structs.replace(Agreed.from_settings(desired), epoch=present.epoch, identity=present.identity)
     agreed = _reveal_urls(agreed, present)
-    if not wanted.watchdog.device:  # each machine may configure its own device
+    if not desired.watchdog.device:  # each machine may configure its own device
         agreed = msgspec.structs.replace(agreed, watchdog_ms=present.watchdog_ms)
     if sorted(agreed.links, key=lambda link: link.number) == sorted(present.links, key=lambda link: link.number):
         agreed = msgspec.structs.replace(agreed, links=present.links)
-    if agreed.says_the_same(present):
+    if agreed.is_equivalent(present):
         return None
-    if problems := list(_not_by_a_document(present, agreed)):
+    if problems := list(_unsupported_changes(present, agreed)):
         raise CommandFailed(Exit.CONFIG, "\n".join(problems))
-    if running := [name for name in here if name not in agreed.names]:
+    if running := [name for name in online_nodes if name not in agreed.names]:
         remedy = f"add it there, or stop it first so that it can be removed: quorate stop --node {running[0]}"
         raise CommandFailed(Exit.UNSAFE, f"{running[0]} runs and is not in the document; {remedy}")
     return agreed
 
 
-def _reveal_urls(wanted: Agreed, present: Agreed) -> Agreed:
+def _reveal_urls(desired: Agreed, present: Agreed) -> Agreed:
     """Restore the secrets in arbiter URLs that `--export` masked, using the current settings.
 
     Raises CommandFailed if no secret is known for a masked URL.
     """
     stored = {arbiter.name: arbiter.options for arbiter in present.arbiters}
     arbiters = []
-    for arbiter in wanted.arbiters:
+    for arbiter in desired.arbiters:
         options = dict(arbiter.options)
         for name, value in arbiter.options.items():
             if has_masked_url(value):
@@ -76,20 +76,20 @@ def _reveal_urls(wanted: Agreed, present: Agreed) -> Agreed:
                     problem = f"{name} of the arbiter {arbiter.name} has {MASKED} in place of a secret that is not known for this URL"
                     raise CommandFailed(Exit.CONFIG, f"{problem}; give the whole URL")
         arbiters.append(msgspec.structs.replace(arbiter, options=options))
-    return msgspec.structs.replace(wanted, arbiters=tuple(arbiters))
+    return msgspec.structs.replace(desired, arbiters=tuple(arbiters))
 
 
-def _other_watchdog(present_ms: int, wanted_ms: int) -> Iterator[str]:
+def _watchdog_objections(present_ms: int, desired_ms: int) -> Iterator[str]:
     """Yield an objection if the document's watchdog timeout differs from the cluster's.
 
     A document cannot change it: the device is a per-machine setting, and all nodes must have one at the same time.
     """
-    if wanted_ms != present_ms:
+    if desired_ms != present_ms:
         now = f"{present_ms} ms" if present_ms else "none"
-        yield f"the document has a watchdog of {wanted_ms} ms, and the cluster {now}; edit quorate.toml on all nodes, and restart them"
+        yield f"the document has a watchdog of {desired_ms} ms, and the cluster {now}; edit quorate.toml on all nodes, and restart them"
 
 
-def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
+def _unsupported_changes(present: Agreed, agreed: Agreed) -> Iterator[str]:
     """Yield an error message for each difference that a document is not allowed to apply."""
     ids = {node.name: node.id for node in present.nodes}
     for node in agreed.nodes:
@@ -109,7 +109,7 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
     if agreed.engine != present.engine:
         engine = agreed.engine
         yield f'the cluster has the engine {present.engine}; write engine = "{present.engine}", or first `quorate engine {engine}`'
-    yield from _other_watchdog(present.watchdog_ms, agreed.watchdog_ms)
+    yield from _watchdog_objections(present.watchdog_ms, agreed.watchdog_ms)
 
 
 # `quorate apply --local` writes this machine's quorate.toml from a document. A machine on which quorate has never run
@@ -117,7 +117,7 @@ def _not_by_a_document(present: Agreed, agreed: Agreed) -> Iterator[str]:
 # cluster writes the rest. Per-machine keys that the document does not set stay as they are.
 
 
-_OF_CLUSTER = (*SHARED, "quorum", "nodes", "links", "arbiters")
+_CLUSTER_WIDE_KEYS = (*SHARED, "quorum", "nodes", "links", "arbiters")
 
 
 class NodeSetup(msgspec.Struct, frozen=True, kw_only=True):
@@ -149,19 +149,19 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
         )
     path = config_path(None)
     present = read_settings(path) if os.path.lexists(path) else None
-    old = "" if present is None else text_of_file(path.read_bytes(), str(path))
+    old = "" if present is None else decode_file(path.read_bytes(), str(path))
     if present is not None and present.cluster != document.cluster:
         problem = f"{document.source} is for the cluster {document.cluster}, and {path} for {present.cluster}"
         raise CommandFailed(
             Exit.CONFIG, f"{problem}; correct the name, or take this machine out first: quorate leave --forget"
         )
     if present is not None and _has_run(present):
-        text, warnings = _of_member(document, present, old, node), []
+        text, warnings = _member_file_text(document, present, old, node), []
     else:
         text = _with_values(
-            old, {"node": _this_node(document.settings, node, present), **document.values}, gone=_OF_CLUSTER
+            old, {"node": _this_node(document.settings, node, present), **document.values}, replaced=_CLUSTER_WIDE_KEYS
         )
-        warnings = list(_fitting(call, document, Settings.parse(text, str(path)), force))
+        warnings = list(_check_machine(call, document, Settings.parse(text, str(path)), force))
     if has_masked_url(text) and not has_masked_url(old):
         raise CommandFailed(
             Exit.CONFIG, f"a URL in {document.source} has {MASKED} in place of a secret; give the whole URL"
@@ -178,7 +178,7 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
     is_same = present is not None and values_of(old) == values_of(text)
     machine = NodeSetup(
         node=settings.node,
-        nodes=tuple(each.name for each in document.settings.nodes),
+        nodes=tuple(member.name for member in document.settings.nodes),
         file=str(path),
         key_file=settings.key_file,
         has_key=os.path.lexists(settings.key_file),
@@ -187,44 +187,44 @@ def plan_file(call: Invocation, document: Document, node: str | None, *, force: 
     )
     if machine.is_running:
         warnings.append(f"{settings.node} reads the new values at its next start")
-    lines = () if is_same else _difference(old, text)
+    lines = () if is_same else _format_diff(old, text)
     return FilePlan(machine=machine, text=text, lines=lines, warnings=tuple(warnings) if lines else ())
 
 
-def write_file(found: FilePlan) -> None:
+def write_file(plan: FilePlan) -> None:
     """Write this machine's quorate.toml, keeping the previous file as *.old. Raises CommandFailed."""
-    path = Path(found.machine.file)
+    path = Path(plan.machine.file)
     try:
         mode = path.stat().st_mode & 0o777 if path.exists() else 0o644
         if path.exists():
-            write_whole(path.with_name(f"{path.name}.old"), path.read_bytes(), mode)
-        write_whole(path, found.text, mode)
+            write_atomically(path.with_name(f"{path.name}.old"), path.read_bytes(), mode)
+        write_atomically(path, plan.text, mode)
     except OSError as error:
         raise CommandFailed(Exit.CANTCREAT, f"{path} cannot be written ({error.strerror}); run as root") from None
 
 
-def not_applied(document: Document, present: Settings) -> Iterator[str]:
+def unapplied_key_warnings(document: Document, present: Settings) -> Iterator[str]:
     """Yield a warning if this machine's per-machine keys differ from the document."""
     path = Path(present.source)
-    old = text_of_file(path.read_bytes(), str(path))
-    before, after = values_of(old), values_of(_with_values(old, _own(document)))
+    old = decode_file(path.read_bytes(), str(path))
+    before, after = values_of(old), values_of(_with_values(old, _per_machine_values(document)))
     if keys := [key for key in after if before.get(key) != after[key]]:
         yield f"{path} differs in {', '.join(keys)}, which each machine has for itself; type `quorate apply --local FILE` on each node"
 
 
-def _own(document: Document) -> Raw:
-    return {key: value for key, value in document.values.items() if key not in _OF_CLUSTER}
+def _per_machine_values(document: Document) -> Raw:
+    return {key: value for key, value in document.values.items() if key not in _CLUSTER_WIDE_KEYS}
 
 
-def _of_member(document: Document, present: Settings, old: str, node: str | None) -> str:
+def _member_file_text(document: Document, present: Settings, old: str, node: str | None) -> str:
     """Return the new quorate.toml of an existing cluster node: `old` with the document's per-machine keys set."""
     assert document.settings is not None
     if node not in (None, present.node):
         raise CommandFailed(Exit.CONFIG, f"this machine is the node {present.node}, not {node}; correct the name")
-    ours, wanted = Agreed.of(present), Agreed.of(document.settings)
-    if wanted.watchdog_ms and (problem := next(_other_watchdog(ours.watchdog_ms, wanted.watchdog_ms), None)):
+    current, desired = Agreed.from_settings(present), Agreed.from_settings(document.settings)
+    if desired.watchdog_ms and (problem := next(_watchdog_objections(current.watchdog_ms, desired.watchdog_ms), None)):
         raise CommandFailed(Exit.CONFIG, problem)
-    return _with_values(old, _own(document))
+    return _with_values(old, _per_machine_values(document))
 
 
 def _has_joined(settings: Settings) -> bool:
@@ -243,26 +243,26 @@ def _exists(path: Path) -> bool:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{path} cannot be read ({error.strerror}); run as root") from None
 
 
-def _this_node(wanted: Settings, given: str | None, present: Settings | None) -> str:
+def _this_node(desired: Settings, requested: str | None, present: Settings | None) -> str:
     """Return the node name of this machine.
 
     Try, in this order: the requested name, the name in the existing file, the host name, and the machine's addresses.
     """
-    names = [each.name for each in wanted.nodes]
-    if given is not None and given not in names:
+    names = [node.name for node in desired.nodes]
+    if requested is not None and requested not in names:
         raise CommandFailed(
-            Exit.CONFIG, f"there is no node {given} in {wanted.source}; the nodes are {', '.join(names)}"
+            Exit.CONFIG, f"there is no node {requested} in {desired.source}; the nodes are {', '.join(names)}"
         )
-    known = (given, present.node if present is not None else None, os.uname().nodename)
-    if name := next((each for each in known if each in names), None):
+    candidates = (requested, present.node if present is not None else None, os.uname().nodename)
+    if name := next((candidate for candidate in candidates if candidate in names), None):
         return name
-    if len(here := enrolment.nodes_here(wanted, tuple(names), is_local)) == 1:
-        return here[0]
+    if len(local_nodes := enrolment.nodes_here(desired, tuple(names), is_local)) == 1:
+        return local_nodes[0]
     problem = f"this machine's name, {os.uname().nodename}, is not one of the nodes {', '.join(names)}"
     raise CommandFailed(Exit.CONFIG, f"{problem}; say which one it is with --node")
 
 
-def _fitting(call: Invocation, document: Document, settings: Settings, force: bool) -> Iterator[str]:
+def _check_machine(call: Invocation, document: Document, settings: Settings, force: bool) -> Iterator[str]:
     """Check, before the first start, that this machine has its addresses and the agents. Yield warnings. Raises
     CommandFailed.
     """
@@ -270,42 +270,44 @@ def _fitting(call: Invocation, document: Document, settings: Settings, force: bo
         remedy = "write them with `quorate init --engine corosync`, and start the nodes first"
         raise CommandFailed(Exit.CONFIG, f"a document does not bring Corosync's file and key; {remedy}")
     problems = [
-        (each, link.name)
+        (problem, link.name)
         for link in settings.my_links
-        for each in examine_link(settings, link, lambda _address, _port: False)
+        for problem in examine_link(settings, link, lambda _address, _port: False)
     ]
-    texts = [(each.fatal, f"{settings.node}: link {link}: {in_words(each.whole)}") for each, link in problems]
+    texts = [
+        (problem.fatal, f"{settings.node}: link {link}: {in_words(problem.full_message)}") for problem, link in problems
+    ]
     if not force and (fatal := [text for is_fatal, text in texts if is_fatal]):
         raise CommandFailed(Exit.CONFIG, "\n".join(fatal))
     yield from (text for _, text in texts)
     yield from settings.warnings()
     if not force:
         empty = Cib.empty(cluster_name=settings.cluster)
-        resources.change(call, document, empty, {each.name: each.id for each in settings.nodes}, force=False)
+        resources.plan_change(call, document, empty, {node.name: node.id for node in settings.nodes}, force=False)
 
 
-def _with_values(text: str, values: Raw, gone: tuple[str, ...] = ()) -> str:
+def _with_values(text: str, values: Raw, replaced: tuple[str, ...] = ()) -> str:
     """Return the text of a TOML file with `values` set, preserving comments and other keys.
 
     The keys in `replaced` are not merged: they get exactly the value in `values`, or are deleted.
     """
     file, before = tomlkit.parse(text), values_of(text)
-    for key in gone:
+    for key in replaced:
         if key in before and before[key] != values.get(key):
             del file[key], before[key]
     for key, value in values.items():
         if isinstance(value, dict) and isinstance(before.get(key), dict):
-            file[key].update({name: each for name, each in value.items() if before[key].get(name) != each})
+            file[key].update({name: item for name, item in value.items() if before[key].get(name) != item})
         elif before.get(key) != value:
             file[key] = value
     return tomlkit.dumps(file)
 
 
-def _difference(old: str, new: str) -> tuple[str, ...]:
+def _format_diff(old: str, new: str) -> tuple[str, ...]:
     before, after = (Masks().text(text).splitlines() for text in (old, new))
-    found = [
+    lines = [
         f"{line[0]} {line[1:]}".rstrip()
         for line in list(difflib.unified_diff(before, after, lineterm="", n=1))[2:]
         if line[0] != "@"
     ]
-    return tuple(found) or ("+ (a value that is not shown)",)
+    return tuple(lines) or ("+ (a value that is not shown)",)

@@ -22,8 +22,8 @@ from ..client import run_dir
 from ..failure import CommandFailed, Exit
 from ..invocation import STDIN, Invocation
 
-_SHADOWS_OF_ADMINISTRATORS = "/var/lib/pacemaker/cib"
-_SHADOWS_BEFORE = "/var/lib/quorate/shadow"  # from quorate's first releases; files there are still used
+_ADMIN_SHADOW_DIR = "/var/lib/pacemaker/cib"
+_LEGACY_SHADOW_DIR = "/var/lib/quorate/shadow"  # from quorate's first releases; files there are still used
 _ADMINISTRATORS = ("root", "hacluster")
 
 
@@ -93,21 +93,19 @@ def _shadow_dirs(call: Invocation) -> tuple[str, ...]:
     """Return the directories that may hold shadow configurations. New ones are created in the first, which Pacemaker
     also uses.
     """
-    given = call.environ.get("CIB_shadow_dir")
-    if given:
-        return (call.path(given),)
+    configured_dir = call.environ.get("CIB_shadow_dir")
+    if configured_dir:
+        return (call.path(configured_dir),)
     try:
         account = pwd.getpwuid(os.geteuid())
         name, home = account.pw_name, account.pw_dir
     except KeyError:
         name, home = call.environ.get("USER", ""), ""
     home = call.environ.get("HOME") or home
-    own = (
-        os.path.join(home, ".cib")
-        if name not in _ADMINISTRATORS and home.startswith("/")
-        else _SHADOWS_OF_ADMINISTRATORS
+    default_dir = (
+        os.path.join(home, ".cib") if name not in _ADMINISTRATORS and home.startswith("/") else _ADMIN_SHADOW_DIR
     )
-    return (own, _SHADOWS_BEFORE)
+    return (default_dir, _LEGACY_SHADOW_DIR)
 
 
 def shadow_path(call: Invocation, name: str) -> str:
@@ -117,25 +115,25 @@ def shadow_path(call: Invocation, name: str) -> str:
     file = f"shadow.{name}"
     if not name or name.startswith(".") or not is_name(file):
         raise CommandFailed(Exit.USAGE, f"{name!r} cannot be the name of a shadow configuration")
-    places = [os.path.join(directory, file) for directory in _shadow_dirs(call)]
-    return next((place for place in places if os.path.exists(place)), places[0])
+    candidates = [os.path.join(directory, file) for directory in _shadow_dirs(call)]
+    return next((path for path in candidates if os.path.exists(path)), candidates[0])
 
 
 def shadow_names(call: Invocation) -> list[str]:
     """Return the sorted names of all shadow configurations."""
-    found: set[str] = set()
+    names: set[str] = set()
     for directory in _shadow_dirs(call):
         try:
-            found.update(name.removeprefix("shadow.") for name in os.listdir(directory) if name.startswith("shadow."))
+            names.update(name.removeprefix("shadow.") for name in os.listdir(directory) if name.startswith("shadow."))
         except OSError:  # the directory is missing or belongs to another user, so it has nothing usable
             continue
-    return sorted(found)
+    return sorted(names)
 
 
 def _acting_user(call: Invocation) -> str:
     """Return the user whose permissions apply: the caller, or CIB_user if the caller is an administrator."""
-    named = call.environ.get("CIB_user", "")
-    return named if named and call.user in ("", *_ADMINISTRATORS) else call.user
+    cib_user = call.environ.get("CIB_user", "")
+    return cib_user if cib_user and call.user in ("", *_ADMINISTRATORS) else call.user
 
 
 def groups_of(user: str) -> tuple[str, ...]:
@@ -159,8 +157,8 @@ def open_backend(call: Invocation) -> Backend:
     if is_offline(call):
         from .offline import OfflineBackend
 
-        shadow, acting = call.environ.get("CIB_shadow"), call.environ.get("CIB_user")
-        groups = groups_of(acting) if acting else ()
+        shadow, cib_user = call.environ.get("CIB_shadow"), call.environ.get("CIB_user")
+        groups = groups_of(cib_user) if cib_user else ()
         if shadow:
             return OfflineBackend(call, shadow_path(call, shadow), groups, shadow=shadow)
         name = call.environ["CIB_file"]
@@ -170,4 +168,4 @@ def open_backend(call: Invocation) -> Backend:
     user = _acting_user(call)
     groups = () if user in ("", *_ADMINISTRATORS) else groups_of(user)
     directory = "" if call.wire is not None else run_dir(call.environ)
-    return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, words=call.args)
+    return LiveBackend(directory, client=call.name, user=user, groups=groups, wire=call.wire, argv=call.args)

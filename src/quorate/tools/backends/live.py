@@ -39,7 +39,7 @@ class LiveBackend:
         user: str = "",
         groups: tuple[str, ...] = (),
         wire: Wire | None = None,
-        words: Sequence[str] = (),
+        argv: Sequence[str] = (),
     ) -> None:
         """Connect to the manager whose socket is in `directory`, unless `wire` already provides a connection.
 
@@ -48,12 +48,12 @@ class LiveBackend:
         """
         self._connection: Wire = wire or Connection(directory, client=client, user=user)
         self._groups = groups
-        self._typed = (client, words)
+        self._command_line = (client, argv)
 
     def close(self) -> None:
         self._connection.close()
 
-    def _common(self) -> dict[str, Any]:
+    def _common_fields(self) -> dict[str, Any]:
         connection = self._connection
         return {
             "serial": connection.next_serial(),
@@ -69,7 +69,7 @@ class LiveBackend:
         data = self.query(pretty=False)
         if data is None:
             raise CommandFailed(Exit.PROTOCOL, "The manager has no configuration yet")
-        return _parsed(data)
+        return _parse_cib(data)
 
     def query(
         self, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = True
@@ -78,7 +78,7 @@ class LiveBackend:
             return self._search(xpath, no_children, pretty)
         try:
             reply = self._connection.ask(
-                protocol.CibQuery(section=section, xpath=xpath, no_children=no_children, **self._common()),
+                protocol.CibQuery(section=section, xpath=xpath, no_children=no_children, **self._common_fields()),
                 protocol.Reply,
             )
         except CommandFailed as failure:
@@ -87,17 +87,17 @@ class LiveBackend:
             raise
         if reply.rc == Exit.NOSUCH or (reply.rc == 0 and reply.data is None):
             return None
-        _check(reply)
+        _check_reply(reply)
         data = bytes(reply.data) if isinstance(reply.data, bytes) else str(reply.data).encode()
         return pretty_xml(data) if pretty else data
 
     def _search(self, xpath: str, no_children: bool, pretty: bool) -> bytes | None:
         """Evaluate a potentially slow XPath in this process, on a copy of the CIB."""
-        from .searching import limited
+        from .searching import run_with_timeout
 
         cib = self.cib()
         try:
-            return limited(lambda: query(cib, xpath=xpath, no_children=no_children, pretty=pretty))
+            return run_with_timeout(lambda: query(cib, xpath=xpath, no_children=no_children, pretty=pretty))
         except CibError as error:
             raise CommandFailed(Exit.USAGE, str(error)) from None
 
@@ -111,17 +111,17 @@ class LiveBackend:
         allow_create: bool = False,
         forced: bool = False,
     ) -> None:
-        from ..masks import typed  # imported late, because read-only commands do not need it
+        from ..masks import mask_command_line  # imported late, because read-only commands do not need it
 
         if xpath is not None and not paths.is_quick(xpath):
-            from .searching import by_ids
+            from .searching import resolve_to_ids
 
-            named = by_ids(self.cib(), kind, xpath, xml)
-            if named is None:
+            resolved = resolve_to_ids(self.cib(), kind, xpath, xml)
+            if resolved is None:
                 return
-            kind, xpath, xml = named
+            kind, xpath, xml = resolved
         request = self._connection.new_key()
-        _check(
+        _check_reply(
             self._connection.change(
                 protocol.CibChange(
                     request=request,
@@ -131,18 +131,18 @@ class LiveBackend:
                     xml=xml,
                     allow_create=allow_create,
                     forced=forced,
-                    command=typed(*self._typed),
-                    **self._common(),
+                    command=mask_command_line(*self._command_line),
+                    **self._common_fields(),
                 ),
                 request,
             )
         )
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
-        answer = self._connection.ask(protocol.StatusQuery(cib=cib, **self._common()), protocol.StatusReply)
-        if answer.rc:
-            raise CommandFailed(answer.rc, answer.message)
-        return answer
+        reply = self._connection.ask(protocol.StatusQuery(cib=cib, **self._common_fields()), protocol.StatusReply)
+        if reply.rc:
+            raise CommandFailed(reply.rc, reply.message)
+        return reply
 
     def set_attribute(
         self,
@@ -157,7 +157,7 @@ class LiveBackend:
         delay_ms: int = 0,
     ) -> None:
         request = self._connection.new_key()
-        _check(
+        _check_reply(
             self._connection.change(
                 protocol.AttributeSet(
                     request=request,
@@ -170,40 +170,42 @@ class LiveBackend:
                     private=private,
                     delay_ms=delay_ms,
                     wait=delay_ms == 0,
-                    **self._common(),
+                    **self._common_fields(),
                 ),
                 request,
             )
         )
 
     def attributes(self, name: str, *, node: str | None = None) -> tuple[protocol.AttributeValue, ...]:
-        answer = self._connection.ask(
-            protocol.AttributeQuery(name=name, node=node, **self._common()), protocol.AttributeReply
+        reply = self._connection.ask(
+            protocol.AttributeQuery(name=name, node=node, **self._common_fields()), protocol.AttributeReply
         )
-        if answer.rc == Exit.NOSUCH:
+        if reply.rc == Exit.NOSUCH:
             return ()
-        if answer.rc:
-            raise CommandFailed(answer.rc, answer.message)
-        return answer.values
+        if reply.rc:
+            raise CommandFailed(reply.rc, reply.message)
+        return reply.values
 
     def request(self, kind: str, *, timeout: float = ANSWER_SECONDS, **fields: object) -> protocol.Reply:
-        shape = _REQUESTS[kind]
-        if "request" in shape.__struct_fields__:
+        request_type = _REQUESTS[kind]
+        if "request" in request_type.__struct_fields__:
             key = self._connection.new_key()
-            value = shape(request=key, **(self._common() | fields))
-            reply = self._connection.change(value, key, timeout=timeout)
+            message = request_type(request=key, **(self._common_fields() | fields))
+            reply = self._connection.change(message, key, timeout=timeout)
         else:
-            reply = self._connection.ask(shape(**self._common(), **fields), protocol.Reply, timeout=timeout)
-        return _check(reply)
+            reply = self._connection.ask(
+                request_type(**self._common_fields(), **fields), protocol.Reply, timeout=timeout
+            )
+        return _check_reply(reply)
 
 
-def _check(reply: protocol.Reply) -> protocol.Reply:
+def _check_reply(reply: protocol.Reply) -> protocol.Reply:
     if reply.rc:
         raise CommandFailed(reply.rc, reply.message)
     return reply
 
 
-def _parsed(data: bytes) -> Cib:
+def _parse_cib(data: bytes) -> Cib:
     try:
         return Cib.parse(data)
     except CibError as error:

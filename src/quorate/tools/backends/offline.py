@@ -18,12 +18,12 @@ import time
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, Operation, apply, query
-from quorate.model.cib.acl import readable
+from quorate.model.cib.acl import readable_copy
 from quorate.model.messages import protocol
 
 from ..failure import CommandFailed, Exit, errno_text
-from ..invocation import INPUT_BYTES_MAX, STDIN, Invocation, bounded, is_packed, private, unpacked
-from .searching import limited
+from ..invocation import INPUT_BYTES_MAX, STDIN, Invocation, decompress_bzip2, is_bzip2, private_opener, read_bounded
+from .searching import run_with_timeout
 
 
 class OfflineBackend:
@@ -39,11 +39,11 @@ class OfflineBackend:
         self._call = call
         self.path = path
         self._shadow = shadow
-        self._acting = call.environ.get("CIB_user") or None
+        self._acl_user = call.environ.get("CIB_user") or None
         self._groups = groups
         self._cib: Cib | None = None
-        self._damaged = ""
-        self._is_packed = False
+        self._parse_error = ""
+        self._is_compressed = False
 
     def close(self) -> None:
         self._cib = None
@@ -57,8 +57,8 @@ class OfflineBackend:
     def _document(self) -> Cib:
         if self._cib is None:
             data = self._read()
-            self._is_packed = is_packed(data)
-            self._cib = self._parse(self._unpacked(data) if self._is_packed else data)
+            self._is_compressed = is_bzip2(data)
+            self._cib = self._parse(self._decompress(data) if self._is_compressed else data)
         return self._cib
 
     def _read(self) -> bytes:
@@ -68,7 +68,7 @@ class OfflineBackend:
             return data
         try:
             with open(self.path, "rb") as file:
-                return bounded(file, self.path)
+                return read_bounded(file, self.path)
         except FileNotFoundError:
             if self._shadow:
                 raise CommandFailed(
@@ -79,19 +79,19 @@ class OfflineBackend:
                 Exit.DISCONNECT, f"There is no configuration file {self.path} (from CIB_file)"
             ) from None
 
-    def _visible(self) -> Cib:
+    def _visible_cib(self) -> Cib:
         """Return the part of the CIB that CIB_user may read, or the whole CIB if CIB_user is not set."""
         document = self._document()
-        if self._acting is None:
+        if self._acl_user is None:
             return document
-        shown = readable(document, self._acting, self._groups, int(self._call.wall()))
-        if shown is None:
+        visible = readable_copy(document, self._acl_user, self._groups, int(self._call.wall()))
+        if visible is None:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, errno_text(Exit.INSUFFICIENT_PRIV))
-        return shown
+        return visible
 
-    def _unpacked(self, data: bytes) -> bytes:
+    def _decompress(self, data: bytes) -> bytes:
         try:
-            text = unpacked(data, self.path)
+            text = decompress_bzip2(data, self.path)
         except OSError as error:
             raise CommandFailed(Exit.CONFIG, str(error)) from None
         if len(text) > INPUT_BYTES_MAX:
@@ -110,18 +110,18 @@ class OfflineBackend:
             if root is None or root.tag != "cib" or root.find("configuration") is None:
                 raise CommandFailed(Exit.CONFIG, f"{self.path}: {error}") from None
             self._call.error(f"warning: {self.path}: {error}; showing what can be read")
-            self._damaged = str(error)
+            self._parse_error = str(error)
             return Cib.parse(etree.tostring(root))
 
     def cib(self) -> Cib:
-        return self._visible().copy()
+        return self._visible_cib().copy()
 
     def query(
         self, *, section: str | None = None, xpath: str | None = None, no_children: bool = False, pretty: bool = True
     ) -> bytes | None:
         try:
-            document = self._visible()
-            return limited(
+            document = self._visible_cib()
+            return run_with_timeout(
                 lambda: query(document, section=section, xpath=xpath, no_children=no_children, pretty=pretty)
             )
         except CibError as error:
@@ -144,14 +144,14 @@ class OfflineBackend:
             raise CommandFailed(
                 Exit.CONFIG, "a configuration from standard input (CIB_file=-) is only read; name a file to change it"
             )
-        if self._damaged:
-            raise CommandFailed(Exit.CONFIG, f"{self.path}: {self._damaged}; a damaged file is not changed")
-        if self._is_packed:
+        if self._parse_error:
+            raise CommandFailed(Exit.CONFIG, f"{self.path}: {self._parse_error}; a damaged file is not changed")
+        if self._is_compressed:
             raise CommandFailed(
                 Exit.CONFIG,
                 f"{self.path} is compressed, and is only read; unpack it to change it: bunzip2 -k {self.path}",
             )
-        written = time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(self._call.wall()))
+        timestamp = time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(self._call.wall()))
         outcome = apply(
             cib,
             Operation(
@@ -161,12 +161,12 @@ class OfflineBackend:
                 xml=xml,
                 allow_create=allow_create,
                 force=forced,
-                written=written,
+                written=timestamp,
                 client=self._call.name,
-                user=self._acting,
+                user=self._acl_user,
                 groups=self._groups,
                 at=int(self._call.wall()),
-                writer=self._acting or self._call.user or self._call.environ.get("USER") or "root",
+                writer=self._acl_user or self._call.user or self._call.environ.get("USER") or "root",
                 origin=self.local_node(),
             ),
         )
@@ -177,22 +177,22 @@ class OfflineBackend:
 
     def _write(self, data: bytes) -> None:
         if os.path.exists(self.path) and not os.path.isfile(self.path):
-            with open(self.path, "wb", opener=private) as file:
+            with open(self.path, "wb", opener=private_opener) as file:
                 file.write(data)
             return
         if os.path.exists(self.path):
             os.close(
-                private(self.path, os.O_RDONLY)
+                private_opener(self.path, os.O_RDONLY)
             )  # refuse another user's link before creating anything next to its target
         # the user can recover from this copy after a power failure
-        spare = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"
-        _write_through(spare, "xb", data)
-        _write_through(self.path, "r+b" if os.path.exists(self.path) else "wb", data)
-        os.unlink(spare)
+        recovery_path = f"{os.path.realpath(self.path)}.{os.urandom(4).hex()}.tmp"
+        _write_and_sync(recovery_path, "xb", data)
+        _write_and_sync(self.path, "r+b" if os.path.exists(self.path) else "wb", data)
+        os.unlink(recovery_path)
 
     def status(self, *, cib: bool = True) -> protocol.StatusReply:
         """Return a status that contains only the CIB and the node name."""
-        document = self._visible()
+        document = self._visible_cib()
         return protocol.StatusReply(serial=0, cib=document.serialize() if cib else None, node=self.local_node())
 
     def set_attribute(
@@ -207,22 +207,22 @@ class OfflineBackend:
         private: bool = False,
         delay_ms: int = 0,
     ) -> None:
-        raise _no_cluster()
+        raise _no_cluster_error()
 
     def attributes(self, name: str, *, node: str | None = None) -> tuple[protocol.AttributeValue, ...]:
-        raise _no_cluster()
+        raise _no_cluster_error()
 
     def request(self, kind: str, *, timeout: float = 30.0, **fields: object) -> protocol.Reply:
-        raise _no_cluster()
+        raise _no_cluster_error()
 
 
-def _write_through(path: str, mode: str, data: bytes) -> None:
-    with open(path, mode, opener=private) as file:
+def _write_and_sync(path: str, mode: str, data: bytes) -> None:
+    with open(path, mode, opener=private_opener) as file:
         file.write(data)
         file.truncate()
         file.flush()
         os.fsync(file.fileno())
 
 
-def _no_cluster() -> CommandFailed:
+def _no_cluster_error() -> CommandFailed:
     return CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")

@@ -21,7 +21,7 @@ LIMIT_SECONDS = 30.0
 T = TypeVar("T")
 
 
-def limited(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
+def run_with_timeout(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
     """Return the result of `work`. Raises CommandFailed(124) if it takes longer than `seconds`.
 
     Work that times out is abandoned in a daemon thread, which stops when this process exits.
@@ -47,19 +47,19 @@ def limited(work: Callable[[], T], seconds: float = LIMIT_SECONDS) -> T:
     return results[0]
 
 
-def by_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple[str, str | None, bytes | None] | None:
+def resolve_to_ids(cib: Cib, kind: str, search: str, xml: bytes | None) -> tuple[str, str | None, bytes | None] | None:
     """Rewrite an operation so that it addresses its targets by id instead of by the XPath `search`.
 
     Return its kind, XPath and XML, or None if there is nothing to do.
     """
     try:
-        found = limited(lambda: xpath_elements(cib, search))
+        matches = run_with_timeout(lambda: xpath_elements(cib, search))
     except CibError as error:
         raise CommandFailed(error.report.exit_code, str(error)) from None
-    chosen = paths.chosen(kind, found)
-    if chosen:
-        path = paths.path_to(chosen, search)
-        return (kind, path, xml) if path is not None else ("patch", None, paths.deletions(chosen, search))
+    targets = paths.affected_matches(kind, matches)
+    if targets:
+        path = paths.path_to(targets, search)
+        return (kind, path, xml) if path is not None else ("patch", None, paths.deletions(targets, search))
     if kind.startswith("delete"):
         return None
     raise CommandFailed(Exit.NOSUCH, f"No such device or address: nothing matches {search}")

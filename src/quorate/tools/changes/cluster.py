@@ -23,30 +23,30 @@ from quorate.model.untrusted import decode_msgpack
 
 from ..client import Connection, request_id
 from ..failure import CommandFailed, Exit
-from ..node_files import LEAVING_SECONDS, read_settings, who_stays
+from ..node_files import LEAVE_TIMEOUT_S, read_settings, wait_for_nodes_to_leave
 from ..peer_requests import ask_peers
 from .fitness import environment_of
 
-ASKING_SECONDS = 30.0  # includes the time that the nodes need to test new arbiters
-CHANGING_SECONDS = 120.0
+PEER_TIMEOUT_SECONDS = 30.0  # includes the time that the nodes need to test new arbiters
+CHANGE_TIMEOUT_SECONDS = 120.0
 RETURN_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
 _POLL_SECONDS = 0.2
 _RETURNING = ("joining", "graced")
-_PASSING = (courier.NOT_UP.code, courier.WENT_AWAY.code)
-_PASSING_CODES = (
+_TRANSIENT_REASONS = (courier.NOT_UP.code, courier.WENT_AWAY.code)
+_TRANSIENT_CODES = (
     Exit.DISCONNECT,
     Exit.PROTOCOL,
     Exit.UNAVAILABLE,
 )  # the peer RPC service is not running, has just exited, or cannot reach its peers
 
 
-class Answers(msgspec.Struct, frozen=True, kw_only=True):
+class FitnessReports(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes' reports on whether they could use proposed settings."""
 
-    found: Mapping[str, Fitness]  # The report of each node that replied.
+    by_node: Mapping[str, Fitness]  # The report of each node that replied.
     problems: Mapping[str, str]  # For each other node, the reason why it did not reply.
-    began: float  # Wall-clock time at which the query was sent.
-    ended: float  # Wall-clock time at which the query finished.
+    start_ms: float  # Wall-clock time at which the query was sent.
+    end_ms: float  # Wall-clock time at which the query finished.
 
 
 class ChangedCluster:
@@ -59,65 +59,65 @@ class ChangedCluster:
         self.path = config_path(config)
         self.settings: Settings = read_settings(self.path)
         with self._connection() as connection:
-            asked = settings_protocol.SettingsQuery(serial=connection.next_serial())
-            self.reply = connection.ask(asked, settings_protocol.SettingsReply)
+            query = settings_protocol.SettingsQuery(serial=connection.next_serial())
+            self.reply = connection.ask(query, settings_protocol.SettingsReply)
 
     def _connection(self) -> Connection:
         return Connection(self.settings.run_dir, client="quorate")
 
     @property
     def agreed(self) -> Agreed:
-        found = self.reply.agreed
-        if found is None:
-            why = (
+        agreed = self.reply.agreed
+        if agreed is None:
+            reason = (
                 self.reply.message
                 or "the nodes have not agreed on their settings yet; `quorate status` shows who is missing"
             )
-            raise CommandFailed(Exit.TEMPFAIL, why)
-        return found
+            raise CommandFailed(Exit.TEMPFAIL, reason)
+        return agreed
 
     @property
-    def here(self) -> tuple[str, ...]:
+    def online_nodes(self) -> tuple[str, ...]:
         return tuple(node.node for node in self.reply.nodes if node.is_here)
 
     def status(self) -> protocol.StatusReply:
         with self._connection() as connection:
             return connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
 
-    def answers(self, agreed: Agreed) -> Answers:
+    def query_fitness(self, agreed: Agreed) -> FitnessReports:
         """Ask every online node whether it could use these settings."""
-        began = time.time() * 1000
-        outcome = ask_all(environment_of(self.settings), Fit(agreed=agreed), self.here)
+        start_ms = time.time() * 1000
+        outcome = ask_all(environment_of(self.settings), Fit(agreed=agreed), self.online_nodes)
         problems = {name: answer.problem for name, answer in outcome.answers.items() if answer.problem}
-        found = {
+        reports = {
             name: decode_msgpack(answer.data, Fitness)
             for name, answer in outcome.answers.items()
             if name not in problems
         }
-        return Answers(found=found, problems=problems, began=began, ended=time.time() * 1000)
+        return FitnessReports(by_node=reports, problems=problems, start_ms=start_ms, end_ms=time.time() * 1000)
 
-    def check_gone(self, name: str, force: bool) -> None:
+    def check_replaceable(self, name: str, force: bool) -> None:
         """Check that another machine may replace the node `name`. The manager reports any objection."""
-        self._ask_for(self.agreed, force, replaces=name)
+        self._request_change(self.agreed, force, replaces=name)
 
     def change(self, agreed: Agreed, force: bool) -> settings_protocol.SettingsReply:
         """Change the settings, and return when every member uses them."""
-        return self._ask_for(agreed, force)
+        return self._request_change(agreed, force)
 
-    def _ask_for(self, agreed: Agreed, force: bool, replaces: str = "") -> settings_protocol.SettingsReply:
+    def _request_change(self, agreed: Agreed, force: bool, replaces: str = "") -> settings_protocol.SettingsReply:
         self.await_managers()
         with self._connection() as connection:
             change = settings_protocol.SettingsChange(
                 serial=connection.next_serial(), request=request_id(), next=agreed, force=force, replaces=replaces
             )
-            reply = connection.ask(change, settings_protocol.SettingsReply, timeout=CHANGING_SECONDS)
+            reply = connection.ask(change, settings_protocol.SettingsReply, timeout=CHANGE_TIMEOUT_SECONDS)
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
         return reply
 
     def write_files(self) -> None:
         """Rewrite quorate.toml on every online node from the agreed settings."""
-        outcome = ask_all(environment_of(self.settings), Follow(agreed=self.agreed), self.here)
+        outcome = ask_all(environment_of(self.settings), Follow(agreed=self.agreed), self.online_nodes)
         problems = [f"{name}: {answer.problem}" for name, answer in outcome.answers.items() if answer.problem]
         if problems:
             raise CommandFailed(Exit.ERROR, "\n".join(problems))
@@ -126,13 +126,13 @@ class ChangedCluster:
         """Move all resources off another node, shut it down, and return when it has left the cluster."""
         with self._connection() as connection:
             key = request_id()
-            asked = protocol.Shutdown(serial=connection.next_serial(), request=key, node=name)
-            reply = connection.change(asked, key, timeout=LEAVING_SECONDS)
+            request = protocol.Shutdown(serial=connection.next_serial(), request=key, node=name)
+            reply = connection.change(request, key, timeout=LEAVE_TIMEOUT_S)
         if reply.rc:
             raise CommandFailed(reply.rc, reply.message)
-        if who_stays((name,), lambda: [each.name for each in self.status().nodes if each.in_view]):
+        if wait_for_nodes_to_leave((name,), lambda: [node.name for node in self.status().nodes if node.in_view]):
             raise CommandFailed(
-                Exit.TIMEOUT, f"{name} has not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it"
+                Exit.TIMEOUT, f"{name} has not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
             )
 
     def await_managers(self) -> None:
@@ -140,29 +140,29 @@ class ChangedCluster:
 
         The manager of a busy node may be absent for a moment, and the settings cannot be changed until it is back.
         """
-        until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
+        deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
         while (
-            any(each.presence in _RETURNING for each in self.status().nodes)
-            and time.clock_gettime(time.CLOCK_BOOTTIME) < until
+            any(node.presence in _RETURNING for node in self.status().nodes)
+            and time.clock_gettime(time.CLOCK_BOOTTIME) < deadline
         ):
             time.sleep(_POLL_SECONDS)
 
 
-def ask_all(environ: Mapping[str, str], work: Fit | Follow, nodes: tuple[str, ...]) -> courier.PeerAnswers:
+def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str, ...]) -> courier.PeerAnswers:
     """Send a request to `nodes`, which must all be online, and return their replies.
 
     The peer RPC services restart after each change of the settings, so the request is retried for a while if one is
     briefly unavailable.
     """
-    until = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
+    deadline = time.clock_gettime(time.CLOCK_BOOTTIME) + RETURN_SECONDS
     while True:
-        is_late = time.clock_gettime(time.CLOCK_BOOTTIME) > until
+        is_late = time.clock_gettime(time.CLOCK_BOOTTIME) > deadline
         try:
-            outcome = ask_peers(environ, work, nodes, seconds=ASKING_SECONDS)
-            if is_late or not any(answer.reason in _PASSING for answer in outcome.answers.values()):
+            outcome = ask_peers(environ, request, nodes, seconds=PEER_TIMEOUT_SECONDS)
+            if is_late or not any(answer.reason in _TRANSIENT_REASONS for answer in outcome.answers.values()):
                 return outcome
         except CommandFailed as failure:
-            if is_late or failure.code not in _PASSING_CODES:
+            if is_late or failure.code not in _TRANSIENT_CODES:
                 raise
         time.sleep(_POLL_SECONDS)
 
@@ -186,10 +186,10 @@ def known_settings(config: str | None) -> tuple[Agreed, protocol.StatusReply | N
         if failure.code not in (Exit.DISCONNECT, Exit.TEMPFAIL):
             raise
         click.echo(f"{failure.message}; this is what its file says:", err=True)
-        return Agreed.of(read_settings(config_path(config))), None
+        return Agreed.from_settings(read_settings(config_path(config))), None
 
 
-def end_of(link: Link, node: str) -> str:
+def link_endpoint(link: Link, node: str) -> str:
     """Return the address or serial device of a node on a link, or "-" if it has none."""
     return (link.devices if isinstance(link, SerialLink) else link.addresses).get(node, "-")
 

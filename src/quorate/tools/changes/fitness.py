@@ -24,21 +24,21 @@ import msgspec
 from quorate.base import locations
 from quorate.model.files import authkey
 from quorate.model.messages.courier import Fitness
-from quorate.model.sentences import halves, say
-from quorate.model.settings import Link, MulticastLink, SerialLink, Settings, SettingsError, text_of_file
+from quorate.model.sentences import say, unpack_remedy
+from quorate.model.settings import Link, MulticastLink, SerialLink, Settings, SettingsError, decode_file
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.text import written
+from quorate.model.settings.text import update_text
 from quorate.model.words import in_words
 
-from ..enrolment.keys import carried
+from ..enrolment.keys import load_transfer_key
 from ..node_files import read_keys, read_settings
 from ..setup import corosync
 from ..setup.check import examine_link, faulty_arbiters
 
 
-def fitness(config: Path, agreed: Agreed) -> Fitness:
+def check_fitness(config: Path, agreed: Agreed) -> Fitness:
     """Check the proposed settings `agreed` on the node whose quorate.toml is `config`, and return the report."""
-    began = time.time()
+    start_time = time.time()
     objections: list[str] = []
     arbiters: dict[str, str] = {}
     keys: tuple[str, ...] = ()
@@ -48,11 +48,11 @@ def fitness(config: Path, agreed: Agreed) -> Fitness:
     except SettingsError as error:
         objections.append(f"its configuration cannot be used: {error.mistakes[0]}")
     else:
-        file = Agreed.of(present)
-        objections += _ends(present, agreed)
-        objections += _engine(present, agreed)
-        arbiters = _arbiters(config, present, agreed)
-        keys = _keys(present, agreed.engine, objections)
+        file = Agreed.from_settings(present)
+        objections += _link_problems(present, agreed)
+        objections += _engine_problems(present, agreed)
+        arbiters = _arbiter_problems(config, present, agreed)
+        keys = _key_fingerprints(present, agreed.engine, objections)
     now = time.time()
     return Fitness(
         objections=tuple(objections),
@@ -61,50 +61,53 @@ def fitness(config: Path, agreed: Agreed) -> Fitness:
         keys=keys,
         file=file,
         wall_ms=int(now * 1000),
-        took_ms=max(0, int((now - began) * 1000)),
+        took_ms=max(0, int((now - start_time) * 1000)),
     )
 
 
-def _ends(present: Settings, agreed: Agreed) -> Iterator[str]:
+def _link_problems(present: Settings, agreed: Agreed) -> Iterator[str]:
     """Yield the problems with this node's endpoint of each link that is new or has moved."""
     name = agreed.name_of(present.node_id)
     if name is None:
         return
-    wanted = msgspec.structs.replace(agreed.over(present), node=name)
-    known = {_end(link, present.node) for link in present.my_links}
+    proposed = msgspec.structs.replace(agreed.apply_to(present), node=name)
+    known = {_endpoint(link, present.node) for link in present.my_links}
     is_own = functools.partial(is_held_by_node, present)
-    for link in wanted.my_links:
-        if _end(link, name) not in known:
-            yield from (f"link {link.name}: {in_words(found.whole)}" for found in examine_link(wanted, link, is_own))
+    for link in proposed.my_links:
+        if _endpoint(link, name) not in known:
+            yield from (
+                f"link {link.name}: {in_words(problem.full_message)}"
+                for problem in examine_link(proposed, link, is_own)
+            )
 
 
-def _end(link: Link, node: str) -> tuple[object, ...]:
+def _endpoint(link: Link, node: str) -> tuple[object, ...]:
     if isinstance(link, SerialLink):
         return (link.devices[node],)
     return (link.addresses[node], link.port, link.group if isinstance(link, MulticastLink) else "")
 
 
-def _engine(present: Settings, agreed: Agreed) -> Iterator[str]:
+def _engine_problems(present: Settings, agreed: Agreed) -> Iterator[str]:
     """Yield the reasons why a different membership engine could not start here. It would take over the links' ports
     from the current one.
     """
     if agreed.engine == present.engine:
         return
     if agreed.engine == "heartbeat":
-        if locations.corosync_runs() and not _runs_corosync(present):
+        if locations.is_corosync_running() and not _is_corosync_supervised(present):
             yield "its Corosync is run by somebody else (systemd?) and would keep the ports; stop all nodes to change the engine"
         return
-    if locations.corosync_runs():
+    if locations.is_corosync_running():
         yield "a Corosync runs here already, and not for this cluster; stop it first (systemctl disable --now corosync)"
-    wanted = agreed.over(present)
-    faults = [found for found in corosync.examine(wanted) if found.fatal]
+    proposed = agreed.apply_to(present)
+    faults = [problem for problem in corosync.examine(proposed) if problem.fatal]
     if faults:
-        first = in_words(say("flaws.at", place=faults[0].place, problem=halves(faults[0].said)[0]))
+        first = in_words(say("flaws.at", place=faults[0].place, problem=unpack_remedy(faults[0].said)[0]))
         more = f" (and {len(faults) - 1} more)" if faults[1:] else ""
         yield f"{first}{more}; `quorate engine corosync --files` writes Corosync's file and key for all nodes"
 
 
-def _runs_corosync(present: Settings) -> bool:
+def _is_corosync_supervised(present: Settings) -> bool:
     """Return whether Corosync runs as a child of this node's supervisor."""
     try:
         supervisor = Path(present.run_dir, "supervisor.lock").read_text(errors="replace").strip()
@@ -114,7 +117,7 @@ def _runs_corosync(present: Settings) -> bool:
         return False
 
 
-def _arbiters(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]:
+def _arbiter_problems(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]:
     """Test the new or changed arbiters (quorum tie-breakers) as this node would use them, and return the problems by
     arbiter name.
 
@@ -124,13 +127,13 @@ def _arbiters(config: Path, present: Settings, agreed: Agreed) -> dict[str, str]
     if not changed:
         return {}
     with tempfile.NamedTemporaryFile("w", suffix=".toml", encoding="utf-8") as file:
-        file.write(written(text_of_file(config.read_bytes(), str(config)), agreed))
+        file.write(update_text(decode_file(config.read_bytes(), str(config)), agreed))
         file.flush()
-        wanted = msgspec.structs.replace(present, arbiters=tuple(changed), source=file.name)
-        return {name: in_words(problem) for name, problem in faulty_arbiters(wanted).items()}
+        proposed = msgspec.structs.replace(present, arbiters=tuple(changed), source=file.name)
+        return {name: in_words(problem) for name, problem in faulty_arbiters(proposed).items()}
 
 
-def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
+def _key_fingerprints(present: Settings, engine: str, objections: list[str]) -> tuple[str, ...]:
     """Return the key fingerprints of the embedded engine, or of Corosync if the cluster is switching to it.
 
     The key of a running Corosync need not be compared: with a different key it would not receive anything from its
@@ -140,7 +143,7 @@ def _keys(present: Settings, engine: str, objections: list[str]) -> tuple[str, .
         return (
             ()
             if present.engine == engine or objections
-            else carried(msgspec.structs.replace(present, engine=engine)).marks
+            else load_transfer_key(msgspec.structs.replace(present, engine=engine)).marks
         )
     try:
         return tuple(authkey.fingerprint(key) for key in read_keys(Path(present.key_file)))
@@ -159,7 +162,7 @@ def environment_of(settings: Settings) -> dict[str, str]:
 # kernel lists sockets by inode, and lists the open sockets of each process.
 
 
-_ROOT = Path("/proc")
+_PROC = Path("/proc")
 
 
 def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
@@ -168,13 +171,13 @@ def is_held_by_node(settings: Settings, address: str, port: int) -> bool:
     Also return True if the port is no longer held, which means that the old link has just been closed. Return False if
     the holder cannot be determined.
     """
-    wanted = _inodes(address, port)
-    if not wanted:
+    inodes = _inodes(address, port)
+    if not inodes:
         return True
-    supervisor = _supervisor(settings)
-    for process in _processes():
-        if wanted & _sockets(process) and (
-            (settings.engine == "corosync" and _name(process) == "corosync") or supervisor in _ancestors(process)
+    supervisor = _supervisor_pid(settings)
+    for pid in _all_pids():
+        if inodes & _socket_inodes(pid) and (
+            (settings.engine == "corosync" and _process_name(pid) == "corosync") or supervisor in _ancestors(pid)
         ):
             return True
     return False
@@ -185,24 +188,24 @@ def _inodes(address: str, port: int) -> set[str]:
     cover IPv4.
     """
     packed = socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
-    places = {f"{_as_listed(each)}:{port:04X}" for each in (packed, bytes(4), bytes(16))}
-    found = set()
+    endpoints = {f"{_format_proc_address(candidate)}:{port:04X}" for candidate in (packed, bytes(4), bytes(16))}
+    inodes = set()
     for table in ("udp", "udp6"):
         with contextlib.suppress(OSError):
-            for line in (_ROOT / "net" / table).read_text("ascii", "replace").splitlines()[1:]:
-                words = line.split()
-                if words[1] in places:
-                    found.add(words[9])
-    return found
+            for line in (_PROC / "net" / table).read_text("ascii", "replace").splitlines()[1:]:
+                fields = line.split()
+                if fields[1] in endpoints:
+                    inodes.add(fields[9])
+    return inodes
 
 
-def _as_listed(packed: bytes) -> str:
+def _format_proc_address(packed: bytes) -> str:
     """Format an address as /proc/net does: every four bytes as one hexadecimal number in host byte order."""
     order = "<" if sys.byteorder == "little" else ">"
     return "".join(f"{word:08X}" for word in struct.unpack(f"{order}{len(packed) // 4}I", packed))
 
 
-def _supervisor(settings: Settings) -> int:
+def _supervisor_pid(settings: Settings) -> int:
     """Return the PID of this node's supervisor, or 0 if none has run."""
     try:
         return int(Path(settings.run_dir, "supervisor.lock").read_text("ascii", "replace"))
@@ -210,35 +213,35 @@ def _supervisor(settings: Settings) -> int:
         return 0
 
 
-def _processes() -> Iterator[int]:
-    yield from (int(name) for name in os.listdir(_ROOT) if name.isdecimal())
+def _all_pids() -> Iterator[int]:
+    yield from (int(name) for name in os.listdir(_PROC) if name.isdecimal())
 
 
-def _sockets(process: int) -> set[str]:
+def _socket_inodes(pid: int) -> set[str]:
     """Return the inodes of a process's open sockets. The set is empty if the process has exited or belongs to another
     user.
     """
-    found = set()
+    inodes = set()
     with contextlib.suppress(OSError):
-        for descriptor in os.scandir(_ROOT / str(process) / "fd"):
+        for descriptor in os.scandir(_PROC / str(pid) / "fd"):
             with contextlib.suppress(OSError):
                 if match := re.fullmatch(r"socket:\[(\d+)\]", os.readlink(descriptor.path)):
-                    found.add(match[1])
-    return found
+                    inodes.add(match[1])
+    return inodes
 
 
-def _name(process: int) -> str:
+def _process_name(pid: int) -> str:
     with contextlib.suppress(OSError):
-        return (_ROOT / str(process) / "comm").read_text("utf-8", "replace").strip()
+        return (_PROC / str(pid) / "comm").read_text("utf-8", "replace").strip()
     return ""
 
 
-def _ancestors(process: int) -> Iterator[int]:
+def _ancestors(pid: int) -> Iterator[int]:
     """Yield `pid`, then its parent's PID, and so on."""
-    while process > 1:
-        yield process
+    while pid > 1:
+        yield pid
         try:
-            after_name = (_ROOT / str(process) / "stat").read_text("utf-8", "replace").rpartition(")")[2]
+            after_name = (_PROC / str(pid) / "stat").read_text("utf-8", "replace").rpartition(")")[2]
         except OSError:
             return
-        process = int(after_name.split()[1])
+        pid = int(after_name.split()[1])

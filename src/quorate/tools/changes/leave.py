@@ -13,15 +13,15 @@ from .cluster import ChangedCluster
 from .proposal import check_removable
 
 
-def see_out(config: Path, name: str, force: bool = False) -> str:
+def remove_leaving_node(config: Path, name: str, force: bool = False) -> str:
     """Stop the node `name` and remove it from the settings. This runs on the peer that the leaving node asked.
 
     Return the error message, or "" on success.
     """
     try:
         cluster = ChangedCluster(str(config))
-        agreed = change.node_removed(cluster.agreed, name)
-        if name in cluster.here:
+        agreed = change.remove_node(cluster.agreed, name)
+        if name in cluster.online_nodes:
             check_removable(cluster, name)
             cluster.stop(name)
         cluster.change(agreed, force)

@@ -20,19 +20,19 @@ from quorate.model.files.authkey import AuthKeyError
 from quorate.model.messages.courier import Fitness
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed, differences
-from quorate.model.settings.effect import lines, quorum_lost
+from quorate.model.settings.effect import describe_change, no_quorum_reason
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
 from ..staging import config_option
-from ..when import CLOCK_MS_MAX, CLOCK_MS_WISE, time_words
-from .cluster import Answers, ChangedCluster
+from ..when import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
+from .cluster import ChangedCluster, FitnessReports
 
 _P = ParamSpec("_P")
 
 
-class Wishes(msgspec.Struct, frozen=True, kw_only=True):
+class ChangeOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The options that all commands that change settings accept."""
 
     yes: bool = False
@@ -40,7 +40,7 @@ class Wishes(msgspec.Struct, frozen=True, kw_only=True):
     force: bool = False
 
 
-def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) -> Callable[..., int]:
+def change_command(command: Callable[Concatenate[ChangedCluster, ChangeOptions, _P], int]) -> Callable[..., int]:
     """Decorate a command that changes settings: add the common options, connect to the cluster, and map errors to exit
     codes.
     """
@@ -54,22 +54,24 @@ def changing(command: Callable[Concatenate[ChangedCluster, Wishes, _P], int]) ->
     )
     @config_option
     @functools.wraps(command)
-    def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **given: Any) -> int:  # noqa: ANN401
-        return told(
-            lambda: command(ChangedCluster(config), Wishes(yes=yes, dry_run=dry_run, force=force), *arguments, **given)
+    def run(*arguments: Any, yes: bool, dry_run: bool, force: bool, config: str | None, **kwargs: Any) -> int:  # noqa: ANN401
+        return run_reporting_errors(
+            lambda: command(
+                ChangedCluster(config), ChangeOptions(yes=yes, dry_run=dry_run, force=force), *arguments, **kwargs
+            )
         )
 
     return run
 
 
-def told(work: Callable[[], int]) -> int:
+def run_reporting_errors(work: Callable[[], int]) -> int:
     """Run `work` and return its exit code. If it fails, print one line per reason on standard error and return the
     error's exit code.
     """
     try:
         return work()
     except SettingsError as error:
-        reasons, code = [str(mistake) for mistake in error.mistakes], int(Exit.CONFIG)
+        reasons, code = [str(problem) for problem in error.mistakes], int(Exit.CONFIG)
     except ChangeError as error:
         reasons, code = str(error).splitlines(), int(Exit.USAGE)
     except AuthKeyError as error:
@@ -81,8 +83,8 @@ def told(work: Callable[[], int]) -> int:
     return code
 
 
-def confirmed(wishes: Wishes, question: str) -> bool:
-    if wishes.yes:
+def ask_confirmation(options: ChangeOptions, question: str) -> bool:
+    if options.yes:
         return True
     if not sys.stdin.isatty():
         raise CommandFailed(Exit.USAGE, "nobody can be asked here, so nothing was changed; --yes confirms it")
@@ -91,7 +93,7 @@ def confirmed(wishes: Wishes, question: str) -> bool:
 
 def propose(
     cluster: ChangedCluster,
-    wishes: Wishes,
+    options: ChangeOptions,
     agreed: Agreed,
     *,
     warnings: Iterable[str] = (),
@@ -108,19 +110,19 @@ def propose(
     `ignore_files` allows quorate.toml files that were edited by hand, for a change that adopts such an edit.
     """
     present = cluster.agreed
-    if agreed.says_the_same(present):
+    if agreed.is_equivalent(present):
         click.echo("Nothing to change: the cluster has these settings.")
         return False
-    doubts = examine(cluster, agreed, force=wishes.force, ignore_files=ignore_files)
-    for line in lines(present, agreed):
+    check_warnings = examine(cluster, agreed, force=options.force, ignore_files=ignore_files)
+    for line in describe_change(present, agreed):
         click.echo(in_words(line))
-    for warning in (*warnings, *doubts):
+    for warning in (*warnings, *check_warnings):
         click.echo(f"warning: {warning}", err=True)
-    if wishes.dry_run or not confirmed(wishes, "Change the cluster?"):
+    if options.dry_run or not ask_confirmation(options, "Change the cluster?"):
         return False
     if before is not None:
         before()
-    nodes = cluster.change(agreed, wishes.force).nodes
+    nodes = cluster.change(agreed, options.force).nodes
     click.echo(f"Active on {' and '.join(node.node for node in nodes if node.is_here)}.")
     return True
 
@@ -130,18 +132,20 @@ def examine(cluster: ChangedCluster, agreed: Agreed, *, force: bool, ignore_file
     objections.
     """
     present = cluster.agreed
-    if agreed.engine != present.engine and (away := [name for name in present.names if name not in cluster.here]):
+    if agreed.engine != present.engine and (
+        offline := [name for name in present.names if name not in cluster.online_nodes]
+    ):
         raise CommandFailed(
             Exit.UNSAFE,
-            f"{' '.join(away)} is away and would start with {present.engine}, where nobody hears it; start it first",
+            f"{' '.join(offline)} is away and would start with {present.engine}, where nobody hears it; start it first",
         )
-    _check_quorum(present, agreed, cluster.here, force)
-    answers = cluster.answers(agreed)
+    _check_quorum(present, agreed, cluster.online_nodes, force)
+    answers = cluster.query_fitness(agreed)
     objections = list(_objections(answers, None if ignore_files else present, agreed.engine))
-    objections += () if force else _useless(answers, agreed)
+    objections += () if force else _unusable_arbiters(answers, agreed)
     if objections:
         raise CommandFailed(Exit.CONFIG, "\n".join([*objections, "nothing was changed"]))
-    return [*_unwise(cluster.settings, present, agreed), *_warnings(answers)]
+    return [*_new_advice(cluster.settings, present, agreed), *_warnings(answers)]
 
 
 def check_removable(cluster: ChangedCluster, name: str) -> None:
@@ -150,89 +154,93 @@ def check_removable(cluster: ChangedCluster, name: str) -> None:
     A running node is stopped before it is removed, and only a partition with quorum can remove it. Raises CommandFailed
     if the other nodes would have no quorum.
     """
-    lost = quorum_lost(cluster.agreed, [each for each in cluster.here if each != name])
+    lost = no_quorum_reason(cluster.agreed, [node for node in cluster.online_nodes if node != name])
     if lost:
-        away = " and ".join(each for each in cluster.agreed.names if each not in cluster.here)
+        offline = " and ".join(node for node in cluster.agreed.names if node not in cluster.online_nodes)
         problem = f"without {name}, {in_words(lost)}: everything would stop, and {name} could not be removed"
-        raise CommandFailed(Exit.QUORUM, f"{problem}; nothing was done; first start {away}")
+        raise CommandFailed(Exit.QUORUM, f"{problem}; nothing was done; first start {offline}")
 
 
-def _check_quorum(present: Agreed, agreed: Agreed, here: Sequence[str], force: bool) -> None:
+def _check_quorum(present: Agreed, agreed: Agreed, online_nodes: Sequence[str], force: bool) -> None:
     """Refuse a change that would lose quorum, unless `force` is set. New nodes are ignored, because they have no vote
     until they join.
     """
     known = {node.id for node in present.nodes}
-    seated = msgspec.structs.replace(agreed, nodes=tuple(node for node in agreed.nodes if node.id in known))
-    staying = {agreed.name_of(node.id) for node in present.nodes if node.name in here} - {None}
-    lost = quorum_lost(seated, {name for name in staying if name})
-    if lost and not force and not quorum_lost(present, here):
+    without_new_nodes = msgspec.structs.replace(agreed, nodes=tuple(node for node in agreed.nodes if node.id in known))
+    staying = {agreed.name_of(node.id) for node in present.nodes if node.name in online_nodes} - {None}
+    lost = no_quorum_reason(without_new_nodes, {name for name in staying if name})
+    if lost and not force and not no_quorum_reason(present, online_nodes):
         raise CommandFailed(
             Exit.QUORUM, f"{in_words(lost)}, so everything would stop; start the nodes that are away, or use --force"
         )
 
 
-def _objections(answers: Answers, present: Agreed | None, engine: str) -> Iterator[str]:
+def _objections(answers: FitnessReports, present: Agreed | None, engine: str) -> Iterator[str]:
     """Yield the objections to a change that follow from the nodes' reports.
 
     `present` is what each node's quorate.toml should contain, or None to accept any content.
     """
     yield from (f"{name}: {problem}" for name, problem in answers.problems.items())
-    for name, each in answers.found.items():
-        yield from (f"{name}: {objection}" for objection in each.objections)
-        if (apart := _apart_ms(each, answers)) > CLOCK_MS_MAX:
-            yield _clock(name, apart)
-        edited = () if present is None or each.file is None or each.is_behind else differences(present.bare, each.file)
+    for name, report in answers.by_node.items():
+        yield from (f"{name}: {objection}" for objection in report.objections)
+        if (skew_ms := _clock_skew_ms(report, answers)) > CLOCK_SKEW_MS_MAX:
+            yield _format_clock_skew(name, skew_ms)
+        edited = (
+            () if present is None or report.file is None or report.is_behind else differences(present.bare, report.file)
+        )
         if edited:
-            told = "; ".join(map(in_words, edited))
+            edits = "; ".join(map(in_words, edited))
             yield (
-                f"{name}: its quorate.toml was edited by hand ({told}); first `quorate settings adopt {name}` or `quorate settings discard`"
+                f"{name}: its quorate.toml was edited by hand ({edits}); first `quorate settings adopt {name}` or `quorate settings discard`"
             )
-    yield from _strange_keys({name: each.keys for name, each in answers.found.items()}, engine)
+    yield from _key_mismatches({name: report.keys for name, report in answers.by_node.items()}, engine)
 
 
-def _unwise(local: Settings, present: Agreed, agreed: Agreed) -> Iterator[str]:
+def _new_advice(local: Settings, present: Agreed, agreed: Agreed) -> Iterator[str]:
     """Yield the advice against settings that are valid but unwise, if it did not already apply before the change."""
-    known = {each.code for each in present.over(local).advice()}
-    yield from (in_words(each.what) for each in agreed.over(local).advice() if each.code not in known)
+    known = {advice.code for advice in present.apply_to(local).advice()}
+    yield from (in_words(advice.what) for advice in agreed.apply_to(local).advice() if advice.code not in known)
 
 
-def _useless(answers: Answers, agreed: Agreed) -> Iterator[str]:
+def _unusable_arbiters(answers: FitnessReports, agreed: Agreed) -> Iterator[str]:
     """Yield an objection for each voting arbiter (quorum tie-breaker) that a node cannot use."""
-    for arbiter in (each for each in agreed.arbiters if each.weight):
-        said = {
-            name: each.arbiters[arbiter.name] for name, each in answers.found.items() if each.arbiters.get(arbiter.name)
+    for arbiter in (candidate for candidate in agreed.arbiters if candidate.weight):
+        problems = {
+            name: report.arbiters[arbiter.name]
+            for name, report in answers.by_node.items()
+            if report.arbiters.get(arbiter.name)
         }
-        if said and len(said) == len(answers.found):
-            yield f"arbiter {arbiter.name} is of use to no node: {next(iter(said.values()))}"
+        if problems and len(problems) == len(answers.by_node):
+            yield f"arbiter {arbiter.name} is of use to no node: {next(iter(problems.values()))}"
         else:
-            for name, problem in said.items():
+            for name, problem in problems.items():
                 yield f"arbiter {arbiter.name} is of no use to {name}, which could not go on with its vote: {problem}"
 
 
-def _warnings(answers: Answers) -> Iterator[str]:
-    for name, each in answers.found.items():
-        yield from (f"{name}: {warning}" for warning in each.warnings)
-        if (apart := _apart_ms(each, answers)) > CLOCK_MS_WISE:
-            yield _clock(name, apart)
+def _warnings(answers: FitnessReports) -> Iterator[str]:
+    for name, report in answers.by_node.items():
+        yield from (f"{name}: {warning}" for warning in report.warnings)
+        if (skew_ms := _clock_skew_ms(report, answers)) > CLOCK_SKEW_WARNING_MS:
+            yield _format_clock_skew(name, skew_ms)
 
 
-def _apart_ms(found: Fitness, answers: Answers) -> float:
+def _clock_skew_ms(report: Fitness, answers: FitnessReports) -> float:
     """Return a lower bound on the difference between a node's clock and ours.
 
     The node read its clock at an unknown moment between our request and its reply.
     """
-    return max(found.wall_ms - answers.ended, answers.began + found.took_ms - found.wall_ms, 0)
+    return max(report.wall_ms - answers.end_ms, answers.start_ms + report.took_ms - report.wall_ms, 0)
 
 
-def _clock(name: str, apart_ms: float) -> str:
-    return f"{name}: its clock is {time_words(apart_ms)} off; set it (`timedatectl set-ntp true`)"
+def _format_clock_skew(name: str, skew_ms: float) -> str:
+    return f"{name}: its clock is {format_duration(skew_ms)} off; set it (`timedatectl set-ntp true`)"
 
 
-def _strange_keys(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[str]:
+def _key_mismatches(keys: Mapping[str, Sequence[str]], engine: str) -> Iterator[str]:
     """Yield an objection for each node that shares no key with the first node. Every pair of nodes needs a common key."""
-    known = {name: set(each) for name, each in keys.items() if each}
+    known = {name: set(fingerprints) for name, fingerprints in keys.items() if fingerprints}
     first = next(iter(known), "")
-    for name, each in known.items():
-        if not each & known[first]:
+    for name, fingerprints in known.items():
+        if not fingerprints & known[first]:
             reload = "" if engine == "corosync" else " and run `quorate key reload`"
             yield f"{name}: it has another key than {first}; copy the key file there{reload}"

@@ -67,15 +67,15 @@ def call_for(ws: WorkingSet, rsc: Resource, action: str, overrides: Mapping[str,
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         kind = rsc.kind.name.lower()
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Sorry, the {action} option doesn't support {kind} resources")
-    found = dict(parameters(ws, rsc, ws.node_by_name.get(node)))
-    found.update(overrides)
+    values = dict(parameters(ws, rsc, ws.node_by_name.get(node)))
+    values.update(overrides)
     return AgentCall(
         action=action,
         standard=rsc.agent_class,
         provider=rsc.agent_provider,
         agent=rsc.agent_type,
         resource=rsc.history_id,
-        parameters=found,
+        parameters=values,
     )
 
 
@@ -85,7 +85,7 @@ def run(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level:
     Fail with CommandFailed(64) if there is no such agent, and with (4) if root would run validation with an agent that
     another user can modify.
     """
-    path = _path(call, environ)
+    path = _agent_path(call, environ)
     if call.action == "validate":
         try:
             require_trusted(path, with_interpreter(path))
@@ -107,14 +107,14 @@ def run(call: AgentCall, environ: Mapping[str, str], *, timeout_s: float, level:
     except subprocess.TimeoutExpired:
         os.killpg(child.pid, signal.SIGKILL)
         out, err = child.communicate()
-        return AgentResult(code=1, output=_text(out), errors=_text(err), timed_out=True)
+        return AgentResult(code=1, output=_decode_output(out), errors=_decode_output(err), timed_out=True)
     code = child.returncode if child.returncode >= 0 else 1
     if call.standard in ("lsb", "service") and task == "status":
         code = {0: 0, 1: 7, 2: 7, 3: 7, 4: 1}.get(code, 1)
-    return AgentResult(code=code, output=_text(out), errors=_text(err))
+    return AgentResult(code=code, output=_decode_output(out), errors=_decode_output(err))
 
 
-def _path(call: AgentCall, environ: Mapping[str, str]) -> str:
+def _agent_path(call: AgentCall, environ: Mapping[str, str]) -> str:
     if call.standard == "stonith":
         raise CommandFailed(
             Exit.UNIMPLEMENT_FEATURE,
@@ -127,7 +127,11 @@ def _path(call: AgentCall, environ: Mapping[str, str]) -> str:
 
 
 def _environment(call: AgentCall, environ: Mapping[str, str], level: str, timeout_s: float) -> dict[str, str]:
-    env = {key: value for key, value in python.without_variables(environ).items() if not key.startswith("OCF_RESKEY_")}
+    env = {
+        key: value
+        for key, value in python.without_python_variables(environ).items()
+        if not key.startswith("OCF_RESKEY_")
+    }
     env.setdefault("PATH", os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"))
     env |= {
         "LC_ALL": "C",
@@ -149,5 +153,5 @@ def _environment(call: AgentCall, environ: Mapping[str, str], level: str, timeou
     return env | {f"OCF_RESKEY_{name}": value for name, value in call.parameters.items()}
 
 
-def _text(data: bytes) -> str:
+def _decode_output(data: bytes) -> str:
     return data[:OUTPUT_BYTES_MAX].decode(errors="replace")

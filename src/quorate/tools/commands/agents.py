@@ -16,51 +16,65 @@ from quorate import _build
 from quorate.base.locations import prefixes
 from quorate.checks.programs import NotChecked, run
 from quorate.model.agents import programs
-from quorate.model.agents.programs import INIT_DIRECTORY, OCF_ROOT, Folders, NoSuchAgent, folders_of, is_name, program
+from quorate.model.agents.programs import (
+    INIT_DIRECTORY,
+    OCF_ROOT,
+    AgentDirectories,
+    NoSuchAgent,
+    is_name,
+    program,
+    search_path,
+)
 
 from ..failure import CommandFailed, Exit
 
 FENCE_DIRECTORIES = ("/usr/sbin", "/usr/local/sbin", "/sbin")
-SYSTEMD_RUNS = "/run/systemd/system"
+SYSTEMD_RUNTIME_DIR = "/run/systemd/system"
 METADATA_SECONDS = 30
 METADATA_BYTES_MAX = 8 * 1024 * 1024
 
 
 def standards() -> list[str]:
-    found = ["ocf", "lsb", "service"]
-    if os.path.isdir(SYSTEMD_RUNS):
-        found.append("systemd")
-    return [*found, "stonith"]
+    names = ["ocf", "lsb", "service"]
+    if os.path.isdir(SYSTEMD_RUNTIME_DIR):
+        names.append("systemd")
+    return [*names, "stonith"]
 
 
-def folders(environ: Mapping[str, str]) -> Folders:
+def agent_directories(environ: Mapping[str, str]) -> AgentDirectories:
     """Return the directories to search for agents, in the same order as the executor.
 
     The distribution's OCF agents come before quorate's own, and a non-default OCF_ROOT is searched alone. quorate's own
     fence agents come before the system's.
     """
     root = ocf_root(environ)
-    own = (_shipped("resource"),) if root == OCF_ROOT else ()
-    return Folders(ocf=(f"{root}/resource.d", *own), fence=(_shipped("fence"), *FENCE_DIRECTORIES), lsb=INIT_DIRECTORY)
+    shipped = (_shipped_directory("resource"),) if root == OCF_ROOT else ()
+    return AgentDirectories(
+        ocf=(f"{root}/resource.d", *shipped),
+        fence=(_shipped_directory("fence"), *FENCE_DIRECTORIES),
+        lsb=INIT_DIRECTORY,
+    )
 
 
 def ocf_root(environ: Mapping[str, str]) -> str:
     return environ.get("OCF_ROOT") or OCF_ROOT
 
 
-def _shipped(part: str) -> str:
+def _shipped_directory(part: str) -> str:
     """Return the directory of the agents that quorate ships: in the installed data or else in the source checkout, as
     in the executor.
     """
-    below = {"resource": "ocf/resource.d", "fence": "fence"}[part]
-    found = [place for prefix in prefixes() if (place := prefix / "share" / "quorate" / below).is_dir()]
-    return str(found[0] if found else Path(_build.installed_directory()).parents[1] / "agents" / part)
+    subdirectory = {"resource": "ocf/resource.d", "fence": "fence"}[part]
+    installed = [
+        directory for prefix in prefixes() if (directory := prefix / "share" / "quorate" / subdirectory).is_dir()
+    ]
+    return str(installed[0] if installed else Path(_build.installed_directory()).parents[1] / "agents" / part)
 
 
 def path_of(environ: Mapping[str, str], standard: str, provider: str | None, kind: str) -> str | None:
     """Return the path of an agent's executable, or None if there is none, as for a systemd unit."""
     try:
-        return program(folders(environ), standard, provider, kind, _is_program)
+        return program(agent_directories(environ), standard, provider, kind, _is_program)
     except NoSuchAgent:
         return None
 
@@ -69,7 +83,7 @@ def providers(environ: Mapping[str, str], agent: str | None = None) -> list[str]
     """Return the OCF providers or, if `agent` is given, only those that provide it."""
     names = {
         name
-        for base in folders(environ).ocf
+        for base in agent_directories(environ).ocf
         for name in _listing(base)
         if is_name("ocf", name) and os.path.isdir(f"{base}/{name}")
     }
@@ -81,16 +95,18 @@ def agents(environ: Mapping[str, str], standard: str, provider: str | None = Non
         return _systemd_units()
     if standard == "service":
         return sorted({*agents(environ, "lsb"), *_systemd_units()})
-    known = folders(environ)
-    of_ocf = ([provider] if provider else providers(environ)) if standard == "ocf" else [None]
-    places = [place for each in of_ocf for place in folders_of(known, standard, each)]
-    found = {
+    search_dirs = agent_directories(environ)
+    provider_names = ([provider] if provider else providers(environ)) if standard == "ocf" else [None]
+    directories = [
+        directory for provider_name in provider_names for directory in search_path(search_dirs, standard, provider_name)
+    ]
+    names = {
         name
-        for place in places
-        for name in _listing(place)
-        if is_name(standard, name) and _is_program(f"{place}/{name}")
+        for directory in directories
+        for name in _listing(directory)
+        if is_name(standard, name) and _is_program(f"{directory}/{name}")
     }
-    return sorted(name for name in found if not name.startswith("fence_legacy"))
+    return sorted(name for name in names if not name.startswith("fence_legacy"))
 
 
 def _listing(directory: str) -> list[str]:
@@ -106,21 +122,21 @@ def _is_program(path: str) -> bool:
 
 def _systemd_units() -> list[str]:
     """Return the systemd units, if systemd is running. As in Pacemaker, a service is named without its suffix."""
-    if not os.path.isdir(SYSTEMD_RUNS):
+    if not os.path.isdir(SYSTEMD_RUNTIME_DIR):
         return []
-    found = {
+    units = {
         name
         for directory in programs.UNIT_DIRECTORIES
         for name in _listing(directory)
         if name.endswith(programs.LISTED_UNITS)
     }
-    return sorted(name.removesuffix(programs.SERVICE) for name in found)
+    return sorted(name.removesuffix(programs.SERVICE) for name in units)
 
 
 def _is_unit(kind: str) -> bool:
     files = programs.unit_file_names(kind)
-    return os.path.isdir(SYSTEMD_RUNS) and any(
-        os.path.exists(f"{place}/{name}") for place in programs.UNIT_DIRECTORIES for name in files
+    return os.path.isdir(SYSTEMD_RUNTIME_DIR) and any(
+        os.path.exists(f"{directory}/{name}") for directory in programs.UNIT_DIRECTORIES for name in files
     )
 
 
@@ -148,7 +164,7 @@ def metadata(environ: Mapping[str, str], agent: str) -> str:
 
 
 def _run(argv: list[str], environ: Mapping[str, str], stdin: bytes) -> str:
-    clean = {
+    agent_environ = {
         "PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),
         "LC_ALL": "C",
         "OCF_ROOT": ocf_root(environ),
@@ -160,7 +176,7 @@ def _run(argv: list[str], environ: Mapping[str, str], stdin: bytes) -> str:
         "HA_LOGFACILITY": "none",
     }
     try:
-        result = run(argv, environ=clean, stdin=stdin, seconds=METADATA_SECONDS, bytes_max=METADATA_BYTES_MAX)
+        result = run(argv, environ=agent_environ, stdin=stdin, seconds=METADATA_SECONDS, bytes_max=METADATA_BYTES_MAX)
     except NotChecked as refusal:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, str(refusal)) from None
     if result.code is None:

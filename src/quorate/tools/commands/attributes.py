@@ -17,7 +17,7 @@ from lxml import etree
 
 from quorate.model.cib import parse_fragment
 from quorate.model.harmless import one_line
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit
@@ -42,7 +42,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     def matches(self, name: str) -> bool:
         if self.pattern is not None:
             try:
-                return compiled(self.pattern, at_start=True).search(name) is not None
+                return compile_pattern(self.pattern, at_start=True).search(name) is not None
             except PatternError as error:
                 raise CommandFailed(Exit.USAGE, f"{self.pattern!r} is not a regular expression: {error}") from None
         return self.name is None or name == self.name
@@ -67,14 +67,14 @@ def find(backend: Backend, selection: Selection) -> list[FoundAttribute]:
     """Return all matching attributes in document order. An unknown node causes CommandFailed(105)."""
     if selection.section == "status" and backend.live and not selection.utilization:
         return _find_transient(backend, selection)
-    return list(_pairs(backend, selection))
+    return list(_matching_pairs(backend, selection))
 
 
 def _find_transient(backend: Backend, selection: Selection) -> list[FoundAttribute]:
     if selection.name is not None and selection.pair_id is None and selection.set_id is None:
         values = backend.attributes(selection.name, node=selection.node)
         return [FoundAttribute(name=v.name, value=v.value, host=v.node) for v in values]
-    return list(_pairs(backend, selection))
+    return list(_matching_pairs(backend, selection))
 
 
 def set_value(backend: Backend, selection: Selection, value: str) -> None:
@@ -82,15 +82,15 @@ def set_value(backend: Backend, selection: Selection, value: str) -> None:
     candidates.
     """
     if selection.pattern is not None:
-        for found in list(_pairs(backend, selection)):
+        for attribute in list(_matching_pairs(backend, selection)):
             set_value(
                 backend,
                 Selection(
                     section=selection.section,
                     node=selection.node,
-                    name=found.name,
-                    pair_id=found.id,
-                    set_id=found.set_id,
+                    name=attribute.name,
+                    pair_id=attribute.id,
+                    set_id=attribute.set_id,
                     utilization=selection.utilization,
                 ),
                 value,
@@ -106,7 +106,7 @@ def set_value(backend: Backend, selection: Selection, value: str) -> None:
             set_id=selection.set_id,
         )
         return
-    existing = _only(list(_pairs(backend, selection)))
+    existing = _single_match(list(_matching_pairs(backend, selection)))
     if existing is None and selection.pair_id is not None and selection.name is None:
         raise CommandFailed(Exit.NOSUCH, f"There is no attribute with the id {selection.pair_id}")
     update = _update_document(backend, selection, existing, value)
@@ -135,16 +135,16 @@ def delete(backend: Backend, selection: Selection) -> list[FoundAttribute]:
         )
         return []
     _require_name(selection)
-    matches = list(_pairs(backend, selection))
+    matches = list(_matching_pairs(backend, selection))
     if selection.pattern is None:
-        _only(matches)
+        _single_match(matches)
     for match in matches:
         _remove(backend, selection.section, match)
     return matches
 
 
-def _remove(backend: Backend, section: str, found: FoundAttribute) -> None:
-    pair = etree.Element("nvpair", id=found.id or "")
+def _remove(backend: Backend, section: str, attribute: FoundAttribute) -> None:
+    pair = etree.Element("nvpair", id=attribute.id or "")
     backend.change(
         "delete", section="status" if section in ("status", "tickets") else section, xml=etree.tostring(pair)
     )
@@ -163,13 +163,13 @@ class SeveralMatch(CommandFailed):
         )
 
 
-def _only(matches: list[FoundAttribute]) -> FoundAttribute | None:
+def _single_match(matches: list[FoundAttribute]) -> FoundAttribute | None:
     if len(matches) > 1:
         raise SeveralMatch(matches)
     return matches[0] if matches else None
 
 
-def _sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
+def _attribute_sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
     section = selection.section
     if section in OPTION_SECTIONS:
         data = backend.query(section=section, pretty=False)
@@ -183,7 +183,7 @@ def _sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
         if data is not None:
             yield from parse_fragment(data).iter(set_tag)
         return
-    node = nodes.require(backend, selection.node)
+    node = nodes.require_node(backend, selection.node)
     if section == "nodes":
         data = backend.query(section="nodes", pretty=False)
         for element in parse_fragment(data or b"<nodes/>").iterchildren("node"):
@@ -197,16 +197,18 @@ def _sets(backend: Backend, selection: Selection) -> Iterator[etree._Element]:
                 yield from transient.iterchildren(set_tag)
 
 
-def _pairs(backend: Backend, selection: Selection) -> Iterator[FoundAttribute]:
-    for holder in _sets(backend, selection):
-        if selection.set_id is not None and holder.get("id") != selection.set_id:
+def _matching_pairs(backend: Backend, selection: Selection) -> Iterator[FoundAttribute]:
+    for attribute_set in _attribute_sets(backend, selection):
+        if selection.set_id is not None and attribute_set.get("id") != selection.set_id:
             continue
-        for pair in holder.iterchildren("nvpair"):
+        for pair in attribute_set.iterchildren("nvpair"):
             name = pair.get("name", "")
             if selection.pair_id is not None and pair.get("id") != selection.pair_id:
                 continue
             if selection.pair_id is not None and selection.name is None or selection.matches(name):
-                yield FoundAttribute(name=name, value=pair.get("value", ""), id=pair.get("id"), set_id=holder.get("id"))
+                yield FoundAttribute(
+                    name=name, value=pair.get("value", ""), id=pair.get("id"), set_id=attribute_set.get("id")
+                )
 
 
 def _update_document(
@@ -223,7 +225,7 @@ def _update_document(
         root = etree.Element("status")
         parent, default_set = etree.SubElement(root, "tickets"), "status-tickets"
     else:
-        node = nodes.require(backend, selection.node)
+        node = nodes.require_node(backend, selection.node)
         default_set = f"{section}-{node.id}" + ("-utilization" if selection.utilization else "")
         if section == "nodes":
             root = etree.Element("nodes")
@@ -237,10 +239,10 @@ def _update_document(
             state.set("uname", node.name)
             parent = etree.SubElement(state, "transient_attributes", id=node.id)
     set_id = (existing.set_id if existing else None) or selection.set_id or default_set
-    holder = etree.SubElement(parent, set_tag, id=set_id)
+    attribute_set = etree.SubElement(parent, set_tag, id=set_id)
     name = selection.name or (existing.name if existing else "")
     pair_id = (existing.id if existing else None) or selection.pair_id or xml_id(f"{set_id}-{name}")
-    pair = etree.SubElement(holder, "nvpair", id=pair_id)
+    pair = etree.SubElement(attribute_set, "nvpair", id=pair_id)
     pair.set("name", name)
     pair.set("value", value)
     return root

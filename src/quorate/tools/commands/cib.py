@@ -7,10 +7,10 @@ from lxml import etree
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.cib.document import document_digest
 from quorate.model.cib.operations import query_paths
-from quorate.model.migration.old_defaults import moved
+from quorate.model.migration.old_defaults import move_operations
 
 from ..backends import Backend
-from ..backends.searching import limited
+from ..backends.searching import run_with_timeout
 from ..failure import CommandFailed, Exit, errno_text
 
 DANGEROUS = ("erase", "upgrade")
@@ -28,12 +28,12 @@ def paths(backend: Backend, xpath: str) -> list[str]:
     """Return the path of each element that matches `xpath`. Fail with CommandFailed(105) if nothing matches."""
     try:
         document = backend.cib()
-        found = limited(lambda: query_paths(document, xpath))
+        matches = run_with_timeout(lambda: query_paths(document, xpath))
     except CibError as error:
         raise CommandFailed(Exit.NOSUCH, str(error)) from None
-    if not found:
+    if not matches:
         raise CommandFailed(Exit.NOSUCH, errno_text(Exit.NOSUCH))
-    return found
+    return matches
 
 
 UNSAFE = (
@@ -101,6 +101,6 @@ def upgrade(backend: Backend) -> None:
 
     Each step preserves the meaning of the configuration, in case the next step fails.
     """
-    for step in moved(backend.cib()):
+    for step in move_operations(backend.cib()):
         backend.change(step.kind, section=step.section, xml=step.xml, allow_create=step.allow_create)
     backend.change("upgrade", forced=True)

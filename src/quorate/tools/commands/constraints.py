@@ -12,16 +12,16 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role
 from quorate.model.cib import parse_fragment
-from quorate.model.node_names import same
+from quorate.model.node_names import is_same_name
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.time import add_duration, calendar_moment, parse_duration
-from quorate.model.values import is_true, parse_score, score_text
+from quorate.model.values import format_score, is_true, parse_score
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
 from ..monitor.resources import display_id, nodes_of
 from ..monitor.status import located_resources, weights_of
-from ..monitor.words import iso
+from ..monitor.words import format_iso_time
 
 
 class NodePreference(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,7 +64,7 @@ def outermost(rsc: Resource) -> Resource:
 
 def tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> Tree:
     links = list(all_links(ws))
-    root = Tree(resource=rsc.id, places=places(ws, rsc.id))
+    root = Tree(resource=rsc.id, places=node_preferences(ws, rsc.id))
     root.dependents = _follow(ws, links, rsc.id, True, recursive, {rsc.id})
     root.primaries = _follow(ws, links, rsc.id, False, recursive, {rsc.id})
     return root
@@ -73,44 +73,44 @@ def tree(ws: WorkingSet, rsc: Resource, *, recursive: bool) -> Tree:
 def _follow(
     ws: WorkingSet, links: list[ColocationLink], name: str, dependents: bool, recursive: bool, seen: set[str]
 ) -> list[tuple[ColocationLink, Tree]]:
-    found = []
+    branches = []
     for link in links:
-        here, there = (link.primary, link.dependent) if dependents else (link.dependent, link.primary)
-        if here != name or there == name:
+        source, target = (link.primary, link.dependent) if dependents else (link.dependent, link.primary)
+        if source != name or target == name:
             continue
-        if there in seen:
-            found.append((link, Tree(resource=there, is_loop=True)))
+        if target in seen:
+            branches.append((link, Tree(resource=target, is_loop=True)))
             continue
-        below = Tree(resource=there, places=places(ws, there))
+        subtree = Tree(resource=target, places=node_preferences(ws, target))
         if recursive:
-            further = _follow(ws, links, there, dependents, True, seen | {there})
+            further = _follow(ws, links, target, dependents, True, seen | {target})
             if dependents:
-                below.dependents = further
+                subtree.dependents = further
             else:
-                below.primaries = further
-        found.append((link, below))
-    return found
+                subtree.primaries = further
+        branches.append((link, subtree))
+    return branches
 
 
-def places(ws: WorkingSet, name: str) -> list[NodePreference]:
+def node_preferences(ws: WorkingSet, name: str) -> list[NodePreference]:
     """Return a resource's location scores by constraint and node, evaluated at the current time."""
-    found = []
+    preferences = []
     # in the order that Pacemaker lists them
     for location in reversed(ws.cib.findall("configuration/constraints/rsc_location")):
         if not any(rsc.id == name for rsc in located_resources(ws, location)):
             continue
         for id, node, weight, _ in reversed(list(weights_of(ws, location))):
-            found.append(NodePreference(id=id, resource=name, node=node.name, score=score_text(weight)))
-    return found
+            preferences.append(NodePreference(id=id, resource=name, node=node.name, score=format_score(weight)))
+    return preferences
 
 
 def all_links(ws: WorkingSet) -> Iterator[ColocationLink]:
     """Yield all colocations in configuration order. In a resource set, each member is colocated with the previous one."""
     for constraint in ws.cib.iterfind("configuration/constraints/rsc_colocation"):
-        id, score = constraint.get("id", ""), score_text(parse_score(constraint.get("score"), 1_000_000) or 0)
+        id, score = constraint.get("id", ""), format_score(parse_score(constraint.get("score"), 1_000_000) or 0)
         if constraint.get("rsc") and constraint.get("with-rsc"):
-            for dependent in _named(ws, constraint.get("rsc", "")):
-                for primary in _named(ws, constraint.get("with-rsc", "")):
+            for dependent in _expand_name(ws, constraint.get("rsc", "")):
+                for primary in _expand_name(ws, constraint.get("with-rsc", "")):
                     yield ColocationLink(
                         id=id,
                         dependent=dependent,
@@ -153,10 +153,10 @@ def _set_links(ws: WorkingSet, id: str, score: str, group: etree._Element) -> It
 
 
 def _members(ws: WorkingSet, group: etree._Element) -> list[str]:
-    return [name for ref in group.iterfind("resource_ref") for name in _named(ws, ref.get("id", ""))]
+    return [name for ref in group.iterfind("resource_ref") for name in _expand_name(ws, ref.get("id", ""))]
 
 
-def _named(ws: WorkingSet, name: str) -> list[str]:
+def _expand_name(ws: WorkingSet, name: str) -> list[str]:
     """Return the resources that a tag or template stands for, or else `name` itself."""
     return ws.tags.get(name) or ws.templates.get(name) or [name]
 
@@ -207,7 +207,7 @@ def require_node(ws: WorkingSet, name: str) -> str:
     return ws.node_by_name[name].name
 
 
-def _promoted_or_all(rsc: Resource, promoted: bool) -> list[str]:
+def _active_nodes(rsc: Resource, promoted: bool) -> list[str]:
     """Return the nodes on which a resource is active or, if `promoted` is set, promoted."""
     if not promoted:
         return [node.name for node in nodes_of(rsc)]
@@ -235,7 +235,7 @@ def move(
         else:
             promoted = False  # as in Pacemaker, ignore the option if the resource is not promotable
     name = display_id(rsc)
-    current = _promoted_or_all(rsc, promoted or rsc.promotable)
+    current = _active_nodes(rsc, promoted or rsc.promotable)
     if len(current) > 1 and rsc.kind is not ResourceVariant.CLONE:
         raise CommandFailed(
             Exit.MULTIPLE,
@@ -243,16 +243,16 @@ def move(
         )
     if len(current) == 1 and current[0] == node and not force:
         raise CommandFailed(Exit.EXISTS, f"{name} is already active on {node}: Requested item already exists")
-    _drop(backend, name, prefer=True, banned=(node,), ws=ws)
-    location = _location(f"cli-prefer-{name}", name, promoted)
+    _delete_conflicting(backend, name, prefer=True, banned=(node,), ws=ws)
+    location = _new_location(f"cli-prefer-{name}", name, promoted)
     if until is None:
         location.set("node", node)
         location.set("score", "INFINITY")
     else:
-        rule = _rule(location, f"cli-prefer-rule-{name}", "INFINITY", promoted)
-        _expression(rule, f"cli-prefer-expr-{name}", node)
-        _end(rule, f"cli-prefer-lifetime-end-{name}", until)
-    backend.change("modify", section="constraints", xml=_wrapped(location), allow_create=True)
+        rule = _add_rule(location, f"cli-prefer-rule-{name}", "INFINITY", promoted)
+        _add_node_expression(rule, f"cli-prefer-expr-{name}", node)
+        _add_end_date(rule, f"cli-prefer-lifetime-end-{name}", until)
+    backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
     if force and len(current) == 1 and current[0] != node:
         return ban(backend, ws, rsc, current[0], promoted=promoted, until=until)
     return None
@@ -263,14 +263,14 @@ def move_away(
 ) -> Ban:
     """Ban a resource from the node on which it runs. Fail with CommandFailed(64) unless there is exactly one such node."""
     name = display_id(rsc)
-    current = _promoted_or_all(rsc, promoted)
+    current = _active_nodes(rsc, promoted)
     if len(current) != 1 and rsc.kind is ResourceVariant.CLONE and rsc.promotable and not promoted:
-        current = _promoted_or_all(rsc, True)
+        current = _active_nodes(rsc, True)
     if len(current) != 1:
         raise CommandFailed(
             Exit.USAGE,
             f"Resource '{name}' not moved: active in {len(current)} locations"
-            f"{' (promoted in ' + str(len(_promoted_or_all(rsc, True))) + ')' if rsc.promotable else ''}.\n"
+            f"{' (promoted in ' + str(len(_active_nodes(rsc, True))) + ')' if rsc.promotable else ''}.\n"
             f"To prevent '{name}' from running on a specific location, specify a node.",
         )
     return ban(backend, ws, rsc, current[0], promoted=promoted, until=until)
@@ -282,15 +282,15 @@ def ban(
     node = require_node(ws, node)
     name = display_id(rsc)
     id = f"cli-ban-{name}-on-{node}"
-    location = _location(id, name, promoted)
+    location = _new_location(id, name, promoted)
     if until is None:
         location.set("node", node)
         location.set("score", "-INFINITY")
     else:
-        rule = _rule(location, f"{id}-rule", "-INFINITY", promoted)
-        _expression(rule, f"{id}-expr", node)
-        _end(rule, f"{id}-lifetime", until)
-    backend.change("modify", section="constraints", xml=_wrapped(location), allow_create=True)
+        rule = _add_rule(location, f"{id}-rule", "-INFINITY", promoted)
+        _add_node_expression(rule, f"{id}-expr", node)
+        _add_end_date(rule, f"{id}-lifetime", until)
+    backend.change("modify", section="constraints", xml=_serialize_in_section(location), allow_create=True)
     return Ban(id=id, resource=name, node=node, promoted=promoted)
 
 
@@ -314,18 +314,20 @@ def clear(
         if expired:
             if _has_expired(location, ws.now):
                 ids.append(id)
-        elif node is None or _names(location, node) or (is_prefer and force):
+        elif node is None or _refers_to_node(location, node) or (is_prefer and force):
             ids.append(id)
     for id in ids:
         backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
     return ids
 
 
-def _drop(backend: Backend, resource: str, *, prefer: bool, banned: tuple[str, ...], ws: WorkingSet) -> None:
+def _delete_conflicting(
+    backend: Backend, resource: str, *, prefer: bool, banned: tuple[str, ...], ws: WorkingSet
+) -> None:
     """Delete the constraints that conflict with a new preference: the old preference, and any ban of the target node."""
     present = {str(e.get("id")) for e in _constraints(backend).iterfind("rsc_location")}
-    wanted = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned]
-    for id in wanted:
+    conflicting_ids = [f"cli-prefer-{resource}"] * prefer + [f"cli-ban-{resource}-on-{node}" for node in banned]
+    for id in conflicting_ids:
         if id in present:
             backend.change("delete", section="constraints", xml=etree.tostring(etree.Element("rsc_location", id=id)))
 
@@ -334,10 +336,12 @@ def _constraints(backend: Backend) -> etree._Element:
     return parse_fragment(backend.query(section="constraints", pretty=False) or b"<constraints/>")
 
 
-def _names(location: etree._Element, node: str) -> bool:
-    if same(location.get("node", ""), node):
+def _refers_to_node(location: etree._Element, node: str) -> bool:
+    if is_same_name(location.get("node", ""), node):
         return True
-    return any(e.get("attribute") == "#uname" and same(e.get("value", ""), node) for e in location.iter("expression"))
+    return any(
+        e.get("attribute") == "#uname" and is_same_name(e.get("value", ""), node) for e in location.iter("expression")
+    )
 
 
 def _has_expired(location: etree._Element, now: int) -> bool:
@@ -351,19 +355,19 @@ def _has_expired(location: etree._Element, now: int) -> bool:
 
 
 def _is_past(end: str, now: int) -> bool:
-    alone = etree.Element("rule", id="r")
-    etree.SubElement(alone, "date_expression", id="d", operation="lt").set("end", end)
-    return not evaluate_rule(alone, RuleInput(now=now))
+    rule = etree.Element("rule", id="r")
+    etree.SubElement(rule, "date_expression", id="d", operation="lt").set("end", end)
+    return not evaluate_rule(rule, RuleInput(now=now))
 
 
-def _location(id: str, resource: str, promoted: bool) -> etree._Element:
+def _new_location(id: str, resource: str, promoted: bool) -> etree._Element:
     element = etree.Element("rsc_location", id=id)
     element.set("rsc", resource)
     element.set("role", "Promoted" if promoted else "Started")
     return element
 
 
-def _rule(location: etree._Element, id: str, score: str, promoted: bool) -> etree._Element:
+def _add_rule(location: etree._Element, id: str, score: str, promoted: bool) -> etree._Element:
     """Add a rule to a location constraint, and return it.
 
     The role of a location constraint does not apply to its rules, so it is repeated here. Pacemaker's command omits it,
@@ -376,19 +380,19 @@ def _rule(location: etree._Element, id: str, score: str, promoted: bool) -> etre
     return rule
 
 
-def _expression(rule: etree._Element, id: str, node: str) -> None:
+def _add_node_expression(rule: etree._Element, id: str, node: str) -> None:
     expression = etree.SubElement(rule, "expression", id=id, attribute="#uname")
     expression.set("operation", "eq")
     expression.set("value", node)
     expression.set("type", "string")
 
 
-def _end(rule: etree._Element, id: str, until: int) -> None:
+def _add_end_date(rule: etree._Element, id: str, until: int) -> None:
     date = etree.SubElement(rule, "date_expression", id=id, operation="lt")
-    date.set("end", iso(until))
+    date.set("end", format_iso_time(until))
 
 
-def _wrapped(location: etree._Element) -> bytes:
+def _serialize_in_section(location: etree._Element) -> bytes:
     root = etree.Element("constraints")
     root.append(location)
     data: bytes = etree.tostring(root)

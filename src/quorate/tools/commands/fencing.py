@@ -74,7 +74,7 @@ def confirm(backend: Backend, target: str, *, forced: bool = False) -> None:
     backend.request("confirm", target=target, forced=forced)
 
 
-def cost_of_wrong_word(backend: Backend, target: str) -> str:
+def false_confirmation_warning(backend: Backend, target: str) -> str:
     """Return a warning about the consequences of wrongly confirming that a node is off.
 
     The warning depends on what the node holds in the two-node store: the keys of a primary, or claims (the exclusive
@@ -84,13 +84,13 @@ def cost_of_wrong_word(backend: Backend, target: str) -> str:
         values = backend.attributes(won.ATTRIBUTE, node=target)
     except CommandFailed:
         return ""
-    found = [won.read(each.value) for each in values]
-    if any(each.keys for each in found):
+    holdings = [won.parse_attribute(attribute.value) for attribute in values]
+    if any(holding.keys for holding in holdings):
         return (
             f"By the store, a primary ran on {target}, such as that of a database. Another node may be primary now. If {target} only "
             "hangs or is paused, there are two, and changes get lost: then cut its power at once"
         )
-    if any(each.claims for each in found):
+    if any(holding.claims for holding in holdings):
         return (
             f"{target} had claims (`quorate claim NAME`), which another node may have. If {target} only hangs or is paused, the same job "
             "runs twice: then cut its power at once"
@@ -107,7 +107,7 @@ def clear_history(backend: Backend, target: str | None) -> None:
     backend.request("fence-history", target=target, clear=True)
 
 
-class Ran(msgspec.Struct, frozen=True, kw_only=True):
+class FenceAgentResult(msgspec.Struct, frozen=True, kw_only=True):
     """The exit code and output of a fence agent."""
 
     rc: int | None  # None if the agent timed out.
@@ -120,7 +120,7 @@ class Ran(msgspec.Struct, frozen=True, kw_only=True):
         return "no answer in time" if self.rc is None else lines[-1] if lines else f"exit code {self.rc}"
 
 
-def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: float) -> Ran:
+def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: float) -> FenceAgentResult:
     """Run a fence agent on this machine. Fail with CommandFailed(105) if it is not installed.
 
     `parameters` are all parameters of the device. Those that are not meant for the agent are filtered out.
@@ -130,7 +130,7 @@ def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: f
         raise NotFound(f"Agent {agent} not found")
     environment = {"PATH": os.environ.get("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"), "LC_ALL": "C"}
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             [path],
             input=fence_input({**for_agent(parameters), "action": action}).decode(),
             capture_output=True,
@@ -141,37 +141,37 @@ def run_agent(agent: str, action: str, parameters: Mapping[str, str], seconds: f
             check=False,
         )
     except subprocess.TimeoutExpired:
-        return Ran(rc=None, output="", errors="")
+        return FenceAgentResult(rc=None, output="", errors="")
     except OSError as error:
         raise CommandFailed(Exit.NOSUCH, f"{path} cannot be run: {error.strerror}") from None
-    return Ran(rc=done.returncode, output=done.stdout, errors=done.stderr)
+    return FenceAgentResult(rc=process.returncode, output=process.stdout, errors=process.stderr)
 
 
-def configured(cib: Cib, device: str) -> tuple[str, dict[str, str]] | None:
+def device_configuration(cib: Cib, device: str) -> tuple[str, dict[str, str]] | None:
     """Return the agent and all configured parameters of a fence device, or None if the CIB has no such device."""
-    found = cib.find_id(device)
-    if found is None or found.tag != "primitive":
+    primitive = cib.find_id(device)
+    if primitive is None or primitive.tag != "primitive":
         return None
-    template = cib.find_id(found.get("template") or "") if found.get("template") else None
-    source = found if template is None else template
-    if (found.get("class") or source.get("class")) != "stonith":
+    template = cib.find_id(primitive.get("template") or "") if primitive.get("template") else None
+    source = primitive if template is None else template
+    if (primitive.get("class") or source.get("class")) != "stonith":
         return None
-    given: dict[str, str] = {}
-    for holder in (found, template):
-        for each in ordered_sets(holder, "instance_attributes") if holder is not None else ():
-            for pair in each.iterchildren("nvpair"):
-                given.setdefault(pair.get("name") or "", pair.get("value") or "")
-    return (found.get("type") or source.get("type") or "", given)
+    parameters: dict[str, str] = {}
+    for owner in (primitive, template):
+        for attribute_set in ordered_sets(owner, "instance_attributes") if owner is not None else ():
+            for pair in attribute_set.iterchildren("nvpair"):
+                parameters.setdefault(pair.get("name") or "", pair.get("value") or "")
+    return (primitive.get("type") or source.get("type") or "", parameters)
 
 
-def query(backend: Backend, device: str, seconds: float = AGENT_SECONDS) -> Ran | None:
+def query(backend: Backend, device: str, seconds: float = AGENT_SECONDS) -> FenceAgentResult | None:
     """Run a device's monitor action on this machine. Return None if its parameters are not available here, for example
     secrets.
     """
     require_device(backend, device)
-    known = configured(backend.cib(), device)
-    if known is None or any(value.startswith(SECRET) for value in known[1].values()):
+    configuration = device_configuration(backend.cib(), device)
+    if configuration is None or any(value.startswith(SECRET) for value in configuration[1].values()):
         return None
-    agent, given = known
-    action = given.get("pcmk_monitor_action") or "monitor"
-    return run_agent(agent, action, given, seconds)
+    agent, parameters = configuration
+    action = parameters.get("pcmk_monitor_action") or "monitor"
+    return run_agent(agent, action, parameters, seconds)

@@ -34,22 +34,24 @@ class MemberEntry(msgspec.Struct, frozen=True, kw_only=True):
     state: str  # "member" or "lost"
 
 
-def entries(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
+def list_nodes(backend: Backend, *, remote: bool = True) -> list[NodeEntry]:
     """Return the configured nodes in document order, then the remote and guest nodes that only resources define.
 
     The guest nodes of bundles are left out.
     """
     data = backend.query(section="nodes", pretty=False)
-    found: dict[str, NodeEntry] = {}
+    by_name: dict[str, NodeEntry] = {}
     for element in parse_fragment(data or b"<nodes/>").iterchildren("node"):
         name = element.get("uname") or element.get("id") or ""
         kind = "remote" if element.get("type") in ("remote", "ping") else "cluster"
-        found[name] = NodeEntry(id=element.get("id", name), name=name, kind=kind)
+        by_name[name] = NodeEntry(id=element.get("id", name), name=name, kind=kind)
     if remote:
         for name, kind in remote_names(backend, bundles=False).items():
-            known = found.get(name)
-            found[name] = NodeEntry(id=known.id if known else name, name=name, kind=kind, configured=known is not None)
-    return list(found.values())
+            existing = by_name.get(name)
+            by_name[name] = NodeEntry(
+                id=existing.id if existing else name, name=name, kind=kind, configured=existing is not None
+            )
+    return list(by_name.values())
 
 
 def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
@@ -69,20 +71,20 @@ def remote_names(backend: Backend, *, bundles: bool = True) -> dict[str, str]:
     return names
 
 
-def require(backend: Backend, name: str | None) -> NodeEntry:
+def require_node(backend: Backend, name: str | None) -> NodeEntry:
     """Return the node called `name`, or the local node for None. Raises CommandFailed(105) if the node is unknown."""
-    wanted = name or backend.local_node()
-    configured = entries(backend, remote=False)
+    node_name = name or backend.local_node()
+    configured = list_nodes(backend, remote=False)
     for entry in configured:
-        if entry.name == wanted:
+        if entry.name == node_name:
             return entry
-    folded = [entry for entry in configured if entry.name.lower() == wanted.lower()]
-    if len(folded) == 1:
-        return folded[0]
-    kind = remote_names(backend).get(wanted)
+    caseless_matches = [entry for entry in configured if entry.name.lower() == node_name.lower()]
+    if len(caseless_matches) == 1:
+        return caseless_matches[0]
+    kind = remote_names(backend).get(node_name)
     if kind is not None:
-        return NodeEntry(id=wanted, name=wanted, kind=kind, configured=False)
-    raise NoSuchNode(wanted)
+        return NodeEntry(id=node_name, name=node_name, kind=kind, configured=False)
+    raise NoSuchNode(node_name)
 
 
 def members(backend: Backend) -> list[MemberEntry]:
@@ -94,12 +96,12 @@ def members(backend: Backend) -> list[MemberEntry]:
     ]
 
 
-def name_for_id(backend: Backend, number: str) -> str:
+def name_for_id(backend: Backend, node_id: str) -> str:
     """Return the name of the node with this id. Raises CommandFailed(68) for an unknown id, (64) for a malformed one."""
-    if not number.isdecimal() or int(number) == 0:
-        raise CommandFailed(Exit.USAGE, f"Invalid node ID '{number}'")
+    if not node_id.isdecimal() or int(node_id) == 0:
+        raise CommandFailed(Exit.USAGE, f"Invalid node ID '{node_id}'")
     for member in members(backend):
-        if member.id == int(number):
+        if member.id == int(node_id):
             return member.name
     raise CommandFailed(Exit.NOHOST, "Node is not known to cluster")
 
@@ -113,8 +115,8 @@ def remove(backend: Backend, name: str, *, forced: bool = False) -> None:
 # never asks: a standby is undone with one command.
 
 
-def is_standby_wanted(
-    backend: Backend, names: Sequence[str], now: int, tell: Callable[[str], None], ask: Callable[[str], bool] | None
+def confirm_standby(
+    backend: Backend, names: Sequence[str], now: int, warn: Callable[[str], None], ask: Callable[[str], bool] | None
 ) -> bool:
     """Return whether to go on with putting the nodes `names` into standby.
 
@@ -124,13 +126,13 @@ def is_standby_wanted(
     if not backend.live:
         return True
     # imported late: a shell that only changes an option does not need it
-    from quorate.core.doctor import services_lost_by_rest
+    from quorate.core.doctor import services_lost_by_standby
 
-    lost = services_lost_by_rest(backend.cib(), names, now)
+    lost = services_lost_by_standby(backend.cib(), names, now)
     if not lost:
         return True
-    cost = f"with {' and '.join(names)} in standby no node can run {', '.join(lost)}"
+    consequence = f"with {' and '.join(names)} in standby no node can run {', '.join(lost)}"
     if ask is not None:
-        return ask(f"{cost}; go on")
-    tell(f"warning: {cost}")
+        return ask(f"{consequence}; go on")
+    warn(f"warning: {consequence}")
     return True

@@ -15,7 +15,7 @@ import msgspec
 from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
-from quorate.core.scheduler.facts.activity import what_frees, who_left_with
+from quorate.core.scheduler.facts.activity import format_release_advice, holding_node
 from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
@@ -27,7 +27,7 @@ from .resources import INSTANCE, META, RESOURCE_TAGS, element_of, find
 
 CLONES = ("clone", "master")
 # The meta attributes for which `require_effective` checks every member.
-FOR_ALL_INSIDE = ("target-role", "is-managed", "maintenance")
+CHECKED_META_ATTRIBUTES = ("target-role", "is-managed", "maintenance")
 
 
 class ParameterChange(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,16 +62,16 @@ def set_parameter(
     With `force`, `set_id` or `pair_id`, only this resource is changed, not its parent or members. With `recursive`, the
     resources that are colocated with it are changed too. Nothing is changed when CommandFailed is raised.
     """
-    names = [resource, *(_colocated(backend, resource) if recursive else ())]
-    is_alone = force or set_id is not None or pair_id is not None
+    names = [resource, *(_colocated_resources(backend, resource) if recursive else ())]
+    only_this_resource = force or set_id is not None or pair_id is not None
     changes = []
-    for number, each in enumerate(names):
-        element = element_of(backend, each)
-        targets = [(element, "")] if is_alone else _targets(element, name, kind, "update")
-        ids = (None, None) if number else (set_id, pair_id)
+    for index, resource_name in enumerate(names):
+        element = element_of(backend, resource_name)
+        targets = [(element, "")] if only_this_resource else _targets(element, name, kind, "update")
+        ids = (None, None) if index else (set_id, pair_id)
         updates = [
-            _update(target, name, value, kind, *ids, note)
-            for target, note in _with_others(targets, name, kind, is_alone)
+            _build_update(target, name, value, kind, *ids, note)
+            for target, note in _with_duplicates_note(targets, name, kind, only_this_resource)
         ]
         for update, _ in updates:
             backend.change("modify", section="resources", xml=etree.tostring(update))
@@ -97,9 +97,9 @@ def delete_parameter(
     element = element_of(backend, resource)
     targets = [(element, "")] if force else _targets(element, name, kind, "delete")
     changes = []
-    for target, note in _with_others(targets, name, kind, force or set_id is not None or pair_id is not None):
-        found = pairs_in(target, name, kind, set_id, pair_id)
-        _refuse_several(found, name)
+    for target, note in _with_duplicates_note(targets, name, kind, force or set_id is not None or pair_id is not None):
+        pairs = pairs_in(target, name, kind, set_id, pair_id)
+        _refuse_several(pairs, name)
         changes += [
             ParameterChange(
                 owner=str(target.get("id")),
@@ -110,29 +110,29 @@ def delete_parameter(
                 former=pair.get("value"),
                 note=note,
             )
-            for pair in found
+            for pair in pairs
         ]
     for change in changes:
         backend.change("delete", section="resources", xml=etree.tostring(etree.Element("nvpair", id=change.id)))
     return changes
 
 
-def set_for_a_while(backend: Backend, resource: str, name: str, value: str) -> list[ParameterChange]:
+def set_meta_temporarily(backend: Backend, resource: str, name: str, value: str) -> list[ParameterChange]:
     """Set a meta attribute wherever it has a different value, and return the changes for `revert_changes`.
 
     Nothing is changed, and the list is empty, if all of `resource` already has this value.
     """
     targets = _targets(element_of(backend, resource), name, META, "update")
-    updates = [_update(target, name, value, META, None, None, note) for target, note in targets]
+    updates = [_build_update(target, name, value, META, None, None, note) for target, note in targets]
     if updates[-1][1].former == value:
         return []
-    chosen = [(update, change) for update, change in updates if change.former != value]
-    for update, _ in chosen:
+    needed_updates = [(update, change) for update, change in updates if change.former != value]
+    for update, _ in needed_updates:
         backend.change("modify", section="resources", xml=etree.tostring(update))
-    return [change for _, change in chosen]
+    return [change for _, change in needed_updates]
 
 
-def put_back(backend: Backend, changes: list[ParameterChange], kind: str) -> None:
+def revert_changes(backend: Backend, changes: list[ParameterChange], kind: str) -> None:
     """Restore the values that `changes` replaced, and delete the attributes that they added."""
     for change in changes:
         if change.former is None:
@@ -141,16 +141,16 @@ def put_back(backend: Backend, changes: list[ParameterChange], kind: str) -> Non
             set_parameter(backend, change.owner, change.name, change.former, kind=kind, pair_id=change.id, force=True)
 
 
-def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None:
+def require_effective(ws: WorkingSet, resource: str, name: str, value: str) -> None:
     """Raise CommandFailed if a primitive in `resource` still uses another value of a meta attribute that was just set."""
     rsc = find(ws, resource)
-    if name not in FOR_ALL_INSIDE or rsc is None:  # a template runs nowhere
+    if name not in CHECKED_META_ATTRIBUTES or rsc is None:  # a template runs nowhere
         return
     others = sorted(
         {
-            each.id.partition(":")[0]
-            for each in primitives_below(rsc)
-            if each.meta.get(name, "").lower() != value.lower()
+            primitive.id.partition(":")[0]
+            for primitive in primitives_below(rsc)
+            if primitive.meta.get(name, "").lower() != value.lower()
         }
     )
     if others:
@@ -161,24 +161,30 @@ def require_heeded(ws: WorkingSet, resource: str, name: str, value: str) -> None
         )
 
 
-def left_alone(ws: WorkingSet, resource: str, role: str) -> str:
+def format_no_effect_reason(ws: WorkingSet, resource: str, role: str) -> str:
     """Explain why a target-role that was just set has no effect for now: primitives in `resource` are unmanaged or
     blocked.
 
     Return "" if it does take effect.
     """
     rsc = find(ws, resource)
-    idle = (
-        [each for each in primitives_below(rsc) if not each.managed and bool(each.running_on) == (role == "Stopped")]
+    unmanaged = (
+        [
+            primitive
+            for primitive in primitives_below(rsc)
+            if not primitive.managed and bool(primitive.running_on) == (role == "Stopped")
+        ]
         if rsc
         else []
     )
-    names = ", ".join(sorted({each.id for each in idle}))
+    names = ", ".join(sorted({primitive.id for primitive in unmanaged}))
     if not names:
         return ""
-    if holder := next((node for each in idle if each.blocked and (node := who_left_with(ws, each))), None):
-        return f"nothing changes for {names}: {what_frees(holder)}"
-    if any(each.blocked for each in idle):
+    if holder := next(
+        (node for primitive in unmanaged if primitive.blocked and (node := holding_node(ws, primitive))), None
+    ):
+        return f"nothing changes for {names}: {format_release_advice(holder)}"
+    if any(primitive.blocked for primitive in unmanaged):
         return f"nothing changes for {names}: blocked by a failure until `crm resource cleanup {resource}`"
     return f"nothing changes for {names} before it is managed again (maintenance, is-managed)"
 
@@ -192,104 +198,108 @@ def _targets(element: etree._Element, name: str, kind: str, verb: str) -> list[t
         return [(element, "")]
     note = ""
     parent = element.getparent()
-    if parent is not None and parent.tag in CLONES and not _has(element, name):
+    if parent is not None and parent.tag in CLONES and not _has_own_meta(element, name):
         note = f"Performing {verb} of '{name}' on '{parent.get('id')}', the parent of '{element.get('id')}'"
         element = parent
-    inner = [each for each in _inside(element) if _has(each, name)]
+    inner = [member for member in _descendants(element) if _has_own_meta(member, name)]
     child = element.find("primitive") if element.tag in CLONES else None
     if child is not None and verb == "update" and inner:  # only the child's value has an effect
-        told = f"A value for '{name}' already exists in child '{child.get('id')}', performing update on that instead of"
-        return [(child, f"{told} '{element.get('id')}'")]
-    return [*((each, "") for each in inner), (element, note)]
+        message = (
+            f"A value for '{name}' already exists in child '{child.get('id')}', performing update on that instead of"
+        )
+        return [(child, f"{message} '{element.get('id')}'")]
+    return [*((member, "") for member in inner), (element, note)]
 
 
-def _with_others(
-    targets: list[tuple[etree._Element, str]], name: str, kind: str, is_alone: bool
+def _with_duplicates_note(
+    targets: list[tuple[etree._Element, str]], name: str, kind: str, only_this_resource: bool
 ) -> list[tuple[etree._Element, str]]:
     """Return `targets`, with a list of all values added to the first note if a clone and its members have several.
 
     Users easily mistake these values for a single one.
     """
     element, note = targets[0]
-    whole = next((each for each in (element, *element.iterancestors(*CLONES)) if each.tag in CLONES), None)
-    if kind != META or is_alone or whole is None:
+    clone = next(
+        (candidate for candidate in (element, *element.iterancestors(*CLONES)) if candidate.tag in CLONES), None
+    )
+    if kind != META or only_this_resource or clone is None:
         return targets
-    found = [pair for each in (*_inside(whole), whole) for pair in pairs_in(each, name, kind, None, None)]
-    if len(found) < 2:
+    pairs = [pair for owner in (*_descendants(clone), clone) for pair in pairs_in(owner, name, kind, None, None)]
+    if len(pairs) < 2:
         return targets
-    return [(element, _listed(found, name) + (f"\n{note}" if note else "")), *targets[1:]]
+    return [(element, _format_matches(pairs, name) + (f"\n{note}" if note else "")), *targets[1:]]
 
 
-def _inside(element: etree._Element) -> Iterator[etree._Element]:
+def _descendants(element: etree._Element) -> Iterator[etree._Element]:
     """Yield all resource elements nested in `element`, children before their parents."""
     for child in element.iterchildren(*RESOURCE_TAGS):
-        yield from _inside(child)
+        yield from _descendants(child)
         yield child
 
 
-def _has(element: etree._Element, name: str) -> bool:
+def _has_own_meta(element: etree._Element, name: str) -> bool:
     """Return whether the element sets this meta attribute itself: directly, in a set that it refers to, or in its
     template.
     """
     root = element.getroottree().getroot()
-    for holder in element.iterchildren(META):
-        reference = holder.get("id-ref")
-        found = (
-            holder
+    for attribute_set in element.iterchildren(META):
+        reference = attribute_set.get("id-ref")
+        resolved_set = (
+            attribute_set
             if reference is None
-            else next((each for each in root.iter(META) if each.get("id") == reference), holder)
+            else next((candidate for candidate in root.iter(META) if candidate.get("id") == reference), attribute_set)
         )
-        if any(pair.get("name") == name for pair in found.iterchildren("nvpair")):
+        if any(pair.get("name") == name for pair in resolved_set.iterchildren("nvpair")):
             return True
     template = element.get("template")
     return template is not None and any(
-        _has(each, name) for each in root.iter("template") if each.get("id") == template
+        _has_own_meta(candidate, name) for candidate in root.iter("template") if candidate.get("id") == template
     )
 
 
-def _colocated(backend: Backend, name: str) -> list[str]:
+def _colocated_resources(backend: Backend, name: str) -> list[str]:
     """Return the resources that are colocated with `name`, directly or transitively, nearest first."""
     data = backend.query(section="constraints", pretty=False)
     root = parse_fragment(data or b"<constraints/>")
-    found: list[str] = []
-    waiting = [name]
-    while waiting:
-        current = waiting.pop(0)
+    dependents: list[str] = []
+    queue = [name]
+    while queue:
+        current = queue.pop(0)
         for constraint in root.iterfind("rsc_colocation"):
             dependent = constraint.get("rsc")
             score = constraint.get("score", "INFINITY")
             if (
                 constraint.get("with-rsc") == current
                 and dependent
-                and dependent not in (name, *found)
+                and dependent not in (name, *dependents)
                 and (not score.startswith("-"))
             ):
-                found.append(dependent)
-                waiting.append(dependent)
-    return found
+                dependents.append(dependent)
+                queue.append(dependent)
+    return dependents
 
 
-def _update(
+def _build_update(
     element: etree._Element, name: str, value: str, kind: str, set_id: str | None, pair_id: str | None, note: str
 ) -> tuple[etree._Element, ParameterChange]:
     """Return the XML to merge into the configuration, and a description of the change for the user."""
-    found = pairs_in(element, name, kind, set_id, pair_id)
-    _refuse_several(found, name)
+    pairs = pairs_in(element, name, kind, set_id, pair_id)
+    _refuse_several(pairs, name)
     owner = str(element.get("id"))
     update = etree.Element(element.tag, id=owner)
-    if found:
-        holder_id, id = _set_of(found[0]), str(found[0].get("id"))
+    if pairs:
+        holder_id, id = _set_id_of(pairs[0]), str(pairs[0].get("id"))
     else:
         holder_id = set_id or f"{owner}-{kind}"
         id = pair_id or f"{holder_id}-{name}"
     pair = etree.SubElement(etree.SubElement(update, kind, id=holder_id), "nvpair", id=id)
     pair.set("name", name)
     pair.set("value", value)
-    former = found[0].get("value") if found else None
+    former = pairs[0].get("value") if pairs else None
     return update, ParameterChange(
         owner=owner,
         id=id,
-        set_id=None if found else holder_id,
+        set_id=None if pairs else holder_id,
         name=name,
         value=value,
         former=former,
@@ -300,20 +310,22 @@ def _update(
     )
 
 
-def _set_of(pair: etree._Element) -> str:
-    holder = pair.getparent()
-    return "" if holder is None else str(holder.get("id"))
+def _set_id_of(pair: etree._Element) -> str:
+    attribute_set = pair.getparent()
+    return "" if attribute_set is None else str(attribute_set.get("id"))
 
 
-def _refuse_several(found: list[etree._Element], name: str) -> None:
-    if len(found) < 2:
+def _refuse_several(pairs: list[etree._Element], name: str) -> None:
+    if len(pairs) < 2:
         return
     raise CommandFailed(
-        Exit.MULTIPLE, "Several attributes match; choose one with --nvpair or --set-name", output=_listed(found, name)
+        Exit.MULTIPLE,
+        "Several attributes match; choose one with --nvpair or --set-name",
+        output=_format_matches(pairs, name),
     )
 
 
-def _listed(pairs: list[etree._Element], name: str) -> str:
+def _format_matches(pairs: list[etree._Element], name: str) -> str:
     lines = [f"Multiple attributes match name={name}"]
     lines += [f"  Value: {pair.get('value')} \t(id={pair.get('id')})" for pair in pairs]
     return "\n".join(map(one_line, lines)) + "\n"

@@ -27,7 +27,7 @@ from ..monitor.resources import bundle_parts, nodes_of
 
 INSTANCE, META, UTILIZATION = "instance_attributes", "meta_attributes", "utilization"
 ELEMENT = "element"  # attributes of the XML element itself
-LOOK_MS = 250  # the interval at which `wait_for` polls
+POLL_INTERVAL_MS = 250  # the interval at which `wait_for` polls
 RESOURCE_TAGS = ("primitive", "group", "clone", "master", "bundle", "template")
 
 
@@ -53,7 +53,7 @@ class RecordedOperation(msgspec.Struct, frozen=True, kw_only=True):
     agent: str
 
 
-def look(backend: Backend, now: int) -> WorkingSet:
+def load_working_set(backend: Backend, now: int) -> WorkingSet:
     """Fetch the CIB and unpack it into the scheduler's working set."""
     return unpack(backend.cib().root, now)
 
@@ -80,10 +80,10 @@ def require(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource:
 
     With `anonymous`, a shared name matches anonymous clones only. Raises CommandFailed(105).
     """
-    found = find(ws, name, anonymous=anonymous)
-    if found is None:
+    rsc = find(ws, name, anonymous=anonymous)
+    if rsc is None:
         raise not_found(name)
-    return found
+    return rsc
 
 
 def require_whole(ws: WorkingSet, name: str) -> Resource:
@@ -93,9 +93,9 @@ def require_whole(ws: WorkingSet, name: str) -> Resource:
     """
     rsc = require(ws, name, anonymous=True)
     if ":" in name and rsc.enclosing_clone is not None:
-        whole = rsc.enclosing_clone.id
+        clone_id = rsc.enclosing_clone.id
         raise CommandFailed(
-            Exit.INVALID_PARAM, f"Cannot operate on clone resource instance '{name}': give the whole clone, {whole}"
+            Exit.INVALID_PARAM, f"Cannot operate on clone resource instance '{name}': give the whole clone, {clone_id}"
         )
     return rsc
 
@@ -111,22 +111,22 @@ def find(ws: WorkingSet, name: str, *, anonymous: bool = False) -> Resource | No
     return None
 
 
-def locations(rsc: Resource, asked: str) -> list[Location]:
+def locations(rsc: Resource, name: str) -> list[Location]:
     """Return where the resource runs. For a clone, or if `name` is the shared name of its instances, cover all
     instances.
     """
     collective = rsc if rsc.kind in (ResourceVariant.CLONE, ResourceVariant.BUNDLE) else rsc.parent
     if collective is not None and (
-        collective is rsc or (collective.kind is ResourceVariant.CLONE and asked == rsc.history_id != rsc.id)
+        collective is rsc or (collective.kind is ResourceVariant.CLONE and name == rsc.history_id != rsc.id)
     ):
-        found = [_at(node, child) for child in collective.children for node in nodes_of(child)]
+        result = [_location(node, child) for child in collective.children for node in nodes_of(child)]
         if collective.kind is ResourceVariant.BUNDLE:
-            found = [_at(node, part) for part in bundle_parts(collective) for node in part.running_on]
-        return found[::-1]  # the last instance comes first, as in crm_resource
-    return [_at(node, rsc) for node in reversed(nodes_of(rsc))]
+            result = [_location(node, part) for part in bundle_parts(collective) for node in part.running_on]
+        return result[::-1]  # the last instance comes first, as in crm_resource
+    return [_location(node, rsc) for node in reversed(nodes_of(rsc))]
 
 
-def _at(node: Node, rsc: Resource) -> Location:
+def _location(node: Node, rsc: Resource) -> Location:
     return Location(node=node.name, promoted=rsc.kind is ResourceVariant.PRIMITIVE and rsc.role is Role.PROMOTED)
 
 
@@ -154,15 +154,15 @@ def _collect_raw(rsc: Resource, names: list[str]) -> None:
 def operations(ws: WorkingSet, *, resource: str | None, node: str | None, active: bool) -> Iterator[RecordedOperation]:
     """Yield the recorded operations node by node, in call order. With `active`, yield only those since the last start."""
     for state in ws.cib.iterfind("status/node_state"):
-        known = ws.node_by_name.get(state.get("uname", "")) or ws.node_by_id.get(state.get("id", ""))
-        if known is None or (node is not None and known.name != node):
+        state_node = ws.node_by_name.get(state.get("uname", "")) or ws.node_by_id.get(state.get("id", ""))
+        if state_node is None or (node is not None and state_node.name != node):
             continue
-        if not known.online and not ws.fencing_enabled:
+        if not state_node.online and not ws.fencing_enabled:
             continue
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
             if resource is not None and entry.get("id") != resource:
                 continue
-            yield from _entry_operations(ws, known, entry, active)
+            yield from _entry_operations(ws, state_node, entry, active)
 
 
 def _entry_operations(ws: WorkingSet, node: Node, entry: etree._Element, active: bool) -> Iterator[RecordedOperation]:
@@ -196,17 +196,17 @@ def parameter(ws: WorkingSet, rsc: Resource, name: str, kind: str) -> tuple[str 
     """Return an attribute's value, and whether the lookup ignored the node because the resource is active on several."""
     if kind == ELEMENT:
         return rsc.xml.get(name), False
-    where = nodes_of(rsc)
-    several = len(where) > 1
-    node = where[0] if len(where) == 1 else None
+    nodes = nodes_of(rsc)
+    is_on_several_nodes = len(nodes) > 1
+    node = nodes[0] if len(nodes) == 1 else None
     if kind == META:
-        return rsc.meta.get(name), several
+        return rsc.meta.get(name), is_on_several_nodes
     if kind == UTILIZATION:
         value = next((p.get("value") for p in rsc.xml.iterfind("utilization/nvpair") if p.get("name") == name), None)
-        return value, several
+        return value, is_on_several_nodes
     from quorate.core.scheduler.facts.resource_options import parameters
 
-    return parameters(ws, rsc, node).get(name), several
+    return parameters(ws, rsc, node).get(name), is_on_several_nodes
 
 
 def element_of(backend: Backend, name: str) -> etree._Element:
@@ -214,9 +214,9 @@ def element_of(backend: Backend, name: str) -> etree._Element:
     data = backend.query(section="resources", pretty=False)
     root = parse_fragment(data or b"<resources/>")
     base = name.partition(":")[0]
-    for wanted in dict.fromkeys((name, base)):
+    for resource_id in dict.fromkeys((name, base)):
         for element in root.iter(*RESOURCE_TAGS):
-            if element.get("id") == wanted:
+            if element.get("id") == resource_id:
                 return element
     raise not_found(name)
 
@@ -274,63 +274,63 @@ def wait(backend: Backend, timeout_ms: int) -> None:
 
 
 def wait_for(
-    backend: Backend, reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall: Callable[[], int]
+    backend: Backend, is_reached: Callable[[WorkingSet, bool], bool], timeout_ms: int, wall: Callable[[], int]
 ) -> bool:
     """Wait until `is_reached(ws, is_idle)` is true, even if the cluster is still busy with other things.
 
     Return False on timeout, or if the cluster is idle and the condition does not hold.
     """
-    until = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + timeout_ms * MILLISECOND
+    deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + timeout_ms * MILLISECOND
     while True:
-        left_ms = (until - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
+        left_ms = (deadline - time.clock_gettime_ns(time.CLOCK_BOOTTIME)) // MILLISECOND
         is_idle = True
         try:
-            wait(backend, max(1, min(LOOK_MS, left_ms)))
+            wait(backend, max(1, min(POLL_INTERVAL_MS, left_ms)))
         except CommandFailed as failure:
             if failure.code != Exit.TIMEOUT:
                 raise
             is_idle = False
-        if reached(look(backend, wall()), is_idle):
+        if is_reached(load_working_set(backend, wall()), is_idle):
             return True
-        if is_idle or left_ms <= LOOK_MS:
+        if is_idle or left_ms <= POLL_INTERVAL_MS:
             return False
 
 
-def _meant(ws: WorkingSet, name: str) -> list[Resource]:
+def _instances(ws: WorkingSet, name: str) -> list[Resource]:
     """Return the resources that a change to the configured resource affects: all instances, whichever of them `name`
     names.
     """
-    plain = name.partition(":")[0]
-    return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == plain]
+    base_id = name.partition(":")[0]
+    return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == base_id]
 
 
-def where(ws: WorkingSet, name: str) -> list[Node]:
+def running_nodes(ws: WorkingSet, name: str) -> list[Node]:
     """Return the nodes on which the instances of a resource run."""
-    return [node for rsc in _meant(ws, name) for node in nodes_of(rsc)]
+    return [node for rsc in _instances(ws, name) for node in nodes_of(rsc)]
 
 
-def is_back(now: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
+def is_running_again(now: WorkingSet, before: WorkingSet, name: str, *, is_idle: bool) -> bool:
     """Return whether at least as much of a resource runs as in `before`.
 
     Promotions are awaited only while the cluster is busy, because an agent may not set its promotion score until a
     later monitor.
     """
-    running, promoted = active(now, name)
-    ran, were_promoted = active(before, name)
+    running, promoted = count_active(now, name)
+    ran, were_promoted = count_active(before, name)
     return running >= ran and (promoted >= were_promoted or is_idle)
 
 
-def active(ws: WorkingSet, name: str) -> tuple[int, int]:
+def count_active(ws: WorkingSet, name: str) -> tuple[int, int]:
     """Return how many primitives and instances of a resource run, and how many of these are promoted."""
-    up = [part for rsc in _meant(ws, name) for part in _up(rsc)]
+    up = [part for rsc in _instances(ws, name) for part in _running_primitives(rsc)]
     return len(up), sum(part.role is Role.PROMOTED for part in up)
 
 
-def _up(rsc: Resource) -> list[Resource]:
+def _running_primitives(rsc: Resource) -> list[Resource]:
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return [
             up
             for part in (bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else rsc.children)
-            for up in _up(part)
+            for up in _running_primitives(part)
         ]
     return [rsc] if rsc.running_on and rsc.pending_task not in ("Starting", "Promoting") else []

@@ -37,39 +37,40 @@ class Retired(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-def retired(cib: etree._Element) -> Iterator[Retired]:
+def find_obsolete_settings(cib: etree._Element) -> Iterator[Retired]:
     """Yield the obsolete settings in a `cib` element, in the order of the document's sections."""
     configuration = cib.find("configuration")
     if configuration is None:
         return
     major = _MAJOR.match(cib.get("validate-with") or "")
-    yield from _options(configuration, is_new=major is not None and int(major[1]) >= 3)
+    yield from _check_options(configuration, is_new=major is not None and int(major[1]) >= 3)
     if major is not None and int(major[1]) >= 3:
-        yield from _schema(configuration)
-    yield from _roles(configuration)
+        yield from _check_removed_syntax(configuration)
+    yield from _check_target_roles(configuration)
     for order in configuration.iterfind("constraints/rsc_order"):
         if order.get("score") is not None and order.get("kind") is None:
-            yield _old(
-                order, f"{order.get('id')}: a score of an order is old; say kind={_kind(order.get('score') or '')}"
+            yield _warning(
+                order,
+                f"{order.get('id')}: a score of an order is old; say kind={_order_kind(order.get('score') or '')}",
             )
     for pair in configuration.iterfind("resources//meta_attributes/nvpair"):
         if pair.get("name") == "restart-type" and pair.get("value") == "restart":
-            yield _old(pair, "restart-type=restart is old; an order says what is restarted with what")
+            yield _warning(pair, "restart-type=restart is old; an order says what is restarted with what")
 
 
-def _old(element: etree._Element, text: str) -> Retired:
+def _warning(element: etree._Element, text: str) -> Retired:
     return Retired(element=element, is_error=False, text=text)
 
 
-def _wrong(element: etree._Element, text: str) -> Retired:
+def _error(element: etree._Element, text: str) -> Retired:
     return Retired(element=element, is_error=True, text=text)
 
 
-def _kind(score: str) -> str:
+def _order_kind(score: str) -> str:
     return "Optional" if score.lstrip("+-") in ("", "0") else "Mandatory"
 
 
-def _options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired]:
+def _check_options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired]:
     """Yield the obsolete or invalid cluster options. `is_new` means that the schema is 3.0 or later."""
     pairs = list(configuration.iterfind("crm_config/cluster_property_set/nvpair"))
     values = {pair.get("name") or "": (pair.get("value") or "").lower() for pair in pairs}
@@ -77,46 +78,46 @@ def _options(configuration: etree._Element, *, is_new: bool) -> Iterator[Retired
     for pair in pairs:
         name, value = pair.get("name") or "", pair.get("value") or ""
         if name in _OPTIONS and is_new:
-            yield _wrong(pair, f"{name} is no cluster option any more; use {_OPTIONS[name]}")
+            yield _error(pair, f"{name} is no cluster option any more; use {_OPTIONS[name]}")
         elif name == "no-quorum-policy" and value.lower() in ("suicide", "fence") and not fencing:
-            yield _wrong(pair, f"no-quorum-policy={value} needs fencing, and fencing is off: it would count as stop")
+            yield _error(pair, f"no-quorum-policy={value} needs fencing, and fencing is off: it would count as stop")
         elif name == "remove-after-stop" and is_true(value):
-            yield _old(pair, "remove-after-stop=true is old and dangerous; leave it out")
+            yield _warning(pair, "remove-after-stop=true is old and dangerous; leave it out")
         elif name == "stonith-action" and value.lower() == "poweroff":
-            yield _old(pair, "stonith-action=poweroff is an old word for off")
+            yield _warning(pair, "stonith-action=poweroff is an old word for off")
         elif (
             name.startswith("pe-") and name in CLUSTER
         ):  # the scheduler itself reports errors in the other options that it reads
             try:
                 CLUSTER[name].parse(value)
             except ValueError as error:
-                yield _wrong(pair, str(error))
+                yield _error(pair, str(error))
 
 
-def _schema(configuration: etree._Element) -> Iterator[Retired]:
+def _check_removed_syntax(configuration: etree._Element) -> Iterator[Retired]:
     """Yield the uses of syntax that schemas from 3.0 on reject."""
     for node in configuration.iterfind("nodes/node"):
         if node.get("type") == "normal":
-            yield _wrong(node, f"node {node.get('uname')}: the type normal is called member")
+            yield _error(node, f"node {node.get('uname')}: the type normal is called member")
     for op in configuration.iterfind("resources//operations/op"):
         if op.get("requires") is not None:
-            yield _wrong(op, f"{op.get('id')}: requires is a meta attribute of the resource, not of an operation")
+            yield _error(op, f"{op.get('id')}: requires is a meta attribute of the resource, not of an operation")
         if op.get("start-delay") is not None and op.get("interval-origin") is not None:
-            yield _wrong(op, f"{op.get('id')}: start-delay and interval-origin exclude each other; leave one out")
+            yield _error(op, f"{op.get('id')}: start-delay and interval-origin exclude each other; leave one out")
     for pair in configuration.iterfind("resources//meta_attributes/nvpair"):
         if pair.get("name") in _ISOLATION:
-            yield _wrong(pair, f"{pair.get('name')} is no meta attribute any more; use a bundle")
+            yield _error(pair, f"{pair.get('name')} is no meta attribute any more; use a bundle")
 
 
-def _roles(configuration: etree._Element) -> Iterator[Retired]:
+def _check_target_roles(configuration: etree._Element) -> Iterator[Retired]:
     """Yield an error for each promoted or unpromoted `target-role` on a resource that is not promotable."""
     for pair in configuration.iterfind("resources//meta_attributes/nvpair[@name='target-role']"):
-        holder = pair.getparent()
-        owner = holder.getparent() if holder is not None else None
+        attribute_set = pair.getparent()
+        owner = attribute_set.getparent() if attribute_set is not None else None
         if owner is None or owner.tag == "template" or (pair.get("value") or "").lower() not in _PROMOTED:
             continue
-        if not any(is_promotable(each) for each in (owner, *owner.iterancestors("clone", "master", "bundle"))):
-            yield _wrong(
+        if not any(is_promotable(element) for element in (owner, *owner.iterancestors("clone", "master", "bundle"))):
+            yield _error(
                 pair, f"{owner.get('id')}: target-role={pair.get('value')} makes sense for a promotable clone only"
             )
 

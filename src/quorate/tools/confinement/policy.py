@@ -21,7 +21,7 @@ from . import problems
 PROFILES = Path("/etc/apparmor.d")
 SELINUX_CONFIG = Path("/etc/selinux/config")
 LOADED = Path("/sys/kernel/security/apparmor/profiles")
-PROGRAMS = "/usr/sbin:/sbin:/usr/bin:/bin"
+PROGRAM_SEARCH_PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
 _PRIORITY = "200"  # the priority of packaged modules: above the distribution's, below the administrator's
 _PERMISSIVE = "quorate-permissive"
 _LABELLED = ("/run/quorate*", "/run/private/quorate-*", "/var/lib/quorate*", "/var/lib/private/quorate-*")
@@ -35,20 +35,20 @@ def install() -> list[str]:
     """Install the AppArmor and SELinux policies, and return for which of the two that was done. Raises PolicyError,
     OSError.
     """
-    done = []
+    installed = []
     if _has_apparmor():
-        for source, place in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
-            atomic_file.write(PROFILES / place, _source(source).read_bytes(), 0o644)
+        for source, relative_path in (("apparmor-abstraction", "abstractions/quorate"), ("apparmor", "quorate")):
+            atomic_file.write(PROFILES / relative_path, _source(source).read_bytes(), 0o644)
         if _is_live(APPARMOR):
             _run("apparmor_parser", "--replace", "--skip-read-cache", "--write-cache", str(PROFILES / "quorate"))
-        done.append(APPARMOR)
+        installed.append(APPARMOR)
     if _has_selinux():
         _semodule(
             "--install", str(_source("quorate.cil")), *(("--remove", _PERMISSIVE) if _PERMISSIVE in _modules() else ())
         )
         _relabel()
-        done.append(SELINUX)
-    return done
+        installed.append(SELINUX)
+    return installed
 
 
 def is_installed() -> bool:
@@ -56,7 +56,7 @@ def is_installed() -> bool:
     return (PROFILES / "quorate").exists() or (_has_selinux() and "quorate" in _modules())
 
 
-def release() -> None:
+def stop_enforcing() -> None:
     """Stop enforcing the policy, also for processes that are already confined. Raises PolicyError, OSError."""
     if _has_apparmor():
         _remove_profiles()
@@ -70,13 +70,13 @@ def remove() -> bool:
     SELinux denies everything to a process whose domain is removed, so a domain that is in use is only made permissive.
     Raises PolicyError, OSError.
     """
-    if _is_live(SELINUX) and any(each.is_confined for each in problems.running_processes(SELINUX)):
-        release()
+    if _is_live(SELINUX) and any(process.is_confined for process in problems.running_processes(SELINUX)):
+        stop_enforcing()
         return False
     if _has_apparmor():
         _remove_profiles()
     if _has_selinux() and (present := [name for name in (_PERMISSIVE, "quorate") if name in _modules()]):
-        _semodule(*(word for name in present for word in ("--remove", name)))
+        _semodule(*(arg for name in present for arg in ("--remove", name)))
         _relabel()
     return True
 
@@ -88,9 +88,9 @@ def _remove_profiles() -> None:
     """
     loaded = problems.text_of(str(LOADED)) if _is_live(APPARMOR) else ""
     if names := [name for role in confinement.ROLES if f"{(name := confinement.name_of(APPARMOR, role))} (" in loaded]:
-        _run("apparmor_parser", "--remove", given="".join(f"profile {name} {{}}\n" for name in names))
-    for place in ("quorate", "abstractions/quorate"):
-        (PROFILES / place).unlink(missing_ok=True)
+        _run("apparmor_parser", "--remove", stdin_text="".join(f"profile {name} {{}}\n" for name in names))
+    for relative_path in ("quorate", "abstractions/quorate"):
+        (PROFILES / relative_path).unlink(missing_ok=True)
 
 
 def _source(name: str) -> Path:
@@ -98,13 +98,13 @@ def _source(name: str) -> Path:
 
 
 def _has_apparmor() -> bool:
-    return shutil.which("apparmor_parser", path=PROGRAMS) is not None and (PROFILES / "abi/3.0").exists()
+    return shutil.which("apparmor_parser", path=PROGRAM_SEARCH_PATH) is not None and (PROFILES / "abi/3.0").exists()
 
 
 def _has_selinux() -> bool:
     """Return whether SELinux is installed. It may be disabled: the module is then ready for when it is enabled."""
     policies = SELINUX_CONFIG.parent.glob("*/policy/policy.*")
-    return shutil.which("semodule", path=PROGRAMS) is not None and SELINUX_CONFIG.exists() and any(policies)
+    return shutil.which("semodule", path=PROGRAM_SEARCH_PATH) is not None and SELINUX_CONFIG.exists() and any(policies)
 
 
 def _is_live(module: str) -> bool:
@@ -123,20 +123,20 @@ def _modules() -> list[str]:
     return _run("semodule", "--list-modules").split()
 
 
-def _semodule(*words: str) -> None:
-    _run("semodule", *(() if _is_live(SELINUX) else ("--noreload",)), "--priority", _PRIORITY, *words)
+def _semodule(*args: str) -> None:
+    _run("semodule", *(() if _is_live(SELINUX) else ("--noreload",)), "--priority", _PRIORITY, *args)
 
 
 def _relabel() -> None:
-    places = [str(each) for pattern in _LABELLED for each in Path("/").glob(pattern[1:])]
-    if places and _is_live(SELINUX):
-        _run("restorecon", "-R", "-i", *places)
+    paths = [str(path) for pattern in _LABELLED for path in Path("/").glob(pattern[1:])]
+    if paths and _is_live(SELINUX):
+        _run("restorecon", "-R", "-i", *paths)
 
 
-def _run(program: str, *words: str, given: str = "") -> str:
+def _run(program: str, *args: str, stdin_text: str = "") -> str:
     """Run a program and return its output. Raises PolicyError."""
-    argv = [shutil.which(program, path=PROGRAMS) or program, *words]
-    done = subprocess.run(argv, input=given, capture_output=True, text=True, errors="replace", check=False)
-    if done.returncode:
-        raise PolicyError(f"{program} has failed: {' '.join((done.stderr or done.stdout).split())}")
-    return done.stdout
+    argv = [shutil.which(program, path=PROGRAM_SEARCH_PATH) or program, *args]
+    result = subprocess.run(argv, input=stdin_text, capture_output=True, text=True, errors="replace", check=False)
+    if result.returncode:
+        raise PolicyError(f"{program} has failed: {' '.join((result.stderr or result.stdout).split())}")
+    return result.stdout

@@ -60,30 +60,31 @@ def running_processes(active: str, root: Path = ROOT) -> list[ConfinedProcess]:
     """Return the oldest running process of each role (the console forks). Processes in containers and test clusters are
     left out.
     """
-    found = (_process(active, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
-    oldest = {each.role: each for each in sorted(filter(None, found), key=lambda each: (-each.began, -each.id))}
+    processes = (_process(active, int(name), root) for name in os.listdir(root / "proc") if name.isdecimal())
+    oldest = {
+        process.role: process
+        for process in sorted(filter(None, processes), key=lambda process: (-process.began, -process.id))
+    }
     return [oldest[role] for role in confinement.ROLES if role in oldest]
 
 
-def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
+def _process(active: str, pid: int, root: Path) -> ConfinedProcess | None:
     """Describe the process with this PID, or return None if it is not one that should be confined."""
-    role = _ROLES.get(text_of(f"/proc/{number}/comm", root).strip())
+    role = _ROLES.get(text_of(f"/proc/{pid}/comm", root).strip())
     if role is None:
         return None
-    words = text_of(f"/proc/{number}/cmdline", root).split("\0")
-    if "quorate.host.engine.corosync" in words or (role in ("arbiter", "witness") and "run" not in words):
+    argv = text_of(f"/proc/{pid}/cmdline", root).split("\0")
+    if "quorate.host.engine.corosync" in argv or (role in ("arbiter", "witness") and "run" not in argv):
         return None  # Corosync handles the network, or this is a one-off command such as `check`
-    status = kernel.split_lines(text_of(f"/proc/{number}/status", root))
-    numbers = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
-    fields = text_of(f"/proc/{number}/stat", root).rpartition(")")[2].split()
-    if len(numbers) > 1 or len(fields) < 20 or fields[0] == "Z":
+    status = kernel.split_lines(text_of(f"/proc/{pid}/status", root))
+    namespace_pids = next((line.split()[1:] for line in status if line.startswith("NSpid:")), [])
+    fields = text_of(f"/proc/{pid}/stat", root).rpartition(")")[2].split()
+    if len(namespace_pids) > 1 or len(fields) < 20 or fields[0] == "Z":
         return None
     age = time.clock_gettime(time.CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf(
         "SC_CLK_TCK"
     )  # proc_pid_stat(5): starttime
-    label = next(filter(None, (text_of(file, root) for file in confinement.label_files(active, number))), "").strip(
-        "\0\n"
-    )
+    label = next(filter(None, (text_of(file, root) for file in confinement.label_files(active, pid))), "").strip("\0\n")
     if not label:
         return None  # the process has exited, or this user may not inspect it
     is_enforced = (
@@ -91,12 +92,12 @@ def _process(active: str, number: int, root: Path) -> ConfinedProcess | None:
     )
     return ConfinedProcess(
         role=role,
-        id=number,
+        id=pid,
         began=time.time() - age,
         label=label,
         is_confined=confinement.name_of(active, role) in label,
         is_enforced=is_enforced,
-        outside=_note(root / f"proc/{number}/fd"),
+        outside=_note(root / f"proc/{pid}/fd"),
     )
 
 
@@ -106,10 +107,10 @@ def _note(descriptors: Path) -> Unconfined | None:
         names = list(descriptors.iterdir())
     except OSError:
         return None
-    for each in names:
+    for descriptor in names:
         try:
-            if os.path.basename(os.readlink(each)).startswith(f"memfd:{confinement.NOTE_NAME}"):
-                with open(os.open(each, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
+            if os.path.basename(os.readlink(descriptor)).startswith(f"memfd:{confinement.NOTE_NAME}"):
+                with open(os.open(descriptor, os.O_RDONLY | os.O_NONBLOCK), "rb") as file:
                     return decode_json(file.read(_NOTE_BYTES_MAX) or b"", Unconfined)
         except (OSError, msgspec.DecodeError):
             continue  # it was closed in the meantime, or another release wrote it
@@ -131,11 +132,11 @@ JOURNAL = (
     "_TRANSPORT=kernel",
 )
 _TAIL_BYTES = 4 * 1024 * 1024
-_SECONDS = 5
+_JOURNAL_TIMEOUT_SECONDS = 5
 _FIELD = re.compile(r'\b(\w+)=("[^"]*"|\S+)')
 _TIME = re.compile(r"audit\((\d+\.\d+):"), re.compile(r"^(\d+\.\d+) ")
-_RIGHTS = re.compile(r"avc: +denied +\{ ([^{}]*) \}")
-_OF_SELINUX, _OF_APPARMOR = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\bquorate-([a-z]+)")
+_DENIED_PERMISSIONS = re.compile(r"avc: +denied +\{ ([^{}]*) \}")
+_SELINUX_ROLE, _APPARMOR_ROLE = re.compile(r":quorate_([a-z]+)_t\b"), re.compile(r"\bquorate-([a-z]+)")
 
 
 class Denial(msgspec.Struct, frozen=True):
@@ -160,32 +161,32 @@ def parse_denials(lines: Iterable[str]) -> Iterator[Denial]:
     for line in lines:
         if "quorate" not in line:
             continue
-        fields = {name: _value(name, value) for name, value in _FIELD.findall(line)}
-        at = next(filter(None, (each.search(line) for each in _TIME)), None)
+        fields = {name: _decode_field(name, value) for name, value in _FIELD.findall(line)}
+        time_match = next(filter(None, (pattern.search(line) for pattern in _TIME)), None)
         target = fields.get("path") or fields.get("name") or ""
-        if (rights := _RIGHTS.search(line)) and fields.get("permissive") != "1":
-            role = _OF_SELINUX.search(fields.get("scontext", ""))
-            words = [
-                rights[1],
+        if (permissions := _DENIED_PERMISSIONS.search(line)) and fields.get("permissive") != "1":
+            role = _SELINUX_ROLE.search(fields.get("scontext", ""))
+            parts = [
+                permissions[1],
                 fields.get("tclass", ""),
                 target,
                 f"({':'.join(fields.get('tcontext', '').split(':')[2:3])})",
             ]
         elif fields.get("apparmor") == "DENIED":
-            role = _OF_APPARMOR.search(fields.get("profile", ""))
-            words = [fields.get("operation", ""), target or fields.get("capname") or fields.get("family", "")]
+            role = _APPARMOR_ROLE.search(fields.get("profile", ""))
+            parts = [fields.get("operation", ""), target or fields.get("capname") or fields.get("family", "")]
         else:
             continue
-        if at and role and role[1] in confinement.ROLES and fields.get("comm") != confinement.TRIAL_NAME:
-            yield Denial(role[1], float(at[1]), " ".join(filter(None, words)))
+        if time_match and role and role[1] in confinement.ROLES and fields.get("comm") != confinement.TRIAL_NAME:
+            yield Denial(role[1], float(time_match[1]), " ".join(filter(None, parts)))
 
 
-def _value(name: str, value: str) -> str:
+def _decode_field(name: str, value: str) -> str:
     """Decode an audit field. The kernel writes a name that has spaces or other special characters in hexadecimal,
     without quotes.
     """
     if name in ("name", "path", "comm") and re.fullmatch(r"(?:[0-9A-F]{2})+", value):
-        return "".join(each if each.isprintable() else "?" for each in bytes.fromhex(value).decode(errors="replace"))
+        return "".join(char if char.isprintable() else "?" for char in bytes.fromhex(value).decode(errors="replace"))
     return value.strip('"')
 
 
@@ -200,20 +201,22 @@ def _tail(log: Path) -> list[str]:
 
 def _journal() -> list[str]:
     try:
-        done = subprocess.run(JOURNAL, capture_output=True, timeout=_SECONDS, check=False, stdin=subprocess.DEVNULL)
+        result = subprocess.run(
+            JOURNAL, capture_output=True, timeout=_JOURNAL_TIMEOUT_SECONDS, check=False, stdin=subprocess.DEVNULL
+        )
     except (OSError, subprocess.TimeoutExpired):
         return []
-    return done.stdout.decode(errors="replace").split("\n")
+    return result.stdout.decode(errors="replace").split("\n")
 
 
 UNCONFINED, DENIED = "unconfined", "denied"
 DENIALS_SECONDS = 24 * 3600
 ON = "quorate confinement on"
 _LOCAL = "/etc/apparmor.d/local/quorate"
-_FOLDERS = ("run", "state", "store")
+_DIRECTORY_USES = ("run", "state", "store")
 _RULES = {"read": "r", "log": "w", "device": "rwk"}
 _TYPES = {"read": "etc_t", "code": "lib_t", "log": "var_log_t", "device": "tty_device_t"}
-_SHOW = {
+_SHOW_DENIALS_COMMANDS = {
     APPARMOR: "grep -hs 'DENIED.*quorate-' /var/log/audit/audit.log; journalctl -b -g 'DENIED.*quorate-'",
     confinement.SELINUX: "ausearch -m avc -ts today -i | grep quorate_",
 }
@@ -223,62 +226,76 @@ def problems() -> list[MachineProblem]:
     """Return the confinement problems of this machine. There are none if its kernel has neither SELinux nor AppArmor."""
     module = active_module()
     running = running_processes(module) if module else []
-    return list(judged(module, running, _recent_denials() if any(each.is_confined for each in running) else ()))
+    return list(
+        check_processes(module, running, _recent_denials() if any(process.is_confined for process in running) else ())
+    )
 
 
-def judged(module: str, running: Sequence[ConfinedProcess], denied: Sequence[Denial]) -> Iterator[MachineProblem]:
+def check_processes(
+    module: str, running: Sequence[ConfinedProcess], denials: Sequence[Denial]
+) -> Iterator[MachineProblem]:
     """Yield a problem for processes that are not confined or were denied something.
 
     A denial is reported for one day, or until the process is replaced.
     """
-    alike: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
+    roles_by_diagnosis: dict[tuple[Said, Said, tuple[str, ...]], list[str]] = {}
     for process in running:
-        if not process.is_confined and (told := _outside(module, process)) is not None:
-            alike.setdefault(told, []).append(process.role)
-    for (why, remedy, lines), roles in alike.items():
-        what = say("confinement.outside", module=module, names=tuple(f"quorate-{role}" for role in roles), why=why)
-        again = dict.fromkeys(_again(role) for role in roles)
+        if not process.is_confined and (diagnosis := _diagnose_unconfined(module, process)) is not None:
+            roles_by_diagnosis.setdefault(diagnosis, []).append(process.role)
+    for (reason, remedy, lines), roles in roles_by_diagnosis.items():
+        description = say(
+            "confinement.outside", module=module, names=tuple(f"quorate-{role}" for role in roles), why=reason
+        )
+        restart_commands = dict.fromkeys(_restart_command(role) for role in roles)
         yield MachineProblem(
-            code=UNCONFINED, place=module, said=with_remedy(what, remedy), lines=(*lines, *again), fatal=False
+            code=UNCONFINED,
+            place=module,
+            said=with_remedy(description, remedy),
+            lines=(*lines, *restart_commands),
+            fatal=False,
         )
     for process in running:
         since = max(process.began, time.time() - DENIALS_SECONDS)
-        if own := [each for each in denied if each.role == process.role and each.at >= since]:
-            what = say("confinement.denied", module=module, name=f"quorate-{process.role}", access=own[-1].what)
-            said = with_remedy(what, say("confinement.see-denials"))
-            yield MachineProblem(code=DENIED, place=module, said=said, lines=(_SHOW[module],), fatal=False)
+        if own_denials := [denial for denial in denials if denial.role == process.role and denial.at >= since]:
+            description = say(
+                "confinement.denied", module=module, name=f"quorate-{process.role}", access=own_denials[-1].what
+            )
+            message = with_remedy(description, say("confinement.see-denials"))
+            yield MachineProblem(
+                code=DENIED, place=module, said=message, lines=(_SHOW_DENIALS_COMMANDS[module],), fatal=False
+            )
 
 
-def _again(role: str) -> str:
+def _restart_command(role: str) -> str:
     return f"systemctl restart quorate-{role}" if role in ("arbiter", "witness") else "quorate reload"
 
 
-def _outside(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[str, ...]] | None:
+def _diagnose_unconfined(module: str, process: ConfinedProcess) -> tuple[Said, Said, tuple[str, ...]] | None:
     """Return why a process is not confined, the remedy, and the commands for it. Return None for a process in a
     container.
     """
-    outside = process.outside
-    if outside is not None and outside.why == "container":
+    unconfined = process.outside
+    if unconfined is not None and unconfined.why == "container":
         return None
     if os.path.exists(confinement.OFF_FILE):
         return say("confinement.is-off"), say("confinement.switch-on"), (ON,)
-    if outside is None or outside.why in ("off", "not-loaded"):
+    if unconfined is None or unconfined.why in ("off", "not-loaded"):
         return say("confinement.not-loaded"), say("confinement.load"), (ON,)
-    if outside.need is None:
-        return outside.error, say("confinement.load"), (ON,)
-    need = outside.need
+    if unconfined.need is None:
+        return unconfined.error, say("confinement.load"), (ON,)
+    need = unconfined.need
     # a pipe or a socket, for instance its standard error
     if not need.path.startswith("/") or not need.path.isprintable():
         return say("confinement.would-deny", path=ascii(need.path)), say("confinement.use-systemd"), ()
-    lines = _for_apparmor(process.role, need) if module == APPARMOR else _for_selinux(process.role, need)
-    remedy = say("confinement.allow-folder") if need.use in _FOLDERS else say("confinement.allow")
+    lines = _apparmor_commands(process.role, need) if module == APPARMOR else _selinux_commands(process.role, need)
+    remedy = say("confinement.allow-folder") if need.use in _DIRECTORY_USES else say("confinement.allow")
     return say("confinement.would-deny", path=need.path), remedy, lines
 
 
-def _for_apparmor(role: str, need: Need) -> tuple[str, ...]:
+def _apparmor_commands(role: str, need: Need) -> tuple[str, ...]:
     """Return the commands that add an AppArmor rule for the path that a process needs."""
-    path = re.sub(r'([\\"*?\[\]{}^@])', r"\\\1", _place(need))
-    if need.use in _FOLDERS:
+    path = re.sub(r'([\\"*?\[\]{}^@])', r"\\\1", _rule_path(need))
+    if need.use in _DIRECTORY_USES:
         variable = f"quorate_{role}_store" if need.use == "store" else f"quorate_{need.use}"
         line, file = f'@{{{variable}}} += "{path}"', _LOCAL
     else:
@@ -289,20 +306,22 @@ def _for_apparmor(role: str, need: Need) -> tuple[str, ...]:
     return f"echo {shlex.quote(line)} >> {file}", ON
 
 
-def _for_selinux(role: str, need: Need) -> tuple[str, ...]:
+def _selinux_commands(role: str, need: Need) -> tuple[str, ...]:
     """Return the commands that give a file its SELinux label. A file in its default location only needs relabelling."""
-    usual = {"run": "/run/quorate", "state": "/var/lib/quorate", "store": f"/var/lib/quorate-{role}"}.get(need.use)
-    place = _place(need)
-    relabel = f"restorecon -R {shlex.quote(place)}"
-    if re.match(r"/(etc|run|var/lib)/(private/)?quorate(-arbiter|-witness)?(/|$)", place):
+    default_path = {"run": "/run/quorate", "state": "/var/lib/quorate", "store": f"/var/lib/quorate-{role}"}.get(
+        need.use
+    )
+    path = _rule_path(need)
+    relabel = f"restorecon -R {shlex.quote(path)}"
+    if re.match(r"/(etc|run|var/lib)/(private/)?quorate(-arbiter|-witness)?(/|$)", path):
         return (relabel,)
-    if usual is not None:
-        return f"semanage fcontext -a -e {usual} {shlex.quote(place)}", relabel
-    pattern = re.escape(place) + ("(/.*)?" if need.use == "code" else "")
+    if default_path is not None:
+        return f"semanage fcontext -a -e {default_path} {shlex.quote(path)}", relabel
+    pattern = re.escape(path) + ("(/.*)?" if need.use == "code" else "")
     return f"semanage fcontext -a -t {_TYPES[need.use]} {shlex.quote(pattern)}", relabel
 
 
-def _place(need: Need) -> str:
+def _rule_path(need: Need) -> str:
     """Return the path that needs a rule. For a Python module, that is the directory that holds all modules."""
     if need.use != "code":
         return need.path

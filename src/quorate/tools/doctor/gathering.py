@@ -16,7 +16,7 @@ import msgspec
 
 from quorate import __version__
 from quorate.base.locations import LAST_EXIT_FILE
-from quorate.core.doctor import Facts, MachineFacts, Peer, Running, problem_of_room, problem_of_run_directory
+from quorate.core.doctor import Facts, MachineFacts, Peer, Running, disk_space_problem, run_directory_problem
 from quorate.model.cib import Cib, CibError
 from quorate.model.messages import courier, protocol
 from quorate.model.promises import has_feeder
@@ -25,7 +25,7 @@ from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import durations
 from quorate.model.state import fencings as fencing_record
 from quorate.model.state.drills import DrillRecord
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
 
 from .. import firewall
@@ -35,14 +35,14 @@ from ..drills import read as read_drills
 from ..failure import CommandFailed
 from ..node_files import is_running, read_settings
 from ..peer_requests import ask_peers
-from ..setup.check import as_at_start, examine_machine
+from ..setup.check import examine_machine, relax_for_startup
 from . import machine, storage_files, stored
-from .machine import own_cards, own_zone
+from .machine import local_interfaces, own_zone
 from .stored import read_configuration
 
-NODES_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
+PEERS_TIMEOUT_SECONDS = 20.0  # timeout for the other nodes; each also probes its arbiters (quorum tie-breakers)
 
-TROUBLES_SECONDS = 5.0
+QUERY_TIMEOUT_SECONDS = 5.0
 
 
 class Gathered(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,42 +61,50 @@ def gather(config: Path, cib: Cib | None, environ: Mapping[str, str]) -> Gathere
     SettingsError.
     """
     settings = read_settings(config)
-    found = as_at_start(settings, examine_machine(settings))
-    problems = (*(each for each in found if not _is_refused(each)), *_room(settings), *storage_files.problems())
-    cards = own_cards()
-    problems = (*problems, *firewall.problems(settings, cards))
+    machine_problems = relax_for_startup(settings, examine_machine(settings))
+    problems = (
+        *(problem for problem in machine_problems if not _is_permission_problem(problem)),
+        *_disk_space_problems(settings),
+        *storage_files.problems(),
+    )
+    interfaces = local_interfaces()
+    problems = (*problems, *firewall.problems(settings, interfaces))
     if cib is None and is_running(settings):
         problems = (*problems, *machine.cgroup_problems(), *machine.store_problems(settings))
         problems = (*problems, *machine.patching_problems(), *confinement.problems())
     elif cib is None:
-        problems = (*_last_exit(settings), *problems)
-    unseen = [in_words(say("flaws.at", place=each.place, problem=each.whole)) for each in found if _is_refused(each)]
+        problems = (*_last_exit_problems(settings), *problems)
+    unseen = [
+        in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
+        for problem in machine_problems
+        if _is_permission_problem(problem)
+    ]
     facts = Facts(
         settings=settings,
         cib=cib,
         now=int(time.time()),
         machine=MachineFacts(
             problems=problems,
-            cards=cards,
+            cards=interfaces,
             is_virtual=machine.is_virtual(),
             watchdog_identity=machine.watchdog_identity(settings),
             **own_zone(None),
         ),
-        tried=_own_record(settings, unseen),
-        drills=_drills(settings),
+        tried=_read_fencing_record(settings, unseen),
+        drills=_read_drill_record(settings),
         took=stored.read_durations(Path(settings.state_dir)),
     )
     is_stopped = cib is None and not is_running(settings)
     if cib is not None:
-        looked = "quorate.toml, this machine and the given configuration"
+        sources = "quorate.toml, this machine and the given configuration"
     elif is_stopped:
-        facts, looked = _of_disk(facts, unseen)
+        facts, sources = _add_stored_facts(facts, unseen)
     else:
-        facts, looked = _of_cluster(facts, environ, unseen)
-    return Gathered(facts=facts, looked=looked, unseen=tuple(unseen), is_stopped=is_stopped)
+        facts, sources = _add_cluster_facts(facts, environ, unseen)
+    return Gathered(facts=facts, looked=sources, unseen=tuple(unseen), is_stopped=is_stopped)
 
 
-def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
+def _add_stored_facts(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
     """Add the configuration stored on disk to `facts`. Return the new facts and a description of their sources."""
     stopped = "the cluster does not run here"
     state = facts.settings.state_dir
@@ -112,14 +120,14 @@ def _of_disk(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
     ), f"quorate.toml, this machine and the stored configuration; {stopped}"
 
 
-def _room(settings: Settings) -> Iterator[courier.MachineProblem]:
+def _disk_space_problems(settings: Settings) -> Iterator[courier.MachineProblem]:
     """Yield a problem if the state directory or the run directory is short of space."""
     state, run = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
     yield from filter(
         None,
         (
-            problem_of_room(settings.state_dir, state.f_bfree * state.f_frsize, state.f_blocks * state.f_frsize),
-            problem_of_run_directory(
+            disk_space_problem(settings.state_dir, state.f_bfree * state.f_frsize, state.f_blocks * state.f_frsize),
+            run_directory_problem(
                 settings.run_dir, run.f_bfree * run.f_frsize, run.f_blocks * run.f_frsize, run.f_ffree, run.f_files
             ),
         ),
@@ -131,20 +139,20 @@ def _file_system_of(directory: Path) -> os.statvfs_result:
     return os.statvfs(next((path for path in (directory, *directory.parents) if os.path.exists(path)), Path("/")))
 
 
-def _last_exit(settings: Settings) -> Iterator[courier.MachineProblem]:
+def _last_exit_problems(settings: Settings) -> Iterator[courier.MachineProblem]:
     """Yield why quorate is not running here, if its last start failed, it waits for a link, or it exited by itself."""
     try:
         reason = Path(settings.run_dir, LAST_EXIT_FILE).read_text(errors="replace")
     except OSError:  # it has not run since boot, or it stopped cleanly
         return
     if reason:
-        said = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
+        message = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
         yield courier.MachineProblem(
-            fatal=False, place=settings.node, said=said, code="last-start", lines=("journalctl -u quorate",)
+            fatal=False, place=settings.node, said=message, code="last-start", lines=("journalctl -u quorate",)
         )
 
 
-def _is_refused(problem: courier.MachineProblem) -> bool:
+def _is_permission_problem(problem: courier.MachineProblem) -> bool:
     """Return whether a problem only means that the caller lacks permissions.
 
     It then says nothing about the node. Monitoring, for example, usually does not run as root.
@@ -152,7 +160,7 @@ def _is_refused(problem: courier.MachineProblem) -> bool:
     return os.geteuid() != 0 and problem.is_refused
 
 
-def _own_record(settings: Settings, unseen: list[str]) -> Mapping[str, Tried] | None:
+def _read_fencing_record(settings: Settings, unseen: list[str]) -> Mapping[str, FencingAttempts] | None:
     """Return this node's record of fencing attempts by target node, or None if it cannot be read."""
     path = Path(settings.state_dir) / fencing_record.NAME
     try:
@@ -164,7 +172,7 @@ def _own_record(settings: Settings, unseen: list[str]) -> Mapping[str, Tried] | 
         return None
 
 
-def _drills(settings: Settings) -> DrillRecord | None:
+def _read_drill_record(settings: Settings) -> DrillRecord | None:
     """Return the record of drills (failure rehearsals), or None if it cannot be read."""
     try:
         return read_drills(settings.state_dir)
@@ -172,63 +180,65 @@ def _drills(settings: Settings) -> DrillRecord | None:
         return None
 
 
-def _of_cluster(facts: Facts, environ: Mapping[str, str], unseen: list[str]) -> tuple[Facts, str]:
+def _add_cluster_facts(facts: Facts, environ: Mapping[str, str], unseen: list[str]) -> tuple[Facts, str]:
     """Add the state of the running cluster to `facts`. Return the new facts and a description of their sources."""
-    blind = msgspec.structs.replace(facts, is_cib_seen=False), "quorate.toml and this machine"
+    fallback = msgspec.structs.replace(facts, is_cib_seen=False), "quorate.toml and this machine"
     try:
         with Connection(facts.settings.run_dir, client="quorate doctor") as connection:
             status = connection.ask(protocol.StatusQuery(serial=connection.next_serial()), protocol.StatusReply)
         cib = Cib.parse(status.cib or b"")
     except CommandFailed as failure:
         unseen.append(f"the running cluster: {failure.message}")
-        return blind
+        return fallback
     except CibError as error:
         unseen.append(f"the configuration of the running cluster: {error}")
-        return blind
+        return fallback
     if status.configuration_synced and cib.root.find("status/node_state") is None:
         unseen.append("what runs on the nodes: access lists keep it from you; run as root")
-    troubles = _troubles(facts.settings, unseen)
-    peers, answers = _peers(facts.settings, status, environ, unseen)
-    tried = facts.tried
-    took = facts.took
+    network_problems = _query_network_problems(facts.settings, unseen)
+    peers, answers = _query_peers(facts.settings, status, environ, unseen)
+    fencing_attempts = facts.tried
+    action_durations = facts.took
     for answer in answers:
-        took = durations.merged(took, answer.took)
-        for node, each in answer.tried.items() if tried is not None else ():
-            tried = fencing_record.merged(tried or {}, node, each)
-    running = Running(status=status, troubles=troubles, peers=peers)
-    found = msgspec.structs.replace(facts, cib=cib, running=running, tried=tried, took=took)
-    return found, "quorate.toml, this machine and the running cluster"
+        action_durations = durations.merge_durations(action_durations, answer.took)
+        for node, attempt in answer.tried.items() if fencing_attempts is not None else ():
+            fencing_attempts = fencing_record.merge_attempts(fencing_attempts or {}, node, attempt)
+    running = Running(status=status, troubles=network_problems, peers=peers)
+    cluster_facts = msgspec.structs.replace(
+        facts, cib=cib, running=running, tried=fencing_attempts, took=action_durations
+    )
+    return cluster_facts, "quorate.toml, this machine and the running cluster"
 
 
-def _troubles(settings: Settings, unseen: list[str]) -> tuple[protocol.Trouble, ...]:
+def _query_network_problems(settings: Settings, unseen: list[str]) -> tuple[protocol.Trouble, ...]:
     """Ask the manager for network problems. This is a separate query, because during an upgrade a manager may not know
     it yet.
     """
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
-            asked = protocol.TroublesQuery(serial=connection.next_serial())
-            return connection.ask(asked, protocol.TroublesReply, timeout=TROUBLES_SECONDS).troubles
+            query = protocol.TroublesQuery(serial=connection.next_serial())
+            return connection.ask(query, protocol.TroublesReply, timeout=QUERY_TIMEOUT_SECONDS).troubles
     except CommandFailed as failure:
         unseen.append(f"troubles on the network: {failure.message}")
         return ()
 
 
-def _peers(
+def _query_peers(
     settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], unseen: list[str]
 ) -> tuple[dict[str, Peer], list[courier.Examined]]:
     """Ask the other online nodes to examine themselves. Return the facts by node name, and the raw reports."""
     names = tuple(node.name for node in status.nodes if node.in_view and node.manager and node.name != status.node)
     if not names:
         return {}, []
-    began = time.time()
+    start_time = time.time()
     try:
         outcome = ask_peers(
-            {**environ, "QUORATE_RUN": settings.run_dir}, courier.Examine(), names, seconds=NODES_SECONDS
+            {**environ, "QUORATE_RUN": settings.run_dir}, courier.Examine(), names, seconds=PEERS_TIMEOUT_SECONDS
         )
     except CommandFailed as failure:
         unseen.append(f"the other nodes: {failure.message}")
         return {}, []
-    ended = time.time()
+    end_time = time.time()
     peers: dict[str, Peer] = {}
     answers: list[courier.Examined] = []
     for name, answer in outcome.answers.items():
@@ -236,63 +246,69 @@ def _peers(
             unseen.append(f"{name}: {answer.problem}")
             continue
         try:
-            told = courier.decode_examined(answer.data)
+            report = courier.decode_examined(answer.data)
         except msgspec.MsgspecError:
             unseen.append(f"{name}: its answer is of another version")
             continue
         # when the peer read its clock, by our clock
-        earliest_ms, latest_ms = began * 1000 + told.took_ms, ended * 1000
+        earliest_ms, latest_ms = start_time * 1000 + report.took_ms, end_time * 1000
         peers[name] = Peer(
-            version=told.version,
-            digest=told.digest,
-            ahead_ms=int(told.wall_ms - (earliest_ms + latest_ms) / 2),
+            version=report.version,
+            digest=report.digest,
+            ahead_ms=int(report.wall_ms - (earliest_ms + latest_ms) / 2),
             within_ms=int(abs(latest_ms - earliest_ms) / 2) + 1,
-            problems=told.problems,
-            zone=told.zone,
-            offsets=told.offsets,
-            is_virtual=told.is_virtual,
-            watchdog_identity=told.watchdog_identity,
-            renewal_gap_ms=told.renewal_gap_ms,
+            problems=report.problems,
+            zone=report.zone,
+            offsets=report.offsets,
+            is_virtual=report.is_virtual,
+            watchdog_identity=report.watchdog_identity,
+            renewal_gap_ms=report.renewal_gap_ms,
         )
-        answers.append(told)
+        answers.append(report)
     return peers, answers
 
 
-def examined(config: Path) -> courier.Examined:
+def examine_for_peer(config: Path) -> courier.Examined:
     """Examine this node, and return the report for a doctor that runs on another node."""
-    began = time.time()
-    digest, tried, took = "", None, {}
+    start_time = time.time()
+    digest, fencing_attempts, action_durations = "", None, {}
     identity, gap_ms = "", 0
     try:
         settings = read_settings(config)
-        digest, tried, took = (
+        digest, fencing_attempts, action_durations = (
             settings.digest(),
-            _own_record(settings, []),
+            _read_fencing_record(settings, []),
             stored.read_durations(Path(settings.state_dir)),
         )
         identity, gap_ms = machine.watchdog_identity(settings), _renewal_gap_ms(settings)
-        found = as_at_start(settings, examine_machine(settings))
-        found += [*_room(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
-        found += [*machine.patching_problems(), *firewall.problems(settings, own_cards()), *confinement.problems()]
-        if storage_files.has_sets(Path(settings.state_dir)):
-            found += storage_files.problems()
+        problems = relax_for_startup(settings, examine_machine(settings))
+        problems += [*_disk_space_problems(settings), *machine.cgroup_problems(), *machine.store_problems(settings)]
+        problems += [
+            *machine.patching_problems(),
+            *firewall.problems(settings, local_interfaces()),
+            *confinement.problems(),
+        ]
+        if storage_files.has_storage_sets(Path(settings.state_dir)):
+            problems += storage_files.problems()
     except SettingsError as error:  # the settings were edited after the node started
-        found = [
+        problems = [
             courier.MachineProblem(
-                place=say("flaws.in-file", file=each.source, place=each.key) if each.key else each.source,
-                said=each.advice,
+                place=say("flaws.in-file", file=setting_error.source, place=setting_error.key)
+                if setting_error.key
+                else setting_error.source,
+                said=setting_error.advice,
                 fatal=True,
             )
-            for each in error.mistakes
+            for setting_error in error.mistakes
         ]
     return courier.Examined(
         version=__version__,
         digest=digest,
         wall_ms=int(time.time() * 1000),
-        took_ms=max(0, int((time.time() - began) * 1000)),
-        problems=tuple(each.for_any_release() for each in found),
-        tried=dict(tried or {}),
-        took=took,
+        took_ms=max(0, int((time.time() - start_time) * 1000)),
+        problems=tuple(problem.for_any_release() for problem in problems),
+        tried=dict(fencing_attempts or {}),
+        took=action_durations,
         is_virtual=machine.is_virtual(),
         watchdog_identity=identity,
         renewal_gap_ms=gap_ms,
@@ -309,7 +325,7 @@ def _renewal_gap_ms(settings: Settings) -> int:
         return 0
     try:
         with Connection(settings.run_dir, client="quorate doctor") as connection:
-            asked = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
-            return connection.ask(asked, protocol.StatusReply, timeout=TROUBLES_SECONDS).renewal_gap_ms
+            query = protocol.StatusQuery(serial=connection.next_serial(), cib=False)
+            return connection.ask(query, protocol.StatusReply, timeout=QUERY_TIMEOUT_SECONDS).renewal_gap_ms
     except CommandFailed:
         return 0

@@ -13,7 +13,7 @@ from typing import Any, TypedDict
 
 from quorate.base import kernel
 from quorate.checks.programs import NotChecked, run
-from quorate.core.doctor import Card
+from quorate.core.doctor import NetworkInterface
 from quorate.model import watchdog_driver
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.patterns import lazy_pattern
@@ -25,47 +25,49 @@ from quorate.model.zones import DIRECTORY, LOCAL_FILE, find_zone
 
 from ..failure import CommandFailed
 from ..store import patroni
-from ..store.client import Absent, StoreConnection
+from ..store.client import StoreConnection, StoreUnreachable
 
 # Which interface and which NIC has each address, according to `ip`. The result is empty if `ip` cannot be run.
 
 
-_SECONDS = 5
-_ABOVE = ("vlan", "macvlan", "ipvlan")  # interfaces that share the NIC below them
-_SEVERAL = ("bond", "team")  # interfaces that combine several links
+_IP_TIMEOUT_SECONDS = 5
+_STACKED_KINDS = ("vlan", "macvlan", "ipvlan")  # interfaces that share the NIC below them
+_AGGREGATED_KINDS = ("bond", "team")  # interfaces that combine several links
 
 
-def own_cards() -> dict[str, Card]:
+def local_interfaces() -> dict[str, NetworkInterface]:
     """Return this machine's network interfaces by IP address."""
     try:
-        return parse_cards(decode_json(run(["ip", "-details", "-json", "address"], seconds=_SECONDS).data))
+        return parse_interfaces(
+            decode_json(run(["ip", "-details", "-json", "address"], seconds=_IP_TIMEOUT_SECONDS).data)
+        )
     except (NotChecked, ValueError):
         return {}
 
 
-def parse_cards(interfaces: list[dict[str, Any]]) -> dict[str, Card]:
+def parse_interfaces(interfaces: list[dict[str, Any]]) -> dict[str, NetworkInterface]:
     """Convert the output of `ip -details -json address` to interfaces by IP address."""
-    by_name = {str(each.get("ifname")): each for each in interfaces}
-    found: dict[str, Card] = {}
-    for name, each in by_name.items():
-        for address in each.get("addr_info", ()):
+    by_name = {str(interface.get("ifname")): interface for interface in interfaces}
+    by_address: dict[str, NetworkInterface] = {}
+    for name, interface in by_name.items():
+        for address in interface.get("addr_info", ()):
             local, length = address.get("local"), address.get("prefixlen")
             if local is None or length is None:
                 continue
             network = str(ipaddress.ip_network(f"{local}/{length}", strict=False))
-            found[str(ipaddress.ip_address(local))] = Card(
-                interface=name, network=network, carrier=_carrier(by_name, name)
+            by_address[str(ipaddress.ip_address(local))] = NetworkInterface(
+                interface=name, network=network, carrier=_underlying_nic(by_name, name)
             )
-    return found
+    return by_address
 
 
-def _carrier(by_name: Mapping[str, dict[str, Any]], name: str) -> str:
+def _underlying_nic(by_name: Mapping[str, dict[str, Any]], name: str) -> str:
     """Return the NIC that underlies an interface, or "" if it is a bond or team, or is not visible here."""
     for _ in by_name:
         kind = by_name[name].get("linkinfo", {}).get("info_kind", "")
-        if kind in _SEVERAL:
+        if kind in _AGGREGATED_KINDS:
             return ""
-        if kind not in _ABOVE:
+        if kind not in _STACKED_KINDS:
             return name
         name = str(by_name[name].get("link"))
         if name not in by_name:
@@ -82,9 +84,9 @@ class ZoneFacts(TypedDict):
 
 def own_zone(variable: str | None) -> ZoneFacts:
     """Return the facts about this machine's time zone. `variable` is the daemons' TZ, or None if it is not set."""
-    found, now = find_zone(variable, _read), int(time.time())
-    name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if variable is None else found.name
-    return ZoneFacts(zone=name or _offset_text(found.offset(now)), offsets=found.offsets(now))
+    zone, now = find_zone(variable, _read), int(time.time())
+    name = os.path.realpath(LOCAL_FILE).partition(f"{DIRECTORY}/")[2] if variable is None else zone.name
+    return ZoneFacts(zone=name or _format_offset(zone.offset(now)), offsets=zone.offsets(now))
 
 
 def _read(path: str) -> bytes:
@@ -92,7 +94,7 @@ def _read(path: str) -> bytes:
         return file.read()
 
 
-def _offset_text(offset: int) -> str:
+def _format_offset(offset: int) -> str:
     minutes = abs(offset) // 60
     return f"UTC{'-' if offset < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}"
 
@@ -103,8 +105,8 @@ _VIRTUAL_PRODUCT = lazy_pattern(r"QEMU|KVM|VMware|VirtualBox|Virtual Machine|Ope
 
 def is_virtual(root: Path = Path("/")) -> bool:
     """Return whether this machine is known to be virtual: by the CPU's flag on x86, else by the firmware's names."""
-    names = " ".join(_text(root / "sys/class/dmi/id" / name) for name in ("sys_vendor", "product_name"))
-    return bool(_HYPERVISOR_FLAG.search(_text(root / "proc/cpuinfo")) or _VIRTUAL_PRODUCT.search(names))
+    names = " ".join(_read_text(root / "sys/class/dmi/id" / name) for name in ("sys_vendor", "product_name"))
+    return bool(_HYPERVISOR_FLAG.search(_read_text(root / "proc/cpuinfo")) or _VIRTUAL_PRODUCT.search(names))
 
 
 def watchdog_identity(settings: Settings) -> str:
@@ -115,7 +117,7 @@ def watchdog_identity(settings: Settings) -> str:
     except OSError:
         return ""
     return (
-        _text(Path(watchdog_driver.directory(os.major(number), os.minor(number))) / "identity").strip()
+        _read_text(Path(watchdog_driver.sysfs_directory(os.major(number), os.minor(number))) / "identity").strip()
         if number
         else ""
     )
@@ -135,23 +137,26 @@ def cgroup_problems(mounts: Path = _MOUNTS) -> Iterator[MachineProblem]:
         lines = kernel.read_lines(mounts)
     except OSError:
         return
-    found = [line.partition(" - ") for line in lines if " - cgroup2 " in line]
-    if any(_is_writable(before, behind) for before, _, behind in found):
+    cgroup_mounts = [line.partition(" - ") for line in lines if " - cgroup2 " in line]
+    if any(_is_writable(mount_fields, fs_fields) for mount_fields, _, fs_fields in cgroup_mounts):
         return
-    what = say("machine.groups-read-only") if found else say("machine.no-groups")
+    description = say("machine.groups-read-only") if cgroup_mounts else say("machine.no-groups")
     yield MachineProblem(
-        code=CGROUPS_CODE, place="/sys/fs/cgroup", said=with_remedy(what, say("machine.mount-groups")), fatal=False
+        code=CGROUPS_CODE,
+        place="/sys/fs/cgroup",
+        said=with_remedy(description, say("machine.mount-groups")),
+        fatal=False,
     )
 
 
-def _is_writable(before: str, behind: str) -> bool:
+def _is_writable(mount_fields: str, fs_fields: str) -> bool:
     """Return whether a mount is writable, given the parts of its mountinfo line before and after " - ".
 
     See proc_pid_mountinfo(5): the mount options are the sixth field, and the file system's options are the last.
     """
-    fields = before.split(" ")
+    fields = mount_fields.split(" ")
     options = fields[5].split(",") if len(fields) > 5 else []
-    return "ro" not in options and "ro" not in behind.split(" ")[-1].split(",")
+    return "ro" not in options and "ro" not in fs_fields.split(" ")[-1].split(",")
 
 
 # Other programs that patch this machine, and whether they respect the cluster: needrestart, unattended-upgrades,
@@ -188,15 +193,15 @@ def patching_problems() -> Iterator[MachineProblem]:
     if (ROOT / "usr/sbin/needrestart").exists() and not os.access(
         ROOT / "etc/needrestart/restart.d/quorate.service", os.X_OK
     ):
-        said = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
-        yield MachineProblem(fatal=False, place="needrestart", said=said, lines=("quorate setup",))
-    if _DNF_REBOOTS.search(_text(ROOT / "etc/dnf/automatic.conf")):
+        message = with_remedy(say("machine.needrestart-restarts"), say("machine.let-it-reload"))
+        yield MachineProblem(fatal=False, place="needrestart", said=message, lines=("quorate setup",))
+    if _DNF_REBOOTS.search(_read_text(ROOT / "etc/dnf/automatic.conf")):
         yield MachineProblem(
             fatal=False,
             place="dnf-automatic",
             said=with_remedy(say("machine.dnf-reboots"), say("machine.reboot-never")),
         )
-    if not _reboots_by_itself():
+    if not _has_automatic_reboot():
         return
     if (seconds := _delay_seconds()) < DELAY_SECONDS_MIN:
         lines = (
@@ -204,36 +209,38 @@ def patching_problems() -> Iterator[MachineProblem]:
             f"printf '[Login]\\nInhibitDelayMaxSec=30min\\n' >{DROP_IN}",
             "systemctl kill --signal=HUP systemd-logind",
         )
-        said = with_remedy(say("machine.reboots-at-once", seconds=seconds), say("machine.let-reboots-wait"))
-        yield MachineProblem(fatal=False, place="unattended-upgrades", said=said, lines=lines)
+        message = with_remedy(say("machine.reboots-at-once", seconds=seconds), say("machine.let-reboots-wait"))
+        yield MachineProblem(fatal=False, place="unattended-upgrades", said=message, lines=lines)
     if (ROOT / "run/systemd/system").is_dir() and not (
         ROOT / "run/systemd/units/invocation:quorate-updater.service"
     ).is_symlink():
-        said = with_remedy(say("machine.no-updater"), say("machine.let-reboots-wait"))
+        message = with_remedy(say("machine.no-updater"), say("machine.let-reboots-wait"))
         yield MachineProblem(
-            fatal=False, place="unattended-upgrades", said=said, lines=("systemctl start quorate-updater",)
+            fatal=False, place="unattended-upgrades", said=message, lines=("systemctl start quorate-updater",)
         )
 
 
-def _reboots_by_itself() -> bool:
+def _has_automatic_reboot() -> bool:
     files = [*sorted(ROOT.glob("etc/apt/apt.conf.d/*")), ROOT / "etc/apt/apt.conf"]
-    words = [word for path in files if path.suffix in ("", ".conf") for word in _APT_REBOOTS.findall(_text(path))]
-    return (ROOT / "usr/bin/unattended-upgrade").exists() and bool(words) and is_true(words[-1])
+    values = [
+        value for path in files if path.suffix in ("", ".conf") for value in _APT_REBOOTS.findall(_read_text(path))
+    ]
+    return (ROOT / "usr/bin/unattended-upgrade").exists() and bool(values) and is_true(values[-1])
 
 
 def _delay_seconds() -> int:
     """Return how long logind waits for an inhibitor lock (InhibitDelayMaxSec). The last setting wins."""
-    drop_ins = {path.name: path for each in _LOGIND for path in (ROOT / each).glob("logind.conf.d/*.conf")}
+    drop_ins = {path.name: path for directory in _LOGIND for path in (ROOT / directory).glob("logind.conf.d/*.conf")}
     files = (ROOT / "etc/systemd/logind.conf", *(drop_ins[name] for name in sorted(drop_ins)))
-    word = ["5", *(word for path in files for word in _DELAY.findall(_text(path)))][-1]
+    value = ["5", *(value for path in files for value in _DELAY.findall(_read_text(path)))][-1]
     return (
         DELAY_SECONDS_MIN
-        if word == "infinity"
-        else sum(int(count[:9]) * _UNITS.get(unit, 0) for count, unit in _SPAN.findall(word))
+        if value == "infinity"
+        else sum(int(count[:9]) * _UNITS.get(unit, 0) for count, unit in _SPAN.findall(value))
     )
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         with open(path, errors="replace") as file:
             return file.read(_BYTES_MAX)
@@ -248,7 +255,7 @@ def _text(path: Path) -> str:
 STORE_CODE = "store-trouble"
 STORE_SECONDS = 2.0
 RETRY_SECONDS_MIN = 5  # `quorate reload` takes the node out of the store's group twice
-PASSING = (
+UNREPORTED_REASONS = (
     "",
     "not-off",
     "no-right",
@@ -265,24 +272,24 @@ def store_problems(settings: Settings) -> Iterator[MachineProblem]:
     if settings.node not in settings.store.nodes:
         return
     try:
-        with StoreConnection({"QUORATE_RUN": settings.run_dir}, seconds=STORE_SECONDS) as connection:
-            looks, databases = connection.looks(), patroni.databases(connection)
-    except Absent:
+        with StoreConnection({"QUORATE_RUN": settings.run_dir}, timeout_seconds=STORE_SECONDS) as connection:
+            store_status, databases = connection.looks(), patroni.databases(connection)
+    except StoreUnreachable:
         yield _store_problem(with_remedy(say("store.silent"), say("store.see-log")))
         return
     except CommandFailed:
         return  # the caller lacks permission; root will see any problem
-    if looks.why not in PASSING:
-        yield _store_problem(say(f"store.{looks.why}", node=looks.other))
-    for path in looks.kept:
+    if store_status.why not in UNREPORTED_REASONS:
+        yield _store_problem(say(f"store.{store_status.why}", node=store_status.other))
+    for path in store_status.kept:
         yield _store_problem(with_remedy(say("store.values-aside", path=path), say("store.look-and-delete", path=path)))
     for scope, database in databases.items():
         if database.retry_timeout < RETRY_SECONDS_MIN:
-            what = say("store.impatient", scope=scope, seconds=f"{database.retry_timeout:g}")
+            description = say("store.impatient", scope=scope, seconds=f"{database.retry_timeout:g}")
             yield _store_problem(
-                with_remedy(what, say("store.be-patient", seconds=RETRY_SECONDS_MIN)), "store-impatient"
+                with_remedy(description, say("store.be-patient", seconds=RETRY_SECONDS_MIN)), "store-impatient"
             )
 
 
-def _store_problem(said: Said, code: str = STORE_CODE) -> MachineProblem:
-    return MachineProblem(code=code, place="[store]", said=said, fatal=False)
+def _store_problem(message: Said, code: str = STORE_CODE) -> MachineProblem:
+    return MachineProblem(code=code, place="[store]", said=message, fatal=False)

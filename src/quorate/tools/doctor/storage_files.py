@@ -13,7 +13,7 @@ from pathlib import Path
 
 from quorate.core.doctor import MachineProblem
 from quorate.model.patterns import lazy_pattern
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.storage_sets import RAID
 
@@ -37,33 +37,33 @@ _ASSEMBLY = "64-md-raid-assembly.rules"
 
 def problems(root: Path = Path("/")) -> Iterator[MachineProblem]:
     """Yield the storage problems of this machine. A file that cannot be read is reported as a problem too."""
-    looks = {
-        "storage-lvm-filter": _lvm,
-        "storage-udev-rules": _udev,
-        "storage-assembled-at-boot": _assembly,
-        "storage-reservations": _reservations,
+    checks = {
+        "storage-lvm-filter": _check_lvm,
+        "storage-udev-rules": _check_udev,
+        "storage-assembled-at-boot": _check_raid_assembly,
+        "storage-reservations": _check_reservations,
     }
-    for code, look in looks.items():
+    for code, check in checks.items():
         try:
-            yield from look(root)
+            yield from check(root)
         except OSError as error:
             yield _problem(code, str(error.filename), error.strerror or "", say("machine.be-root"))
 
 
-def has_sets(state: Path) -> bool:
+def has_storage_sets(state_dir: Path) -> bool:
     """Return whether the configuration stored on this node mentions a storage set."""
     try:
-        return any(RAID.encode() in path.read_bytes() for path in (state / "cib").iterdir() if path.is_file())
+        return any(RAID.encode() in path.read_bytes() for path in (state_dir / "cib").iterdir() if path.is_file())
     except OSError:
         return False  # the cluster has never run here
 
 
-def _problem(code: str, place: str, what: Said, remedy: Said, *lines: str) -> MachineProblem:
+def _problem(code: str, location: str, description: Said, remedy: Said, *lines: str) -> MachineProblem:
     """Build a non-fatal problem with its remedy. `lines` are configuration lines or commands that are shown verbatim."""
-    return MachineProblem(code=code, place=place, said=with_remedy(what, remedy), fatal=False, lines=lines)
+    return MachineProblem(code=code, place=location, said=with_remedy(description, remedy), fatal=False, lines=lines)
 
 
-def _text(path: Path) -> str | None:
+def _read_text(path: Path) -> str | None:
     """Return the text of a file, or None if it does not exist. Raises OSError if it cannot be read."""
     try:
         with path.open("rb") as file:
@@ -72,9 +72,9 @@ def _text(path: Path) -> str | None:
         return None
 
 
-def _lvm(root: Path) -> Iterator[MachineProblem]:
+def _check_lvm(root: Path) -> Iterator[MachineProblem]:
     """Check that LVM takes its system ID from the host name, and that its filter admits only MD devices."""
-    texts = [text for name in _LVM if (text := _text(root / name)) is not None]
+    texts = [text for name in _LVM if (text := _read_text(root / name)) is not None]
     if not texts:
         return
     if not any(_OWNER.search(text) for text in texts):
@@ -82,17 +82,17 @@ def _lvm(root: Path) -> Iterator[MachineProblem]:
         yield _problem(
             "storage-lvm-owner", "/etc/lvm", say("machine.no-owner"), remedy, 'global { system_id_source = "uname" }'
         )
-    found = next((match[1] for text in texts if (match := _FILTER.search(text))), "")
-    patterns = _QUOTED.findall(found)
+    filter_text = next((match[1] for text in texts if (match := _FILTER.search(text))), "")
+    patterns = _QUOTED.findall(filter_text)
     if not is_admitted(patterns, "/dev/md11"):
-        what = say("machine.filter-narrow")
+        description = say("machine.filter-narrow")
     elif is_admitted(patterns, "/dev/mapper/front-md11") or is_admitted(patterns, "/dev/sdzz"):
-        what = say("machine.filter-wide")
+        description = say("machine.filter-wide")
     else:
         return
     remedy = say("machine.write-filter", file=f"/{_LVM[0]}")
     yield _problem(
-        "storage-lvm-filter", "/etc/lvm", what, remedy, 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }'
+        "storage-lvm-filter", "/etc/lvm", description, remedy, 'devices { global_filter = [ "a|^/dev/md|", "r|.*|" ] }'
     )
 
 
@@ -105,35 +105,41 @@ def is_admitted(patterns: list[str], device: str) -> bool:
         verdict, opening, rest = pattern[:1], pattern[1:2], pattern[2:]
         expression = rest.removesuffix(_CLOSING.get(opening, opening))
         try:
-            if compiled(expression).search(device):
+            if compile_pattern(expression).search(device):
                 return verdict == "a"
         except PatternError:
             continue  # LVM reports an invalid pattern itself
     return True
 
 
-def _has_fronts(root: Path) -> bool:
+def _has_exports(root: Path) -> bool:
     """Return whether a volume is exported here.
 
     What an export needs is created when the first one starts, so it can only go missing after that.
     """
     names = [path / "dm/name" for path in (root / "sys/block").glob("dm-*")]
-    return any((_text(name) or "").startswith("front-") for name in names)
+    return any((_read_text(name) or "").startswith("front-") for name in names)
 
 
-def _udev(root: Path) -> Iterator[MachineProblem]:
+def _check_udev(root: Path) -> Iterator[MachineProblem]:
     """Check that a udev rule keeps udev from reading the exported devices.
 
     The rule must sort after the device mapper's rules and before those that read a disk: 10 and 13 in LVM's numbering,
     55 and 60 in Debian's.
     """
-    if not _has_fronts(root):
+    if not _has_exports(root):
         return
-    folders = [root / name for name in _RULES if (root / name).is_dir()]
-    is_original = any((folder / "10-dm.rules").exists() for folder in folders)
-    behind, before, name = ("10-dm.rules", "13", "12-front") if is_original else ("55-dm.rules", "60", "56-front")
-    between = [path for folder in folders for path in sorted(folder.glob("*.rules")) if behind < path.name < before]
-    if folders and not any(_FLAG in text and "front-" in text for path in between if (text := _text(path) or "")):
+    directories = [root / name for name in _RULES if (root / name).is_dir()]
+    has_upstream_numbering = any((directory / "10-dm.rules").exists() for directory in directories)
+    after, before, name = (
+        ("10-dm.rules", "13", "12-front") if has_upstream_numbering else ("55-dm.rules", "60", "56-front")
+    )
+    between = [
+        path for directory in directories for path in sorted(directory.glob("*.rules")) if after < path.name < before
+    ]
+    if directories and not any(
+        _FLAG in text and "front-" in text for path in between if (text := _read_text(path) or "")
+    ):
         yield _problem(
             "storage-udev-rules",
             "udev",
@@ -144,14 +150,14 @@ def _udev(root: Path) -> Iterator[MachineProblem]:
         )
 
 
-def _assembly(root: Path) -> Iterator[MachineProblem]:
+def _check_raid_assembly(root: Path) -> Iterator[MachineProblem]:
     """Check that mdadm does not automatically assemble every RAID that it finds."""
     rules = [root / name / _ASSEMBLY for name in _RULES if (root / name / _ASSEMBLY).exists()]
     if not rules or rules[0].resolve() == Path("/dev/null"):
         return
-    text = next((text for name in _MDADM if (text := _text(root / name)) is not None), "")
-    words = [line.split()[1:] for line in text.splitlines() if line.upper().startswith("AUTO")]
-    if not any("-all" in each for each in words):
+    text = next((text for name in _MDADM if (text := _read_text(root / name)) is not None), "")
+    auto_lines = [line.split()[1:] for line in text.splitlines() if line.upper().startswith("AUTO")]
+    if not any("-all" in arguments for arguments in auto_lines):
         yield _problem(
             "storage-assembled-at-boot",
             f"/{_MDADM[0]}",
@@ -161,14 +167,16 @@ def _assembly(root: Path) -> Iterator[MachineProblem]:
         )
 
 
-def _reservations(root: Path) -> Iterator[MachineProblem]:
+def _check_reservations(root: Path) -> Iterator[MachineProblem]:
     """Check that the directory exists in which the SCSI target keeps persistent reservations."""
-    if not _has_fronts(root):
+    if not _has_exports(root):
         return
-    told = _text(root / "sys/kernel/config/target/dbroot")
-    place = (
-        told.strip().lstrip("/") if told else "etc/target" if (root / "etc/target").is_dir() else "var/target"
+    dbroot = _read_text(root / "sys/kernel/config/target/dbroot")
+    directory = (
+        dbroot.strip().lstrip("/") if dbroot else "etc/target" if (root / "etc/target").is_dir() else "var/target"
     )  # the same order as in the kernel
-    if not (root / place / "pr").is_dir():
-        what = say("machine.no-reservations", path=f"/{place}/pr")
-        yield _problem("storage-reservations", f"/{place}", what, say("machine.make-it"), f"mkdir -p /{place}/pr")
+    if not (root / directory / "pr").is_dir():
+        description = say("machine.no-reservations", path=f"/{directory}/pr")
+        yield _problem(
+            "storage-reservations", f"/{directory}", description, say("machine.make-it"), f"mkdir -p /{directory}/pr"
+        )

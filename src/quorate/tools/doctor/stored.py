@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
-from quorate.model.state.durations import NAME, Took, parse
-from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, parse_journal, unsealed
+from quorate.model.state.durations import NAME, ActionStats, parse
+from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, parse_journal
 
 
 def read_configuration(directory: Path) -> Cib | None:
@@ -26,11 +26,11 @@ def read_configuration(directory: Path) -> Cib | None:
     generations = sorted((int(match[1]) for name in names if (match := GENERATION_NAME.fullmatch(name))), reverse=True)
     journals = sorted(int(match[1]) for name in names if (match := JOURNAL_NAME.fullmatch(name)))
     for number in generations:
-        generation = unsealed(number, (directory / f"cib-{number}.xml").read_bytes())
+        generation = decode_generation(number, (directory / f"cib-{number}.xml").read_bytes())
         if generation is None:
             continue  # damaged; the manager skips it too
         try:
-            return replayed(generation.xml, _records(directory, number, generation.position, journals)).cib
+            return replay_journal(generation.xml, _records(directory, number, generation.position, journals)).cib
         except CibError:
             continue
     return None
@@ -50,12 +50,12 @@ def _records(directory: Path, first: int, position: Position, journals: list[int
     return records
 
 
-def read_durations(state: Path) -> dict[str, Took]:
+def read_durations(state_dir: Path) -> dict[str, ActionStats]:
     """Read the durations of this node's agent actions, as its manager recorded them.
 
     The result is empty if the file is missing or unreadable.
     """
     try:
-        return parse((state / NAME).read_bytes())
+        return parse((state_dir / NAME).read_bytes())
     except OSError:
         return {}

@@ -9,13 +9,13 @@ from typing import Any
 from quorate.core.doctor import Diagnosis, Finding, Severity
 from quorate.model.words import in_words
 
-from ..terminal import ALARM, BOLD, GREEN, YELLOW, paragraph, rule
+from ..terminal import ALARM, BOLD, GREEN, YELLOW, rule, wrap_paragraph
 from .gathering import Gathered
 
 WIDTH = 100
 SOUND, WARNED, UNSAFE, UNSEEN = 0, 1, 2, 3  # exit codes, by the convention of monitoring plugins
 _DOWN = "DOWN"
-_HEADS = {
+_HEADINGS = {
     Severity.BROKEN: "CANNOT RUN",
     Severity.UNSAFE: "UNSAFE",
     Severity.WARNING: "warning",
@@ -45,7 +45,7 @@ def exit_code(diagnosis: Diagnosis, gathered: Gathered) -> int:
     return UNSEEN if gathered.unseen else SOUND if worst is None else WARNED
 
 
-def verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
+def format_verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
     """Return the one-line summary of a diagnosis."""
     counts = Counter(
         finding.severity
@@ -54,22 +54,25 @@ def verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
     )
     parts = []
     if down := sum(finding.is_down for finding in diagnosis.findings):
-        parts.append(f"{_number(down, 'thing is', 'things are')} down")
+        parts.append(f"{_format_count(down, 'thing is', 'things are')} down")
     if counts[Severity.BROKEN]:
-        parts.append(f"{_number(counts[Severity.BROKEN], 'thing keeps', 'things keep')} this node from running")
+        parts.append(f"{_format_count(counts[Severity.BROKEN], 'thing keeps', 'things keep')} this node from running")
     if counts[Severity.UNSAFE]:
-        parts.append(f"{_number(counts[Severity.UNSAFE], 'thing is', 'things are')} unsafe")
+        parts.append(f"{_format_count(counts[Severity.UNSAFE], 'thing is', 'things are')} unsafe")
     if counts[Severity.WARNING]:
-        parts.append(_number(counts[Severity.WARNING], "warning", "warnings"))
+        parts.append(_format_count(counts[Severity.WARNING], "warning", "warnings"))
     if counts[Severity.ADVICE]:
-        parts.append(_number(counts[Severity.ADVICE], "piece of advice", "pieces of advice"))
-    if passing := sum(finding.passes for finding in diagnosis.findings):
+        parts.append(_format_count(counts[Severity.ADVICE], "piece of advice", "pieces of advice"))
+    if transient := sum(finding.passes for finding in diagnosis.findings):
         parts += [
             *([] if parts else ["nothing is missing"]),
-            _number(passing, "thing is under way", "things are under way"),
+            _format_count(transient, "thing is under way", "things are under way"),
         ]
-    if meant := sum(finding.is_meant for finding in diagnosis.findings):
-        parts += [*([] if parts else ["nothing is missing"]), _number(meant, "thing to know", "things to know")]
+    if intended := sum(finding.is_meant for finding in diagnosis.findings):
+        parts += [
+            *([] if parts else ["nothing is missing"]),
+            _format_count(intended, "thing to know", "things to know"),
+        ]
     if diagnosis.accepted:
         parts.append(f"{len(diagnosis.accepted)} accepted")
     if gathered.unseen:
@@ -78,23 +81,23 @@ def verdict(diagnosis: Diagnosis, gathered: Gathered) -> str:
     return f"{head}: {', '.join(parts) or 'nothing is missing'}"
 
 
-def _number(count: int, one: str, several: str) -> str:
-    return f"{count} {one if count == 1 else several}"
+def _format_count(count: int, singular: str, plural: str) -> str:
+    return f"{count} {singular if count == 1 else plural}"
 
 
-def text(diagnosis: Diagnosis, gathered: Gathered, width: int = WIDTH) -> str:
+def format_report(diagnosis: Diagnosis, gathered: Gathered, width: int = WIDTH) -> str:
     settings = gathered.facts.settings
     lines = [f"{settings.node} of cluster {settings.cluster}. Looked at: {gathered.looked}.", ""]
     for finding in diagnosis.findings:
-        lines += [*_paragraph(finding, width), ""]
+        lines += [*_format_finding(finding, width), ""]
     for finding, reason in diagnosis.accepted:
         lines.append(f"accepted  {finding.code} ({in_words(finding.where)}): {reason}")
-    lines += [f"not seen  {each}" for each in gathered.unseen]
+    lines += [f"not seen  {item}" for item in gathered.unseen]
     if diagnosis.accepted or gathered.unseen:
         lines.append("")
     if any(not finding.is_meant for finding in diagnosis.findings):
         lines.append(_next_step(diagnosis, gathered))
-    return "\n".join([*lines, verdict(diagnosis, gathered)])
+    return "\n".join([*lines, format_verdict(diagnosis, gathered)])
 
 
 def _next_step(diagnosis: Diagnosis, gathered: Gathered) -> str:
@@ -105,38 +108,38 @@ def _next_step(diagnosis: Diagnosis, gathered: Gathered) -> str:
     return "Next: do the first of the above, then run `quorate doctor` again."
 
 
-def _paragraph(finding: Finding, width: int) -> list[str]:
+def _format_finding(finding: Finding, width: int) -> list[str]:
     remedy = in_words(finding.remedy)
     # do not repeat lines that the remedy already contains
     lines = [line for line in finding.lines if line not in remedy]
     return [
-        f"{_DOWN if finding.is_down else _HEADS[finding.severity]}  {finding.code}  [{in_words(finding.where)}]",
-        *paragraph(_sentence(in_words(finding.what)), width, "  "),
-        *paragraph("To do: " + _sentence(remedy, ":" if lines else "."), width, "  ", finding.lines),
+        f"{_DOWN if finding.is_down else _HEADINGS[finding.severity]}  {finding.code}  [{in_words(finding.where)}]",
+        *wrap_paragraph(_punctuate(in_words(finding.what)), width, "  "),
+        *wrap_paragraph("To do: " + _punctuate(remedy, ":" if lines else "."), width, "  ", finding.lines),
         *(f"    {line}" for line in lines),  # never wrapped, so that they can be copied
     ]
 
 
-def _sentence(said: str, end: str = ".") -> str:
-    return said if said.endswith((".", ":")) else said + end
+def _punctuate(sentence: str, end: str = ".") -> str:
+    return sentence if sentence.endswith((".", ":")) else sentence + end
 
 
-def as_json(diagnosis: Diagnosis, gathered: Gathered) -> str:
+def format_json(diagnosis: Diagnosis, gathered: Gathered) -> str:
     settings = gathered.facts.settings
-    told = {
-        "verdict": verdict(diagnosis, gathered),
+    report = {
+        "verdict": format_verdict(diagnosis, gathered),
         "exit_code": exit_code(diagnosis, gathered),
         "cluster": settings.cluster,
         "node": settings.node,
         "running": gathered.facts.running is not None,
-        "findings": [_plain(finding) for finding in diagnosis.findings],
-        "accepted": [{**_plain(finding), "reason": reason} for finding, reason in diagnosis.accepted],
+        "findings": [_finding_as_dict(finding) for finding in diagnosis.findings],
+        "accepted": [{**_finding_as_dict(finding), "reason": reason} for finding, reason in diagnosis.accepted],
         "unseen": list(gathered.unseen),
     }
-    return json.dumps(told, indent=2)
+    return json.dumps(report, indent=2)
 
 
-def _plain(finding: Finding) -> dict[str, Any]:
+def _finding_as_dict(finding: Finding) -> dict[str, Any]:
     return {
         "code": finding.code,
         "severity": finding.severity.name.lower(),

@@ -24,7 +24,7 @@ from quorate.model.settings import corosync as corosync_conf
 from ..node_files import read_keys
 
 
-class Carried(msgspec.Struct, frozen=True, kw_only=True):
+class TransferKey(msgspec.Struct, frozen=True, kw_only=True):
     """A key in the form that is sent to a new node."""
 
     text: str
@@ -35,16 +35,18 @@ class Carried(msgspec.Struct, frozen=True, kw_only=True):
         return "Carried(...)"
 
 
-def carried(settings: Settings) -> Carried:
+def load_transfer_key(settings: Settings) -> TransferKey:
     """Load this node's key for sending. Raises AuthKeyError."""
-    return _corosyncs() if settings.engine == "corosync" else of_file(read_keys(Path(settings.key_file)))
+    return (
+        _load_corosync_key() if settings.engine == "corosync" else to_transfer_key(read_keys(Path(settings.key_file)))
+    )
 
 
-def of_file(keys: Sequence[authkey.AuthKey]) -> Carried:
-    return Carried(text=authkey.render(keys), marks=tuple(authkey.fingerprint(key) for key in keys))
+def to_transfer_key(keys: Sequence[authkey.AuthKey]) -> TransferKey:
+    return TransferKey(text=authkey.render(keys), marks=tuple(authkey.fingerprint(key) for key in keys))
 
 
-def _corosyncs() -> Carried:
+def _load_corosync_key() -> TransferKey:
     path = corosync_conf_path()
     try:
         path = Path(corosync_conf.key_file(path.read_text(errors="replace"), str(path)))
@@ -54,35 +56,38 @@ def _corosyncs() -> Carried:
         raise authkey.AuthKeyError(str(path), problem) from None
     except corosync_conf.ConfError as error:
         raise authkey.AuthKeyError(error.place, error.problem) from None
-    return Carried(text=base64.b64encode(key).decode(), marks=(hashlib.sha256(key).hexdigest()[:16],))
+    return TransferKey(text=base64.b64encode(key).decode(), marks=(hashlib.sha256(key).hexdigest()[:16],))
 
 
-def place_of(settings: Settings) -> Path:
+def key_path(settings: Settings) -> Path:
     """Return the path of a new node's key file."""
     return corosync_conf_path().with_name("authkey") if settings.engine == "corosync" else Path(settings.key_file)
 
 
-def marks_at(settings: Settings) -> tuple[str, ...]:
+def installed_fingerprints(settings: Settings) -> tuple[str, ...]:
     """Return the fingerprints of the installed key, or none if it is missing or unusable."""
-    path = place_of(settings)
+    path = key_path(settings)
     try:
         if settings.engine == "corosync":
             return (hashlib.sha256(path.read_bytes()).hexdigest()[:16],)
-        return of_file(read_keys(path)).marks
+        return to_transfer_key(read_keys(path)).marks
     except (OSError, authkey.AuthKeyError):
         return ()
 
 
-def files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]:
+def engine_files(settings: Settings, text: str) -> list[tuple[Path, bytes, int]]:
     """Return the path, content and mode of each file to write, the key first. Raises ValueError if `text` is not a
     valid key.
     """
-    place = place_of(settings)
+    path = key_path(settings)
     if settings.engine != "corosync":
-        return [(place, text.encode(), 0o600)]
+        return [(path, text.encode(), 0o600)]
     try:
         key = base64.b64decode(text, validate=True)
     except binascii.Error:
         raise ValueError("this is no key of Corosync") from None
-    named = "" if str(place) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(place)
-    return [(place, key, 0o400), (corosync_conf_path(), corosync_conf.write(settings, key_file=named).encode(), 0o644)]
+    key_file_option = "" if str(path) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(path)
+    return [
+        (path, key, 0o400),
+        (corosync_conf_path(), corosync_conf.format_conf(settings, key_file=key_file_option).encode(), 0o644),
+    ]

@@ -6,7 +6,7 @@ length-prefixed messages. Recorded traffic cannot be decrypted, even by someone 
 0.1.0 the keys were derived from the code alone. Such a peer is recognized by its first bytes: it gets no key, and is
 told that the versions differ.
 
-Any protocol violation ends the exchange, with `TalkBroken`, or with `Forged` for data that fails authentication.
+Any protocol violation ends the exchange, with `TalkBroken`, or with `AuthenticationError` for data that fails authentication.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from quorate.base import frames, handshake
 from quorate.base.handshake import HELLO_BYTES, MAGIC_BYTES
 from quorate.model.messages import enrolment
 
-LANGUAGE = handshake.Language(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
+LANGUAGE = handshake.ProtocolId(b"quorate-enrol-2\n", b"quorate enrolment 2\0")
 OLDER_MAGIC = b"quorate-enrol-1\n"
 OLDER_REST = 32  # the number of bytes that follow the old magic, in either direction
-SECONDS = 20.0  # the time limit for one exchange, on both ends
+TIMEOUT_SECONDS = 20.0  # the time limit for one exchange, on both ends
 _T = TypeVar("_T")
 
 
@@ -36,23 +36,23 @@ class OtherVersion(TalkBroken):
     """The peer, if it answers at all, does not speak this version of the invitation protocol."""
 
 
-class Talk:
+class EnrolmentChannel:
     """One end of the channel. Call `join` or `invite` first, to run the handshake."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader = reader
         self._writer = writer
         self._bytes_max = 0
-        self._seal: handshake.Seal | None = None
+        self._seal: handshake.SessionCipher | None = None
 
     async def join(self, code: bytes) -> None:
-        """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises Forged,
+        """Run the handshake as the new node, which sends first so that a port scan learns nothing. Raises AuthenticationError,
         Broken.
         """
-        caller = handshake.Caller(LANGUAGE, handshake.Secret(code))
+        caller = handshake.Initiator(LANGUAGE, handshake.Secret(code))
         self._writer.write(caller.hello)
         try:
-            magic = await self._exactly(MAGIC_BYTES)
+            magic = await self._read_exactly(MAGIC_BYTES)
         except TalkBroken:
             raise OtherVersion(
                 "it ended the connection at once: the invitation is over, or its quorate is older. Then install this version there first, "
@@ -63,13 +63,13 @@ class Talk:
                 "it does not speak as an invitation of this version does; install the same quorate on both machines"
             )
         self._bytes_max = enrolment.ANSWER_BYTES_MAX
-        self._seal = caller.finish(magic + await self._exactly(HELLO_BYTES - MAGIC_BYTES))
+        self._seal = caller.finish(magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES))
 
     async def invite(self, *codes: bytes) -> bytes:
-        """Run the handshake as the inviting node, and return the code that the new node has. Raises Forged, Broken."""
-        magic = await self._exactly(MAGIC_BYTES)
+        """Run the handshake as the inviting node, and return the code that the new node has. Raises AuthenticationError, Broken."""
+        magic = await self._read_exactly(MAGIC_BYTES)
         if magic == OLDER_MAGIC:
-            await self._exactly(OLDER_REST)  # with unread data, the kernel would discard the reply
+            await self._read_exactly(OLDER_REST)  # with unread data, the kernel would discard the reply
             self._writer.write(LANGUAGE.magic + bytes(OLDER_REST))
             raise OtherVersion(
                 "its quorate is older, and a recording of what it asks for could be opened later. Nothing was given to it. "
@@ -78,8 +78,8 @@ class Talk:
         if magic != LANGUAGE.magic:
             raise OtherVersion("it does not speak as an invitation of this version does")
         self._writer.write(magic)  # so that the new node can tell a wrong code from an older version
-        hello = magic + await self._exactly(HELLO_BYTES - MAGIC_BYTES)
-        reply, secret, self._seal = handshake.answered(LANGUAGE, hello, [handshake.Secret(code) for code in codes])
+        hello = magic + await self._read_exactly(HELLO_BYTES - MAGIC_BYTES)
+        reply, secret, self._seal = handshake.respond(LANGUAGE, hello, [handshake.Secret(code) for code in codes])
         self._writer.write(reply[MAGIC_BYTES:])
         self._bytes_max = enrolment.REQUEST_BYTES_MAX
         return secret.value
@@ -94,11 +94,11 @@ class Talk:
             raise TalkBroken(error.strerror or "the connection ended") from None
 
     async def receive(self, kind: type[_T]) -> _T | enrolment.Refusal:
-        """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises Forged,
+        """Receive a message of type `kind`, or a refusal. It is authenticated before it is decoded. Raises AuthenticationError,
         Broken.
         """
         assert self._seal is not None
-        data = self._seal.open(await _whole(frames.read(self._reader, self._bytes_max)))
+        data = self._seal.open(await _await_read(frames.read(self._reader, self._bytes_max)))
         try:
             message = enrolment.decode(data)
         except msgspec.MsgspecError as error:
@@ -107,11 +107,11 @@ class Talk:
             raise TalkBroken(f"{type(message).__name__} out of turn")
         return message
 
-    async def _exactly(self, count: int) -> bytes:
-        return await _whole(self._reader.readexactly(count))
+    async def _read_exactly(self, count: int) -> bytes:
+        return await _await_read(self._reader.readexactly(count))
 
 
-async def _whole(reading: Coroutine[object, object, bytes]) -> bytes:
+async def _await_read(reading: Coroutine[object, object, bytes]) -> bytes:
     """Await a read from the connection. Raises TalkBroken if it fails."""
     try:
         return await reading

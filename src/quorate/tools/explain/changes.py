@@ -15,7 +15,7 @@ from quorate.core.scheduler.working_set import Resource, Role, WorkingSet
 
 from .explanation import HEALTH
 
-IMPLIED = "explain-trial"  # the prefix of the ids of all elements that an edit adds
+ID_PREFIX = "explain-trial"  # the prefix of the ids of all elements that an edit adds
 
 
 def remove_constraint(root: etree._Element, identifier: str) -> None:
@@ -27,21 +27,21 @@ def remove_constraint(root: etree._Element, identifier: str) -> None:
             return
 
 
-def spare(root: etree._Element, identifier: str, node: str) -> None:
+def exempt_node(root: etree._Element, identifier: str, node: str) -> None:
     """Rewrite the rules of a location constraint so that they apply to all nodes except `node`."""
     for element in root.iterfind("configuration/constraints/rsc_location"):
         for rule in element.findall("rule") if element.get("id") == identifier else ():
             if rule.get("id-ref") is not None:
                 element.remove(rule)
                 continue
-            given = {str(name): str(value) for name, value in rule.attrib.items()}
-            outer = etree.Element("rule", given | {"id": f"{IMPLIED}-{rule.get('id')}", "boolean-op": "and"})
+            attributes = {str(name): str(value) for name, value in rule.attrib.items()}
+            outer = etree.Element("rule", attributes | {"id": f"{ID_PREFIX}-{rule.get('id')}", "boolean-op": "and"})
             element.replace(rule, outer)
-            etree.SubElement(outer, "expression", id=f"{IMPLIED}-not", attribute="#uname", operation="ne", value=node)
+            etree.SubElement(outer, "expression", id=f"{ID_PREFIX}-not", attribute="#uname", operation="ne", value=node)
             outer.append(rule)
 
 
-def healthy(root: etree._Element, node: str) -> None:
+def clear_health_attributes(root: etree._Element, node: str) -> None:
     for path in ("configuration/nodes/node", "status/node_state"):
         for element in root.iterfind(path):
             for pair in list(element.iter("nvpair")) if element.get("uname") == node else ():
@@ -50,78 +50,84 @@ def healthy(root: etree._Element, node: str) -> None:
                     parent.remove(pair)
 
 
-def grant(root: etree._Element, ticket: str) -> None:
+def grant_ticket(root: etree._Element, ticket: str) -> None:
     status = root.find("status")
     if status is None:
         return
     tickets = status.find("tickets")
     tickets = etree.SubElement(status, "tickets") if tickets is None else tickets
-    state = next((one for one in tickets if one.get("id") == ticket), None)
+    state = next((candidate for candidate in tickets if candidate.get("id") == ticket), None)
     state = etree.SubElement(tickets, "ticket_state", id=ticket) if state is None else state
     state.attrib.update({"granted": "true", "standby": "false"})
 
 
-def configured(root: etree._Element, rsc: Resource) -> etree._Element | None:
-    plain = rsc.id.rpartition(":")[0] or rsc.id
+def resource_element(root: etree._Element, rsc: Resource) -> etree._Element | None:
+    base_id = rsc.id.rpartition(":")[0] or rsc.id
     for element in root.iterfind("configuration/resources//*"):
-        if element.get("id") in (rsc.id, plain) and element.tag in ("primitive", "group", "clone", "master", "bundle"):
+        if element.get("id") in (rsc.id, base_id) and element.tag in (
+            "primitive",
+            "group",
+            "clone",
+            "master",
+            "bundle",
+        ):
             return element
     return None
 
 
-def meta(rsc: Resource, name: str, value: str) -> Callable[[etree._Element], None]:
+def meta_attribute_edit(rsc: Resource, name: str, value: str) -> Callable[[etree._Element], None]:
     """Return an edit that sets a meta attribute of a resource."""
 
     def apply(root: etree._Element) -> None:
-        element = configured(root, rsc)
+        element = resource_element(root, rsc)
         if element is None:
             return
         for block in element.iterfind("meta_attributes"):
             for pair in list(block.iterfind("nvpair")):
                 if pair.get("name") == name:
                     block.remove(pair)
-        block = etree.Element("meta_attributes", {"id": f"{IMPLIED}-{name}"})
-        etree.SubElement(block, "nvpair", {"id": f"{IMPLIED}-{name}-v", "name": name, "value": value})
+        block = etree.Element("meta_attributes", {"id": f"{ID_PREFIX}-{name}"})
+        etree.SubElement(block, "nvpair", {"id": f"{ID_PREFIX}-{name}-v", "name": name, "value": value})
         element.insert(0, block)
 
     return apply
 
 
-def prefer(resource: str, node: str, score: int) -> Callable[[etree._Element], None]:
+def preference_edit(resource: str, node: str, score: int) -> Callable[[etree._Element], None]:
     """Return an edit that adds a location constraint for `resource` on `node`."""
 
     def apply(root: etree._Element) -> None:
         constraints = root.find("configuration/constraints")
         if constraints is not None:
             etree.SubElement(
-                constraints, "rsc_location", {"id": IMPLIED, "rsc": resource, "node": node, "score": str(score)}
+                constraints, "rsc_location", {"id": ID_PREFIX, "rsc": resource, "node": node, "score": str(score)}
             )
 
     return apply
 
 
-def option(root: etree._Element, name: str, value: str) -> None:
+def set_cluster_option(root: etree._Element, name: str, value: str) -> None:
     config = root.find("configuration/crm_config")
     if config is None:
         return
-    block = etree.SubElement(config, "cluster_property_set", {"id": f"{IMPLIED}-options-{name}", "score": "INFINITY"})
-    etree.SubElement(block, "nvpair", {"id": f"{IMPLIED}-{name}", "name": name, "value": value})
+    block = etree.SubElement(config, "cluster_property_set", {"id": f"{ID_PREFIX}-options-{name}", "score": "INFINITY"})
+    etree.SubElement(block, "nvpair", {"id": f"{ID_PREFIX}-{name}", "name": name, "value": value})
     for pairs in config.iterfind("cluster_property_set"):
         for pair in list(pairs):
             if pair.get("name") == name and pairs is not block:
                 pairs.remove(pair)
 
 
-def with_device(root: etree._Element) -> None:
+def add_fence_device(root: etree._Element) -> None:
     """Add a fence device, which the scheduler assumes to work."""
     resources = root.find("configuration/resources")
     if resources is not None:
         etree.SubElement(
-            resources, "primitive", {"id": f"{IMPLIED}-device", "class": "stonith", "type": "fence_ipmilan"}
+            resources, "primitive", {"id": f"{ID_PREFIX}-device", "class": "stonith", "type": "fence_ipmilan"}
         )
 
 
-def standby(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Element], None]:
+def standby_edit(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Element], None]:
     """Return an edit that puts a node into standby, or takes it out."""
 
     def apply(root: etree._Element) -> None:
@@ -135,52 +141,58 @@ def standby(ws: WorkingSet, node: str, on: bool) -> Callable[[etree._Element], N
         if on:
             for element in root.iterfind("configuration/nodes/node"):
                 if element.get("uname") == node:
-                    block = etree.SubElement(element, "instance_attributes", {"id": f"{IMPLIED}-standby"})
-                    etree.SubElement(block, "nvpair", {"id": f"{IMPLIED}-standby-v", "name": "standby", "value": "on"})
+                    block = etree.SubElement(element, "instance_attributes", {"id": f"{ID_PREFIX}-standby"})
+                    etree.SubElement(
+                        block, "nvpair", {"id": f"{ID_PREFIX}-standby-v", "name": "standby", "value": "on"}
+                    )
 
     return apply
 
 
-def online(ws: WorkingSet, root: etree._Element, node: str) -> None:
-    state = next((one for one in root.iterfind("status/node_state") if one.get("uname") == node), None)
+def mark_online(ws: WorkingSet, root: etree._Element, node: str) -> None:
+    state = next(
+        (candidate for candidate in root.iterfind("status/node_state") if candidate.get("uname") == node), None
+    )
     if state is None:
         status = root.find("status")
-        found = ws.node_by_name.get(node)
-        if status is None or found is None:
+        known_node = ws.node_by_name.get(node)
+        if status is None or known_node is None:
             return
-        state = etree.SubElement(status, "node_state", {"id": found.id, "uname": node})
+        state = etree.SubElement(status, "node_state", {"id": known_node.id, "uname": node})
     state.attrib.update({"in_ccm": "true", "crmd": "online", "join": "member", "expected": "member"})
 
 
-def clean(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> None:
+def simulate_cleanup(ws: WorkingSet, root: etree._Element, rsc: Resource, node: str) -> None:
     """Simulate a cleanup of `rsc` on `node`: remove its fail counts and its operation history there."""
     names = {fail_name(part) for part in primitives(rsc)}
     histories = {part.history_id for part in primitives(rsc)} | names
     running = {
-        part.history_id: part.role for part in primitives(rsc) if any(each.name == node for each in part.running_on)
+        part.history_id: part.role
+        for part in primitives(rsc)
+        if any(active_node.name == node for active_node in part.running_on)
     }
     for state in root.iterfind("status/node_state"):
         if state.get("uname") != node:
             continue
         for pair in list(state.iter("nvpair")):
             parent, name = pair.getparent(), pair.get("name", "")
-            about = name.partition("#")[0].removeprefix("fail-count-").removeprefix("last-failure-")
-            if parent is not None and name.startswith(("fail-count-", "last-failure-")) and about in names:
+            resource_name = name.partition("#")[0].removeprefix("fail-count-").removeprefix("last-failure-")
+            if parent is not None and name.startswith(("fail-count-", "last-failure-")) and resource_name in names:
                 parent.remove(pair)
         for element in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
             parent = element.getparent()
             if element.get("id") in running:
-                _probed(element, running[element.get("id", "")])
+                _record_probe(element, running[element.get("id", "")])
             elif element.get("id") in histories and parent is not None:
                 parent.remove(element)
 
 
-def _probed(history: etree._Element, role: Role) -> None:
+def _record_probe(history: etree._Element, role: Role) -> None:
     """Replace a running resource's history with the result of the probe that follows a cleanup."""
     for entry in list(history):
         history.remove(entry)
     name, rc = history.get("id", ""), "8" if role is Role.PROMOTED else "0"
-    key = f"1:1:{rc}:{IMPLIED}"
+    key = f"1:1:{rc}:{ID_PREFIX}"
     etree.SubElement(
         history,
         "lrm_rsc_op",

@@ -15,7 +15,7 @@ from quorate.model.messages import protocol
 from quorate.model.zones import LocalTime
 
 from ..backends import is_offline, open_backend
-from ..cib_text import root_of
+from ..cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from . import causes, text, trials
@@ -32,14 +32,14 @@ def read_cib(call: Invocation, file: str | None) -> etree._Element:
             raise CommandFailed(Exit.NOINPUT, f"{file}: {error.strerror or error}") from None
     else:
         with closing(open_backend(call)) as backend:
-            found = backend.query()
-        if found is None:
+            live_cib = backend.query()
+        if live_cib is None:
             raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
-        data = found
-    return root_of(data, file or "the CIB")
+        data = live_cib
+    return parse_cib_root(data, file or "the CIB")
 
 
-def status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
+def query_status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
     """Return the manager's status without the CIB, which includes what the cluster is waiting for. Return None for a
     file.
     """
@@ -49,13 +49,13 @@ def status(call: Invocation, file: str | None) -> protocol.StatusReply | None:
         return backend.status(cib=False)
 
 
-def standstill(call: Invocation, file: str | None) -> tuple[protocol.Waiting, ...]:
+def query_waiting(call: Invocation, file: str | None) -> tuple[protocol.Waiting, ...]:
     """Return what the running cluster is waiting for, or nothing for a file."""
-    reply = status(call, file)
+    reply = query_status(call, file)
     return reply.waiting if reply is not None else ()
 
 
-def moment(call: Invocation, root: etree._Element, file: str | None) -> LocalTime:
+def evaluation_time(call: Invocation, root: etree._Element, file: str | None) -> LocalTime:
     """Return the time to schedule for: a file's execution-date if it has one, else the current time."""
     recorded, now = root.get("execution-date"), call.now()
     return (
@@ -65,7 +65,7 @@ def moment(call: Invocation, root: etree._Element, file: str | None) -> LocalTim
     )
 
 
-def answer(
+def format_explanation(
     root: etree._Element,
     now: int,
     name: str,
@@ -77,57 +77,64 @@ def answer(
 
     If the cluster reports that its scheduler fails, it is not run here, because it would fail too.
     """
-    if any(each.code == "scheduler" for each in waiting):
+    if any(wait.code == "scheduler" for wait in waiting):
         if as_json:
             return json.dumps(
-                {"resource": name, "primitives": [], "moves": [], "messages": [], "waiting": _plain(waiting)}, indent=2
+                {"resource": name, "primitives": [], "moves": [], "messages": [], "waiting": _waiting_as_json(waiting)},
+                indent=2,
             )
-        return "\n".join([f"{name}: nothing can be planned for it", *(f"! {each.text}" for each in waiting)])
-    done = schedule(root, now, explained=True)
-    ws = done.working_set
+        return "\n".join([f"{name}: nothing can be planned for it", *(f"! {wait.text}" for wait in waiting)])
+    plan = schedule(root, now, explained=True)
+    ws = plan.working_set
     assert ws is not None
     rsc = causes.find(ws, name)
     if rsc is None:
-        known = ", ".join(sorted(one.id for one in ws.resources)[:20]) or "none"
+        known = ", ".join(sorted(top_level.id for top_level in ws.resources)[:20]) or "none"
         raise CommandFailed(Exit.NOSUCH, f"there is no resource '{name}'; there are: {known}")
     if node is not None and node not in ws.node_by_name:
         raise CommandFailed(Exit.NOSUCH, f"there is no node '{node}'; there are: {', '.join(sorted(ws.node_by_name))}")
-    views = [causes.explain(done, part) for part in primitives(rsc)]
-    found = trials.moves(done, rsc, views, now, node)
+    views = [causes.explain(plan, part) for part in primitives(rsc)]
+    moves = trials.find_moves(plan, rsc, views, now, node)
     for view in views:
-        if holds_up(view, waiting):
+        if is_held_up(view, waiting):
             view.not_running.append(causes.Because(kind="waiting", resource=view.resource))
     if as_json:
-        shown = [msgspec.to_builtins(view) for view in views]
+        view_dicts = [msgspec.to_builtins(view) for view in views]
         if node is not None:
-            for view in shown:
-                view["nodes"] = [one for one in view["nodes"] if one["node"] == node or one["verdict"] == "chosen"]
+            for view in view_dicts:
+                view["nodes"] = [
+                    node_view
+                    for node_view in view["nodes"]
+                    if node_view["node"] == node or node_view["verdict"] == "chosen"
+                ]
         return json.dumps(
             {
                 "resource": name,
-                "primitives": shown,
-                "moves": [msgspec.to_builtins(one) for one in found],
-                "messages": [f"{message.level}: {message.text}" for message in done.messages],
-                "waiting": _plain(waiting),
+                "primitives": view_dicts,
+                "moves": [msgspec.to_builtins(move) for move in moves],
+                "messages": [f"{message.level}: {message.text}" for message in plan.messages],
+                "waiting": _waiting_as_json(waiting),
             },
             indent=2,
         )
-    return "\n".join(map(one_line, [*text.lines(name, views, found, node), *(f"! {each.text}" for each in waiting)]))
+    return "\n".join(
+        map(one_line, [*text.format_lines(name, views, moves, node), *(f"! {wait.text}" for wait in waiting)])
+    )
 
 
-def _plain(waiting: tuple[protocol.Waiting, ...]) -> list[object]:
-    return [msgspec.to_builtins(each) for each in waiting]
+def _waiting_as_json(waiting: tuple[protocol.Waiting, ...]) -> list[object]:
+    return [msgspec.to_builtins(wait) for wait in waiting]
 
 
-def holds_up(view: causes.Explanation, waiting: tuple[protocol.Waiting, ...]) -> bool:
+def is_held_up(view: causes.Explanation, waiting: tuple[protocol.Waiting, ...]) -> bool:
     """Return whether a planned start is held up because the cluster is waiting.
 
     The wait either blocks all resources, or concerns a lost node on which this resource may still run.
     """
     if view.node is None or view.node in view.running_on or view.not_running:
         return False
-    lost = {*view.running_on, *(each.node for each in view.awaited if each.node)}
-    return any(each.stops_all or _lost_node(each) in lost for each in waiting)
+    lost = {*view.running_on, *(cause.node for cause in view.awaited if cause.node)}
+    return any(wait.stops_all or _lost_node(wait) in lost for wait in waiting)
 
 
 def _lost_node(waiting: protocol.Waiting) -> object:

@@ -16,14 +16,14 @@ from quorate.core.scheduler.constraints.references import find_resource
 from quorate.core.scheduler.facts.failcounts import fail_name, strip_instance
 from quorate.core.scheduler.facts.options import resolve
 from quorate.core.scheduler.outcome import primitives, will_run
-from quorate.core.scheduler.placement.promotable import agents_score
+from quorate.core.scheduler.placement.promotable import promotion_score_on
 from quorate.core.scheduler.placement.utilization import colocated_resources
 from quorate.core.scheduler.working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
 from quorate.core.scheduler.working_set.reasons import Cause
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.rules import RuleInput, evaluate_condition, evaluate_rule
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.values import score_text
+from quorate.model.values import format_score
 from quorate.model.words import in_words
 
 
@@ -46,10 +46,10 @@ class Because(msgspec.Struct, frozen=True, kw_only=True):
     behind: Because | None = None
 
 
-def of_fencing(kind: str, node: str, reason: Said | None) -> Because:
+def fencing_cause(kind: str, node: str, reason: Said | None) -> Because:
     """Build the cause that a node must be fenced, with the reason."""
-    said = reason if isinstance(reason, Sentence) else msgspec.UNSET
-    return Because(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=said)
+    message = reason if isinstance(reason, Sentence) else msgspec.UNSET
+    return Because(kind=kind, node=node, detail=None if reason is None else in_words(reason), said=message)
 
 
 class NodeView(msgspec.Struct, kw_only=True):
@@ -96,7 +96,7 @@ FAILURE = kind_of(Cause.FAILURE)
 LASTING_CODES = frozenset({"2", "3", "4", "5", "6"})
 
 
-def kin(rsc: Resource) -> Sequence[Resource]:
+def failure_group(rsc: Resource) -> Sequence[Resource]:
     """Return the resources that share failures with `rsc`: all its instances in an anonymous clone, else only `rsc`."""
     clone = rsc.enclosing_clone
     if clone is None or rsc.unique:
@@ -109,18 +109,31 @@ def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because
 
     If `node` is None, take the latest failure on any node, and say that it counts for all nodes.
     """
-    found = [(each, part) for part in parts for each in part.failures if node in (None, each.node.index)]
-    found = sorted(found, key=lambda pair: pair[0].last_change or 0)[-1:]
-    causes = [failure(part, operation) for operation, part in found]
-    return causes if node is not None else [because_of(each, say("reasons.for-all", what=each.said)) for each in causes]  # type: ignore[arg-type]
+    failures = [
+        (failed_operation, part)
+        for part in parts
+        for failed_operation in part.failures
+        if node in (None, failed_operation.node.index)
+    ]
+    failures = sorted(failures, key=lambda pair: pair[0].last_change or 0)[-1:]
+    causes = [failure_cause(part, operation) for operation, part in failures]
+    return (
+        causes
+        if node is not None
+        else [with_detail(cause, say("reasons.for-all", what=cause.said)) for cause in causes]
+    )  # type: ignore[arg-type]
 
 
 def failures_of(rsc: Resource) -> list[Because]:
     """Return a resource's failures, newest first, one for each operation and node."""
-    return list({(each.key, each.node.index): failure(rsc, each) for each in reversed(rsc.failures)}.values())
+    return list(
+        {
+            (operation.key, operation.node.index): failure_cause(rsc, operation) for operation in reversed(rsc.failures)
+        }.values()
+    )
 
 
-def failure(rsc: Resource, operation: Operation) -> Because:
+def failure_cause(rsc: Resource, operation: Operation) -> Because:
     because = Because(
         kind=kind_of(Cause.FAILURE),
         subject=operation.key,
@@ -128,17 +141,17 @@ def failure(rsc: Resource, operation: Operation) -> Because:
         node=operation.node.name,
         lasts=operation.xml.get("rc-code") in LASTING_CODES,
     )
-    return because_of(because, ending(operation))
+    return with_detail(because, exit_message(operation))
 
 
-def because_of(because: Because, said: Sentence) -> Because:
-    return replace(because, detail=in_words(said), said=said)
+def with_detail(because: Because, message: Sentence) -> Because:
+    return replace(because, detail=in_words(message), said=message)
 
 
-def ending(operation: Operation) -> Sentence:
+def exit_message(operation: Operation) -> Sentence:
     """Describe an operation's recorded exit code and exit reason, regardless of how the scheduler interprets the code."""
-    rc, why = operation.xml.get("rc-code", str(operation.rc)), exit_reason(operation.xml)
-    return say("reasons.rc-why", rc=rc, why=why) if why else say("reasons.rc", rc=rc)
+    rc, reason = operation.xml.get("rc-code", str(operation.rc)), exit_reason(operation.xml)
+    return say("reasons.rc-why", rc=rc, why=reason) if reason else say("reasons.rc", rc=rc)
 
 
 # The details behind a cause: the attribute that a rule tests, a node's health, a lack of capacity, a missing promotion
@@ -149,35 +162,41 @@ def ending(operation: Operation) -> Sentence:
 HEALTH = "#health"
 
 
-def constraint(ws: WorkingSet, identifier: str) -> etree._Element | None:
-    return next((one for one in ws.cib.iterfind("configuration/constraints/*") if one.get("id") == identifier), None)
+def find_constraint(ws: WorkingSet, identifier: str) -> etree._Element | None:
+    return next(
+        (element for element in ws.cib.iterfind("configuration/constraints/*") if element.get("id") == identifier), None
+    )
 
 
-def attributes_behind(ws: WorkingSet, identifier: str, node: Node) -> str | None:
+def format_rule_attributes(ws: WorkingSet, identifier: str, node: Node) -> str | None:
     """Describe the node attributes that the matching rules of a location constraint test on `node`, or return None if
     there are none.
     """
-    element = constraint(ws, identifier)
-    given = RuleInput(now=ws.now, node_attributes=node.attributes)
-    found: list[str] = []
+    element = find_constraint(ws, identifier)
+    rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
+    phrases: list[str] = []
     for child in element.iterchildren("rule") if element is not None else ():
         rule = resolve(ws, child)
-        if rule is None or not evaluate_rule(rule, given):
+        if rule is None or not evaluate_rule(rule, rule_input):
             continue
-        names = [one.get("attribute") or "" for one in rule.iter("expression") if evaluate_condition(one, given)]
-        found += [
-            _value(name, node)
+        names = [
+            expression.get("attribute") or ""
+            for expression in rule.iter("expression")
+            if evaluate_condition(expression, rule_input)
+        ]
+        phrases += [
+            _format_attribute(name, node)
             for name in (*names, rule.get("score-attribute") or "")
             if name and not name.startswith("#")
         ]
-    return ", ".join(dict.fromkeys(found)) or None
+    return ", ".join(dict.fromkeys(phrases)) or None
 
 
-def health_behind(node: Node) -> str | None:
+def format_health_attributes(node: Node) -> str | None:
     """Describe the node's health attributes that are not green, or return None if there are none."""
     return (
         ", ".join(
-            _value(name, node)
+            _format_attribute(name, node)
             for name, value in sorted(node.attributes.items())
             if name.startswith(HEALTH) and value not in ("green", "0")
         )
@@ -185,11 +204,11 @@ def health_behind(node: Node) -> str | None:
     )
 
 
-def _value(name: str, node: Node) -> str:
+def _format_attribute(name: str, node: Node) -> str:
     return f"{name} is {node.attributes[name]}" if name in node.attributes else f"{name} is not set"
 
 
-def shortage(rsc: Resource, node: Node) -> str | None:
+def format_shortage(rsc: Resource, node: Node) -> str | None:
     """Describe the capacities that the node lacks for the resource and those colocated with it, or return None if it
     lacks none.
     """
@@ -208,32 +227,34 @@ def shortage(rsc: Resource, node: Node) -> str | None:
     return ", ".join(short) or None
 
 
-def missing(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
+def clone_min_shortfall(ws: WorkingSet, identifier: str) -> tuple[str, int, str] | None:
     """Describe an order that needs some instances of a clone to run first.
 
     Return the clone's id, the number of instances required, and a text that says how many can run. Return None if the
     first resource is not a clone.
     """
-    element = constraint(ws, identifier)
+    element = find_constraint(ws, identifier)
     clone = find_resource(ws, element.get("first")) if element is not None else None
     if clone is None or clone.clone is None:
         return None
-    up = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
-    wanted = clone.clone.clone_min or 1
-    return clone.id, wanted, f"{up} can run, {max(wanted - up, 0)} missing"
+    runnable = sum(all(will_run(part) for part in primitives(child)) for child in clone.children)
+    required = clone.clone.clone_min or 1
+    return clone.id, required, f"{runnable} can run, {max(required - runnable, 0)} missing"
 
 
-def no_promotion(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
+def promotion_score_problems(ws: WorkingSet, clone: Resource) -> Iterator[tuple[str, str]]:
     """Yield (attribute names, explanation) if no instance is promoted because of the promotion scores that the agents
     set.
     """
     placed = [
         (part, part.assigned) for child in clone.children for part in primitives(child) if part.assigned is not None
     ]
-    scores = {node.name: agents_score(ws, part, node) for part, node in placed}
+    scores = {node.name: promotion_score_on(ws, part, node) for part, node in placed}
     names = ", ".join(dict.fromkeys(f"master-{strip_instance(part.id)}" for part, _ in placed))
     if scores and all(score is None for score in scores.values()):
         yield names, "no node has a promotion score"
     elif scores and all(score is None or score < 0 for score in scores.values()):
-        told = ", ".join(f"{name} {score_text(score)}" for name, score in sorted(scores.items()) if score is not None)
-        yield names, f"no node has a promotion score of 0 or more ({told})"
+        scores_text = ", ".join(
+            f"{name} {format_score(score)}" for name, score in sorted(scores.items()) if score is not None
+        )
+        yield names, f"no node has a promotion score of 0 or more ({scores_text})"

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 from quorate.core.scheduler.constraints.colocations import this_with
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
-from quorate.core.scheduler.facts.activity import what_frees, who_left_with
-from quorate.core.scheduler.facts.bundles import leads_into_resting
+from quorate.core.scheduler.facts.activity import format_release_advice, holding_node
+from quorate.core.scheduler.facts.bundles import is_unsupported_connection
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, TicketConstraint, WorkingSet
 from quorate.core.scheduler.working_set.actions import find_actions, op_key
 from quorate.core.scheduler.working_set.reasons import Cause
@@ -19,76 +19,81 @@ from quorate.model.values import INFINITY, is_true
 from quorate.model.words import in_words
 
 from . import explanation
-from .explanation import FAILURE, Because, Explanation, kind_of, of_fencing
+from .explanation import FAILURE, Because, Explanation, fencing_cause, kind_of
 
 _STOPPED_BY_FAILURE = {"on-fail=stop": "on-fail=stop", "remote reset": "reconnect_interval"}
 
 
-def held_stopped(rsc: Resource) -> Resource | None:
+def disabling_resource(rsc: Resource) -> Resource | None:
     """Return the resource or enclosing resource whose target-role keeps `rsc` stopped, if there is one."""
     return next(
-        (here for here in holders(rsc) if here.target_role is Role.STOPPED and here.meta.get("target-role")), None
+        (
+            current
+            for current in self_and_ancestors(rsc)
+            if current.target_role is Role.STOPPED and current.meta.get("target-role")
+        ),
+        None,
     )
 
 
-def holders(rsc: Resource) -> Iterator[Resource]:
-    here: Resource | None = rsc
-    while here is not None:
-        yield here
-        here = here.parent
+def self_and_ancestors(rsc: Resource) -> Iterator[Resource]:
+    current: Resource | None = rsc
+    while current is not None:
+        yield current
+        current = current.parent
 
 
 def why_stopped(ws: WorkingSet, rsc: Resource, view: Explanation) -> Iterator[Because]:
     """Yield why a resource is not meant to run: the setting that stops it, or that no node is left for it."""
-    told = False
-    held = held_stopped(rsc)
-    if held is not None:
-        yield Because(kind=kind_of(Cause.TARGET_ROLE), subject="target-role", resource=held.id)
-        told = True
-    elif (stopped := _stopped_by_failure(rsc)) is not None:
-        yield stopped
-        told = True
+    is_explained = False
+    disabled = disabling_resource(rsc)
+    if disabled is not None:
+        yield Because(kind=kind_of(Cause.TARGET_ROLE), subject="target-role", resource=disabled.id)
+        is_explained = True
+    elif (failure_cause := _stopped_by_failure(rsc)) is not None:
+        yield failure_cause
+        is_explained = True
     if ws.stop_all:
         yield Because(kind=kind_of(Cause.OPTION), subject="stop-all-resources")
-        told = True
-    for holder in holders(rsc):
-        for constraint in holder.tickets:
+        is_explained = True
+    for ancestor in self_and_ancestors(rsc):
+        for constraint in ancestor.tickets:
             if not constraint.ticket.granted or constraint.ticket.standby:
-                yield _ticket(constraint)
-                told = True
-    if not told and (lacking := _no_quorum(ws)) is not None:
-        yield lacking
-        told = True
+                yield _ticket_cause(constraint)
+                is_explained = True
+    if not is_explained and (quorum_cause := _quorum_cause(ws)) is not None:
+        yield quorum_cause
+        is_explained = True
     if rsc.removed and rsc.parent is None:
         yield Because(kind=kind_of(Cause.REMOVED), resource=rsc.id)
-        told = True
-    elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not told:
-        counted = [child for child in rsc.parent.children if child.assigned is not None]
+        is_explained = True
+    elif rsc.parent is not None and rsc.parent.kind is ResourceVariant.CLONE and not is_explained:
+        assigned = [child for child in rsc.parent.children if child.assigned is not None]
         limit = rsc.parent.clone.clone_max if rsc.parent.clone is not None else 0
-        if len(counted) >= limit:
+        if len(assigned) >= limit:
             yield Because(kind=kind_of(Cause.CLONE_LIMIT), subject="clone-max", resource=rsc.parent.id, score=limit)
-            told = True
+            is_explained = True
     if any(reason.cause is Cause.OPTION for reason in rsc.reasons) and not ws.stop_all:
         yield from (
             Because(kind="option", subject=str(reason.subject))
             for reason in rsc.reasons
             if reason.cause is Cause.OPTION
         )
-        told = True
-    if not told or rsc.assigned is None:
+        is_explained = True
+    if not is_explained or rsc.assigned is None:
         if ws.fencing_enabled and not ws.have_fencing_device:
             yield Because(
                 kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured"
             )
-        if not told and all(node.verdict in ("forbidden", "unavailable") for node in view.nodes):
-            yield _ruled_out(rsc, view) or Because(kind=kind_of(Cause.NO_NODE))
-        for holder in holders(rsc):
-            for together in this_with(holder):
-                if together.primary_role is Role.PROMOTED and together.score >= INFINITY:
-                    yield from why_not_promoted(ws, together.primary)
+        if not is_explained and all(node.verdict in ("forbidden", "unavailable") for node in view.nodes):
+            yield _common_exclusion_cause(rsc, view) or Because(kind=kind_of(Cause.NO_NODE))
+        for ancestor in self_and_ancestors(rsc):
+            for colocation in this_with(ancestor):
+                if colocation.primary_role is Role.PROMOTED and colocation.score >= INFINITY:
+                    yield from why_not_promoted(ws, colocation.primary)
 
 
-def _no_quorum(ws: WorkingSet) -> Because | None:
+def _quorum_cause(ws: WorkingSet) -> Because | None:
     if ws.has_quorum or ws.quorum_policy.value == "ignore":
         return None
     return Because(kind=kind_of(Cause.QUORUM), subject="no-quorum-policy", detail=ws.quorum_policy.value)
@@ -100,7 +105,7 @@ def _stopped_by_failure(rsc: Resource) -> Because | None:
     """
     for reason in rsc.reasons:
         if reason.cause is Cause.TARGET_ROLE and reason.subject in _STOPPED_BY_FAILURE:
-            last = explanation.newest_failures(explanation.kin(rsc), None)
+            last = explanation.newest_failures(explanation.failure_group(rsc), None)
             return Because(
                 kind="on-fail",
                 subject=_STOPPED_BY_FAILURE[str(reason.subject)],
@@ -110,27 +115,28 @@ def _stopped_by_failure(rsc: Resource) -> Because | None:
     return None
 
 
-def _ruled_out(rsc: Resource, view: Explanation) -> Because | None:
+def _common_exclusion_cause(rsc: Resource, view: Explanation) -> Because | None:
     """Return the one kind of cause that excludes a resource from all available nodes, or None if the causes differ by
     node.
     """
-    open_nodes = [node for node in view.nodes if node.verdict == "forbidden"]
-    failed = [[each for each in node.because if each.kind == FAILURE] for node in open_nodes]
+    available_nodes = [node for node in view.nodes if node.verdict == "forbidden"]
+    failed = [[cause for cause in node.because if cause.kind == FAILURE] for node in available_nodes]
     if failed and all(failed):
-        last = [found[0] for found in failed]
+        last = [node_causes[0] for node_causes in failed]
         # a single failure that counts for all nodes
-        if len({(each.subject, each.node) for each in last}) == 1 < len(last):
-            return max(last, key=lambda each: len(each.detail or ""))
+        if len({(cause.subject, cause.node) for cause in last}) == 1 < len(last):
+            return max(last, key=lambda cause: len(cause.detail or ""))
         newest = max(
-            rsc.failures, key=lambda each: (each.task == "stop", each.last_change or 0), default=None
+            rsc.failures, key=lambda operation: (operation.task == "stop", operation.last_change or 0), default=None
         )  # the same choice as in the doctor's verdict
-        behind = next((each for each in last if newest is not None and each.node == newest.node.name), last[0])
+        behind = next((cause for cause in last if newest is not None and cause.node == newest.node.name), last[0])
         return Because(kind="failed", resource=rsc.id, behind=behind)
     banned = [
-        [each for each in node.because if each.kind == "location" and each.score == -INFINITY] for node in open_nodes
+        [cause for cause in node.because if cause.kind == "location" and cause.score == -INFINITY]
+        for node in available_nodes
     ]
     if banned and all(banned):
-        names = dict.fromkeys(each.subject or "" for found in banned for each in found[:1])
+        names = dict.fromkeys(cause.subject or "" for node_causes in banned for cause in node_causes[:1])
         return Because(kind="forbidden", subject=", ".join(names), resource=rsc.id)
     return None
 
@@ -138,11 +144,13 @@ def _ruled_out(rsc: Resource, view: Explanation) -> Because | None:
 def is_unsupported(rsc: Resource) -> bool:
     """Return whether the scheduler places the resource although no executor can start it (`model/cib/unsupported`)."""
     bundle = rsc.top_with_bundle.bundle
-    resting = bundle.replicas if bundle is not None and not bundle.has_our_daemon else []
-    return leads_into_resting(rsc) or any(is_within(rsc, each.child) for each in resting if each.child is not None)
+    unsupported_replicas = bundle.replicas if bundle is not None and not bundle.has_our_daemon else []
+    return is_unsupported_connection(rsc) or any(
+        is_within(rsc, replica.child) for replica in unsupported_replicas if replica.child is not None
+    )
 
 
-def awaited(rsc: Resource) -> Iterator[Because]:
+def start_prerequisites(rsc: Resource) -> Iterator[Because]:
     """Yield what must happen before the start: the fencing of nodes, and connections to remote nodes.
 
     If one of them fails, the resource does not start.
@@ -156,7 +164,7 @@ def awaited(rsc: Resource) -> Iterator[Because]:
         seen.add(action.id)
         first = action.rsc
         if action.task == "stonith" and action.node is not None:
-            yield of_fencing(kind_of(Cause.FENCING), action.node.name, action.node.fence_reason)
+            yield fencing_cause(kind_of(Cause.FENCING), action.node.name, action.node.fence_reason)
         elif first is not None and first is not rsc and action.task == "start" and first.is_remote_connection:
             yield Because(kind="connection", resource=first.id)
         queue += [relation.action for relation in action.before if relation.flags]
@@ -172,12 +180,12 @@ def why_not_promoted(ws: WorkingSet, clone: Resource) -> Iterator[Because]:
         return
     for constraint in clone.tickets:
         if constraint.role is Role.PROMOTED and (not constraint.ticket.granted or constraint.ticket.standby):
-            yield _ticket(constraint)
-    for attribute, words in explanation.no_promotion(ws, clone):
-        yield Because(kind="not-promoted", subject=attribute, resource=clone.id, detail=words)
+            yield _ticket_cause(constraint)
+    for attribute, detail in explanation.promotion_score_problems(ws, clone):
+        yield Because(kind="not-promoted", subject=attribute, resource=clone.id, detail=detail)
 
 
-def _ticket(constraint: TicketConstraint) -> Because:
+def _ticket_cause(constraint: TicketConstraint) -> Because:
     return Because(
         kind=kind_of(Cause.TICKET),
         subject=constraint.id,
@@ -186,45 +194,52 @@ def _ticket(constraint: TicketConstraint) -> Because:
     )
 
 
-def _frozen(rsc: Resource) -> Because | None:
+def _freeze_cause(rsc: Resource) -> Because | None:
     """Return the cause if the resource is frozen because this site has lost a ticket with loss-policy=freeze."""
-    tickets = (each for holder in holders(rsc) for each in holder.tickets)
-    return next((_ticket(each) for each in tickets if each.loss_policy == "freeze" and not each.ticket.granted), None)
+    tickets = (constraint for ancestor in self_and_ancestors(rsc) for constraint in ancestor.tickets)
+    return next(
+        (
+            _ticket_cause(constraint)
+            for constraint in tickets
+            if constraint.loss_policy == "freeze" and not constraint.ticket.granted
+        ),
+        None,
+    )
 
 
 def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
     """Yield why a resource that is assigned to a node does not start."""
     starts = find_actions(rsc, op_key(rsc.id, "start"))
-    told = False
+    is_explained = False
     if rsc.index in ws.refused:
         yield Because(kind=kind_of(Cause.UNDEFENDED), subject=OPTION, resource=rsc.id, detail=REFUSED)
-        told = True
-    if (lacking := _no_quorum(ws)) is not None:
-        yield lacking
-        told = True
+        is_explained = True
+    if (quorum_cause := _quorum_cause(ws)) is not None:
+        yield quorum_cause
+        is_explained = True
     if ws.fencing_enabled and not ws.have_fencing_device:
         yield Because(kind=kind_of(Cause.FENCING), subject="fencing-enabled", detail="no fencing device is configured")
-        told = True
-    around = list(holders(rsc))
+        is_explained = True
+    ancestors = list(self_and_ancestors(rsc))
     for ordering in ws.orderings:
         gate = ordering.first
         if (
-            ordering.then_rsc in around
+            ordering.then_rsc in ancestors
             and gate is not None
             and gate.task.startswith("clone-one-or-more:")
             and not gate.flags & RUNNABLE
         ):
-            lack = explanation.missing(ws, ordering.constraint or "")
-            if lack is not None:
+            shortfall = explanation.clone_min_shortfall(ws, ordering.constraint or "")
+            if shortfall is not None:
                 yield Because(
                     kind=kind_of(Cause.ORDERING),
                     subject=ordering.constraint,
-                    resource=lack[0],
-                    score=lack[1],
-                    detail=lack[2],
+                    resource=shortfall[0],
+                    score=shortfall[1],
+                    detail=shortfall[2],
                 )
-                told = True
-        if ordering.then_rsc not in around or ordering.first_rsc is None or ordering.first_rsc in around:
+                is_explained = True
+        if ordering.then_rsc not in ancestors or ordering.first_rsc is None or ordering.first_rsc in ancestors:
             continue
         if (
             ordering.constraint is None
@@ -236,19 +251,24 @@ def why_not_started(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
             yield Because(kind=kind_of(Cause.ORDERING), subject=ordering.constraint, resource=ordering.first_rsc.id)
             if "_promote" in (ordering.first_key or ""):
                 yield from why_not_promoted(ws, ordering.first_rsc)
-            told = True
-    if not told:
+            is_explained = True
+    if not is_explained:
         reason = next((start.reason for start in starts if start.reason), None)
         if reason is not None:
             yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id, detail=in_words(reason))
 
 
-def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
+def why_blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
     """Yield what keeps the cluster from acting on a resource, and whether it is active on several nodes."""
-    left = who_left_with(ws, rsc)
-    if rsc.blocked and left is not None:
-        yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id, node=left.name, detail=what_frees(left))
-    elif rsc.blocked and not rsc.failures and (frozen := _frozen(rsc)) is not None:
+    departed_node = holding_node(ws, rsc)
+    if rsc.blocked and departed_node is not None:
+        yield Because(
+            kind=kind_of(Cause.BLOCKED),
+            resource=rsc.id,
+            node=departed_node.name,
+            detail=format_release_advice(departed_node),
+        )
+    elif rsc.blocked and not rsc.failures and (frozen := _freeze_cause(rsc)) is not None:
         yield frozen
     elif rsc.blocked:
         failed = rsc.failures[-1] if rsc.failures else None
@@ -256,9 +276,9 @@ def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
             yield Because(kind=kind_of(Cause.BLOCKED), resource=rsc.id)
         else:
             because = Because(kind=kind_of(Cause.BLOCKED), subject=failed.key, resource=rsc.id, node=failed.node.name)
-            yield explanation.because_of(because, explanation.ending(failed))
-    elif not rsc.managed and (found := unmanaged(ws, rsc)) is not None:
-        yield found
+            yield explanation.with_detail(because, explanation.exit_message(failed))
+    elif not rsc.managed and (unmanaged_cause := why_unmanaged(ws, rsc)) is not None:
+        yield unmanaged_cause
     if len(rsc.running_on) > 1:
         yield Because(
             kind=kind_of(Cause.MULTIPLE_ACTIVE),
@@ -268,7 +288,7 @@ def blocked(ws: WorkingSet, rsc: Resource) -> Iterator[Because]:
         )
 
 
-def unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:
+def why_unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:
     """Return the setting that tells the cluster to leave the resource alone.
 
     Return None if there is none. If the resource is unmanaged nevertheless, another cause explains it.
@@ -285,11 +305,11 @@ def unmanaged(ws: WorkingSet, rsc: Resource) -> Because | None:
     return None
 
 
-def is_within(rsc: Resource, holder: Resource) -> bool:
+def is_within(rsc: Resource, ancestor: Resource) -> bool:
     """Return whether `rsc` is `ancestor` or is nested in it."""
-    here: Resource | None = rsc
-    while here is not None:
-        if here is holder:
+    current: Resource | None = rsc
+    while current is not None:
+        if current is ancestor:
             return True
-        here = here.parent
+        current = current.parent
     return False

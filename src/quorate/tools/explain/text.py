@@ -9,111 +9,115 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.values import score_text
+from quorate.model.values import format_score
 from quorate.model.words import in_words
 
 from .explanation import Because, Explanation, NodeView
 from .trials import Trial
 
 
-def lines(name: str, views: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
+def format_lines(name: str, views: list[Explanation], trials: list[Trial], node: str | None) -> Iterator[str]:
     """Yield the output lines for a resource: the explanation of each primitive, then the changes that would move it."""
     for position, view in enumerate(views):
         if position:
             yield ""
-        yield from _one(view, node)
+        yield from _format_primitive(view, node)
     yield ""
     if trials and trials[0].parts:
-        yield f"No single change of those tried would bring {name} back, but these together would, to {_outcome(trials[0])}:"
-        yield from (line for trial in trials[0].parts for line in _tried(trial, ""))
+        yield f"No single change of those tried would bring {name} back, but these together would, to {_format_outcome(trials[0])}:"
+        yield from (line for trial in trials[0].parts for line in _format_trial(trial, ""))
     elif trials:
         yield f"What would change where {name} is:"
-        yield from (line for trial in trials for line in _tried(trial, f" -> {_outcome(trial)}"))
+        yield from (line for trial in trials for line in _format_trial(trial, f" -> {_format_outcome(trial)}"))
     else:
         yield f"No single change of those tried would {'bring ' + name + ' to or from ' + node if node else 'move ' + name}"
 
 
-def _tried(trial: Trial, outcome: str) -> Iterator[str]:
-    yield f"  * {change(trial)}{outcome}"
+def _format_trial(trial: Trial, outcome: str) -> Iterator[str]:
+    yield f"  * {format_change(trial)}{outcome}"
     if trial.remedy:
         yield f"      {trial.remedy}"
 
 
-def _outcome(trial: Trial) -> str:
+def _format_outcome(trial: Trial) -> str:
     opened = f"; {', '.join(trial.opens)} would be open to it again" if trial.opens else ""
     return (
         f"{', '.join(trial.places) or 'stopped'}{'; the cluster would act on it again' if trial.frees else ''}{opened}"
     )
 
 
-def _one(view: Explanation, node: str | None) -> Iterator[str]:
-    yield first_line(view)
+def _format_primitive(view: Explanation, node: str | None) -> Iterator[str]:
+    yield format_headline(view)
     for because in (*view.blocked, *view.failures):
-        yield f"  {sentence(because)}"
+        yield f"  {format_cause(because)}"
     for because in view.not_running:
-        yield f"  {'does not go on' if view.running_on and not lost_how(view) else 'does not run'}: {sentence(because)}"
+        yield f"  {'does not go on' if view.running_on and not lost_node_state(view) else 'does not run'}: {format_cause(because)}"
     for because in view.not_promoted:
-        yield f"  is not promoted: {sentence(because)}"
+        yield f"  is not promoted: {format_cause(because)}"
     for because in view.awaited:
-        what = f"{because.node} is fenced" if because.kind == "fencing" else sentence(because)
-        yield f"  first {what}; where that fails, the start does not come"
-    for one in sorted(view.nodes, key=lambda one: one.verdict != "chosen"):
-        if node is None or one.node == node or one.verdict == "chosen":
-            yield from _node(one)
+        prerequisite = f"{because.node} is fenced" if because.kind == "fencing" else format_cause(because)
+        yield f"  first {prerequisite}; where that fails, the start does not come"
+    for node_view in sorted(view.nodes, key=lambda node_view: node_view.verdict != "chosen"):
+        if node is None or node_view.node == node or node_view.verdict == "chosen":
+            yield from _format_node(node_view)
 
 
-def first_line(view: Explanation) -> str:
+def format_headline(view: Explanation) -> str:
     """Return the line that says where a resource is and where it will be. For a lost node, it says only what ran there
     before.
     """
-    now = f"{view.role} on {', '.join(view.running_on)}" if view.running_on else "Stopped"
-    will = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
-    will = now if any(because.kind == "waiting" for because in view.not_running) else will
-    if lost := lost_how(view):
-        return (
-            f"{view.resource}: was {now}, which is {lost}{f'; will be {will}' if will not in (now, 'Stopped') else ''}"
-        )
-    return f"{view.resource}: is {now}, will be {will}" if now != will else f"{view.resource}: is and stays {now}"
+    current = f"{view.role} on {', '.join(view.running_on)}" if view.running_on else "Stopped"
+    planned = f"{view.next_role} on {view.node}" if view.node is not None and not view.not_running else "Stopped"
+    planned = current if any(because.kind == "waiting" for because in view.not_running) else planned
+    if lost := lost_node_state(view):
+        return f"{view.resource}: was {current}, which is {lost}{f'; will be {planned}' if planned not in (current, 'Stopped') else ''}"
+    return (
+        f"{view.resource}: is {current}, will be {planned}"
+        if current != planned
+        else f"{view.resource}: is and stays {current}"
+    )
 
 
-def lost_how(view: Explanation) -> str:
+def lost_node_state(view: Explanation) -> str:
     """Return "lost" or "offline" if that is the state of all nodes on which the resource ran, else ""."""
-    kinds = {one.node: {each.kind for each in one.because} for one in view.nodes}
-    found = [kinds.get(name, set()) for name in view.running_on]
-    if not found or not all({"node-unclean", "node-offline"} & each for each in found):
+    kinds = {node_view.node: {cause.kind for cause in node_view.because} for node_view in view.nodes}
+    kinds_per_node = [kinds.get(name, set()) for name in view.running_on]
+    if not kinds_per_node or not all({"node-unclean", "node-offline"} & node_kinds for node_kinds in kinds_per_node):
         return ""
-    return "lost" if any("node-unclean" in each for each in found) else "offline"
+    return "lost" if any("node-unclean" in node_kinds for node_kinds in kinds_per_node) else "offline"
 
 
-def _node(one: NodeView) -> Iterator[str]:
-    score = "no score" if one.score is None else f"score {score_text(one.score)}"
-    word = {"chosen": "chosen", "possible": "possible", "forbidden": "not possible", "unavailable": "not available"}
-    follows = bool(one.because) and all(each.kind == "colocation" and each.detail == "implied" for each in one.because)
-    yield f"  {one.node}: {word[one.verdict]}{' by itself' if follows and one.verdict == 'forbidden' else ''}, {score}"
-    for because in one.because:
-        yield f"    - {sentence(because)}"
+def _format_node(node_view: NodeView) -> Iterator[str]:
+    score = "no score" if node_view.score is None else f"score {format_score(node_view.score)}"
+    labels = {"chosen": "chosen", "possible": "possible", "forbidden": "not possible", "unavailable": "not available"}
+    is_implied = bool(node_view.because) and all(
+        cause.kind == "colocation" and cause.detail == "implied" for cause in node_view.because
+    )
+    yield f"  {node_view.node}: {labels[node_view.verdict]}{' by itself' if is_implied and node_view.verdict == 'forbidden' else ''}, {score}"
+    for because in node_view.because:
+        yield f"    - {format_cause(because)}"
 
 
-def sentence(cause: Because) -> str:
+def format_cause(cause: Because) -> str:
     """Return one cause as text."""
-    return in_words(said(cause))
+    return in_words(cause_message(cause))
 
 
-def said(cause: Because) -> Sentence:
+def cause_message(cause: Because) -> Sentence:
     """Return one cause as a localized message."""
     subject, resource, node = cause.subject or "", cause.resource or "", cause.node or ""
-    points = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{score_text(cause.score)})"
-    told: Said = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
-    detail: Said = say("reasons.detail", text=told) if told else ""
+    points = "" if cause.score is None else f" ({'+' if cause.score > 0 else ''}{format_score(cause.score)})"
+    detail_text: Said = cause.said if isinstance(cause.said, Sentence) else cause.detail or ""
+    detail: Said = say("reasons.detail", text=detail_text) if detail_text else ""
     match cause.kind:
-        case "location" if told:
-            return say("why.attribute", detail=told, node=node, subject=subject, points=points)
+        case "location" if detail_text:
+            return say("why.attribute", detail=detail_text, node=node, subject=subject, points=points)
         case "health":
-            value = told or say("why.no-attribute")
+            value = detail_text or say("why.no-attribute")
             return say("why.health", node=node, value=value, subject=subject, points=points)
         case "location":
             return say("why.location", subject=subject, points=points)
-        case "colocation" if told == "implied":
+        case "colocation" if detail_text == "implied":
             return say("why.together", resource=resource, points=points)
         case "colocation":
             return say("why.colocation", subject=subject, resource=resource, points=points)
@@ -126,13 +130,13 @@ def said(cause: Because) -> Sentence:
         case "best":
             return say("why.best", node=node, points=points)
         case "fencing":
-            return say("why.fencing", detail=told, subject=subject)
+            return say("why.fencing", detail=detail_text, subject=subject)
         case "undefended":
-            return say("why.undefended", subject=subject, detail=told)
+            return say("why.undefended", subject=subject, detail=detail_text)
         case "quorum":
-            return say("why.quorum", subject=subject, detail=told)
+            return say("why.quorum", subject=subject, detail=detail_text)
         case "ticket":
-            return say("why.ticket", resource=resource, detail=told, subject=subject)
+            return say("why.ticket", resource=resource, detail=detail_text, subject=subject)
         case "option":
             return say("why.option", subject=subject)
         case "asymmetric":
@@ -150,9 +154,9 @@ def said(cause: Because) -> Sentence:
         case "connection":
             return say("why.connection", resource=resource)
         case "needs" if cause.behind is not None:
-            return say("why.needs", resource=resource, cause=said(cause.behind))
+            return say("why.needs", resource=resource, cause=cause_message(cause.behind))
         case "failed" if cause.behind is not None:
-            return say("why.failed", resource=resource, cause=said(cause.behind))
+            return say("why.failed", resource=resource, cause=cause_message(cause.behind))
         case "forbidden":
             return say("why.forbidden", resource=resource, subject=subject)
         case "on-fail":
@@ -161,11 +165,13 @@ def said(cause: Because) -> Sentence:
                 subject=subject,
                 resource=resource,
             )
-    found = _of_node(cause.kind, node, subject, detail) or _of_resource(cause, subject, resource, points, detail)
-    return found or say("why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{points}{in_words(detail)}")
+    message = _node_message(cause.kind, node, subject, detail) or _resource_message(
+        cause, subject, resource, points, detail
+    )
+    return message or say("why.other", text=f"{cause.kind}{' ' + subject if subject else ''}{points}{in_words(detail)}")
 
 
-def _of_node(kind: str, node: str, subject: str, detail: Said) -> Sentence | None:
+def _node_message(kind: str, node: str, subject: str, detail: Said) -> Sentence | None:
     """Return the message for a cause that lies in a node's state, or None for other kinds."""
     match kind:
         case "node-offline":
@@ -185,23 +191,23 @@ def _of_node(kind: str, node: str, subject: str, detail: Said) -> Sentence | Non
     return None
 
 
-def _of_resource(cause: Because, subject: str, resource: str, points: str, detail: Said) -> Sentence | None:
+def _resource_message(cause: Because, subject: str, resource: str, points: str, detail: Said) -> Sentence | None:
     """Return the message for a cause that lies in the resource or in one that must start first, or None for other
     kinds.
     """
-    told = cause.detail or ""
-    named: Said = resource or say("why.it")
+    detail_text = cause.detail or ""
+    resource_name: Said = resource or say("why.it")
     match cause.kind:
         case "unmanaged":
-            return say("why.unmanaged", subject=subject or "is-managed", resource=named, points=points)
+            return say("why.unmanaged", subject=subject or "is-managed", resource=resource_name, points=points)
         case "blocked":
-            where: Said = say("why.on", node=cause.node) if cause.node else ""
-            by: Said = say("why.by-failed", subject=subject, where=where) if subject else ""
-            return say("why.blocked", resource=resource, by=by, detail=detail)
+            on_node: Said = say("why.on", node=cause.node) if cause.node else ""
+            by_failure: Said = say("why.by-failed", subject=subject, where=on_node) if subject else ""
+            return say("why.blocked", resource=resource, by=by_failure, detail=detail)
         case "target-role":
-            return say("why.target-role", resource=named)
-        case "ordering" if told:
-            return say("why.clone-min", subject=subject, count=cause.score or 0, resource=resource, detail=told)
+            return say("why.target-role", resource=resource_name)
+        case "ordering" if detail_text:
+            return say("why.clone-min", subject=subject, count=cause.score or 0, resource=resource, detail=detail_text)
         case "ordering":
             return say("why.ordering", subject=subject, resource=resource)
         case "clone-limit" if subject == "clone-max":
@@ -209,19 +215,19 @@ def _of_resource(cause: Because, subject: str, resource: str, points: str, detai
         case "clone-limit":
             return say("why.clone-limit", resource=resource)
         case "not-promoted":
-            return say("why.not-promoted", detail=told, resource=resource, subject=subject)
+            return say("why.not-promoted", detail=detail_text, resource=resource, subject=subject)
         case "removed":
             return say("why.removed", resource=resource)
         case "multiple-active":
-            return say("why.multiple-active", resource=resource, detail=told, subject=subject)
+            return say("why.multiple-active", resource=resource, detail=detail_text, subject=subject)
     return None
 
 
-def change(trial: Trial) -> str:
-    return in_words(said_change(trial))
+def format_change(trial: Trial) -> str:
+    return in_words(change_message(trial))
 
 
-def said_change(trial: Trial) -> Sentence:
+def change_message(trial: Trial) -> Sentence:
     """Return a trial's change as a localized message."""
     subject, node = trial.subject, trial.node or ""
     match trial.kind:
@@ -236,7 +242,7 @@ def said_change(trial: Trial) -> Sentence:
         case "meta" | "option":
             return say("why.if-set", subject=subject)
         case "cleaned-up" if trial.cause is not None:
-            return say("why.if-mended", subject=subject, node=node, cause=said(trial.cause))
+            return say("why.if-mended", subject=subject, node=node, cause=cause_message(trial.cause))
         case "cleaned-up":
             return say("why.if-cleaned-up", subject=subject, node=node)
         case "not-standby":
@@ -257,7 +263,7 @@ def said_change(trial: Trial) -> Sentence:
                 else say("why.by-itself-later", minutes=seconds // 60)
             )
         case "together":
-            first, *others = map(said_change, trial.parts)
+            first, *others = map(change_message, trial.parts)
             for other in others:
                 first = say("why.if-both", first=first, second=other)
             return first

@@ -24,17 +24,21 @@ from quorate.model.zones import LocalTime, zone_of
 
 from . import changes, explanation, stopped
 from .causes import explain, find
-from .explanation import Because, Explanation, constraint
+from .explanation import Because, Explanation, find_constraint
 
 TRIALS_MAX = 48
 WORK_MAX = 250_000  # nodes x resources x trials; about ten seconds
 TOGETHER_MAX = 6  # the most changes that are tried in combination
-MOMENTS_MAX = 3  # the most future recheck times at which the outcome is tested
+RECHECKS_MAX = 3  # the most future recheck times at which the outcome is tested
 CLEANED = "cleaned-up"
-_WISHES = ("preference", "standby")  # tried last, because they remove no cause
-FAILED = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
-BY_COMMAND = ("cli-ban-", "cli-prefer-", "cli-standby-")  # constraints of `crm_resource --ban` and `--move`
-BY_FENCING = ("drbd-fence-by-handler",)  # DRBD's ban of a node with outdated data, which DRBD lifts itself
+_PLACEMENT_REQUESTS = ("preference", "standby")  # tried last, because they remove no cause
+FAILURE_KINDS = ("fail-count", "failure", "blocked", "on-fail")  # causes that a cleanup removes
+CLI_CONSTRAINT_PREFIXES = (
+    "cli-ban-",
+    "cli-prefer-",
+    "cli-standby-",
+)  # constraints of `crm_resource --ban` and `--move`
+DRBD_FENCING_PREFIXES = ("drbd-fence-by-handler",)  # DRBD's ban of a node with outdated data, which DRBD lifts itself
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -67,7 +71,7 @@ class _Change(msgspec.Struct, frozen=True):
     cause: Because | None = None
 
 
-class _Standing(msgspec.Struct, frozen=True):
+class _Placement(msgspec.Struct, frozen=True):
     """What the scheduler decided for a resource."""
 
     places: tuple[str, ...]  # The nodes on which it will run.
@@ -76,47 +80,49 @@ class _Standing(msgspec.Struct, frozen=True):
     nodes: frozenset[str]  # The available nodes on which it is allowed.
 
 
-def _standing(ws: WorkingSet, rsc: Resource | None) -> _Standing:
+def _placement(ws: WorkingSet, rsc: Resource | None) -> _Placement:
     parts = list(primitives(rsc)) if rsc is not None else []
     nodes = {
         node.name
         for node in ws.nodes
         if node_available(node) and any(part.allowed.get(node.index, -1) >= 0 for part in parts)
     }
-    is_held = any(part.blocked or stopped.unmanaged(ws, part) is not None for part in parts)
+    is_held = any(part.blocked or stopped.why_unmanaged(ws, part) is not None for part in parts)
     count = sum(part.assigned is not None and will_run(part) for part in parts)
-    return _Standing(_places(rsc) if rsc is not None else (), count, is_held, frozenset(nodes))
+    return _Placement(_target_nodes(rsc) if rsc is not None else (), count, is_held, frozenset(nodes))
 
 
-def _places(rsc: Resource) -> tuple[str, ...]:
+def _target_nodes(rsc: Resource) -> tuple[str, ...]:
     """Return the nodes on which the resource's primitives will run, with the role added if it is promoted."""
-    found = []
+    names = []
     for part in primitives(rsc):
         if part.assigned is not None and will_run(part):
             promoted = " (promoted)" if part.next_role is Role.PROMOTED else ""
-            found.append(f"{part.assigned.name}{promoted}")
-    return tuple(sorted(set(found)))
+            names.append(f"{part.assigned.name}{promoted}")
+    return tuple(sorted(set(names)))
 
 
-def moves(done: Schedule, rsc: Resource, views: list[Explanation], now: int, node: str | None = None) -> list[Trial]:
+def find_moves(
+    plan: Schedule, rsc: Resource, views: list[Explanation], now: int, node: str | None = None
+) -> list[Trial]:
     """Return the changes that lead to a different decision.
 
     With `node`, return only those that move the resource to or from that node, or allow it there again.
     """
-    ws = done.working_set
+    ws = plan.working_set
     assert ws is not None
     budget = max(6, min(TRIALS_MAX, WORK_MAX // max(1, len(ws.nodes) * len(ws.all_resources))))
-    present = _standing(ws, rsc)
-    found: list[Trial] = []
+    present = _placement(ws, rsc)
+    trials: list[Trial] = []
     tried: dict[tuple[str, str, str | None], _Change] = {}
-    is_cured = False
+    has_found_fix = False
     is_lost = any(
-        at.unclean for part in primitives(rsc) for at in part.running_on
+        active_node.unclean for part in primitives(rsc) for active_node in part.running_on
     )  # neither waiting nor a placement request can replace the fencing
-    if not is_lost and (by_itself := _by_itself(ws, rsc, now, present)) is not None:
-        found.append(by_itself)
-    for change in _changes(done, rsc, views):
-        if (is_cured or is_lost) and change.kind in _WISHES:
+    if not is_lost and (time_trial := _try_waiting(ws, rsc, now, present)) is not None:
+        trials.append(time_trial)
+    for change in _candidate_changes(plan, rsc, views):
+        if (has_found_fix or is_lost) and change.kind in _PLACEMENT_REQUESTS:
             break
         key = (change.kind, change.subject, change.node)
         if key in tried:
@@ -124,114 +130,122 @@ def moves(done: Schedule, rsc: Resource, views: list[Explanation], now: int, nod
         if len(tried) >= budget:
             break
         tried[key] = change
-        then = _after([change], ws, rsc, now)
-        frees = present.is_held and not then.is_held
-        opens = {change.node if change.kind == CLEANED else node} & (then.nodes - present.nodes - _bare(then.places))
-        if (then.places, then.count) == (present.places, present.count) and not frees and not opens:
+        outcome = _placement_after([change], ws, rsc, now)
+        frees = present.is_held and not outcome.is_held
+        opens = {change.node if change.kind == CLEANED else node} & (
+            outcome.nodes - present.nodes - _without_roles(outcome.places)
+        )
+        if (outcome.places, outcome.count) == (present.places, present.count) and not frees and not opens:
             continue
-        if node is not None and node not in opens and (node in _bare(then.places)) == (node in _bare(present.places)):
+        if (
+            node is not None
+            and node not in opens
+            and (node in _without_roles(outcome.places)) == (node in _without_roles(present.places))
+        ):
             continue
-        is_cured |= then.count > present.count
-        told = _trial(change, rsc, then.places)
-        found.append(msgspec.structs.replace(told, frees=frees, opens=tuple(each for each in opens if each)))
-    if not found and not present.places and node is None:
-        found += _together([each for each in tried.values() if each.kind not in _WISHES], ws, rsc, now)
-    return found
+        has_found_fix |= outcome.count > present.count
+        trial = _trial(change, rsc, outcome.places)
+        trials.append(msgspec.structs.replace(trial, frees=frees, opens=tuple(name for name in opens if name)))
+    if not trials and not present.places and node is None:
+        trials += _try_combined(
+            [candidate for candidate in tried.values() if candidate.kind not in _PLACEMENT_REQUESTS], ws, rsc, now
+        )
+    return trials
 
 
-def _by_itself(ws: WorkingSet, rsc: Resource, now: int, present: _Standing) -> Trial | None:
+def _try_waiting(ws: WorkingSet, rsc: Resource, now: int, present: _Placement) -> Trial | None:
     """Return what the passing of time changes: a failure expires, a start is retried, or a date rule ends."""
-    at = ws.recheck_at
-    for _ in range(MOMENTS_MAX):
-        if at is None:
+    recheck_at = ws.recheck_at
+    for _ in range(RECHECKS_MAX):
+        if recheck_at is None:
             return None
-        after = schedule(deepcopy(ws.cib), LocalTime(at, zone_of(now))).working_set
+        after = schedule(deepcopy(ws.cib), LocalTime(recheck_at, zone_of(now))).working_set
         assert after is not None
-        then = _standing(after, find(after, rsc.id))
-        if (then.places, then.count) != (present.places, present.count):
-            return Trial(kind="time", subject=str(at - now), node=None, remedy=None, places=then.places)
-        at = after.recheck_at
+        outcome = _placement(after, find(after, rsc.id))
+        if (outcome.places, outcome.count) != (present.places, present.count):
+            return Trial(kind="time", subject=str(recheck_at - now), node=None, remedy=None, places=outcome.places)
+        recheck_at = after.recheck_at
     return None
 
 
-def _trial(change: _Change, rsc: Resource, where: tuple[str, ...]) -> Trial:
-    remedy = change.remedy if can_be_typed(rsc.id, change.subject, change.resource, change.node or "") else None
+def _trial(change: _Change, rsc: Resource, nodes: tuple[str, ...]) -> Trial:
+    remedy = change.remedy if is_shell_safe(rsc.id, change.subject, change.resource, change.node or "") else None
     return Trial(
         kind=change.kind,
         subject=change.subject,
         node=change.node,
         remedy=remedy,
-        places=where,
+        places=nodes,
         resource=change.resource,
         score=change.score,
         cause=change.cause,
     )
 
 
-def _after(made: Sequence[_Change], ws: WorkingSet, rsc: Resource, now: int) -> _Standing:
+def _placement_after(change_set: Sequence[_Change], ws: WorkingSet, rsc: Resource, now: int) -> _Placement:
     copy = deepcopy(ws.cib)
-    for change in made:
+    for change in change_set:
         change.apply(copy)
     after = schedule(copy, now).working_set
     assert after is not None
-    return _standing(after, find(after, rsc.id))
+    return _placement(after, find(after, rsc.id))
 
 
-def _together(made: list[_Change], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
+def _try_combined(change_set: list[_Change], ws: WorkingSet, rsc: Resource, now: int) -> Iterator[Trial]:
     """Yield one trial for a resource that is stopped for several causes.
 
     If all changes together bring it back, the trial holds a minimal set of them that still does.
     """
-    made = made[:TOGETHER_MAX]
-    where = _after(made, ws, rsc, now).places if len(made) > 1 else ()
-    if not where:
+    change_set = change_set[:TOGETHER_MAX]
+    nodes = _placement_after(change_set, ws, rsc, now).places if len(change_set) > 1 else ()
+    if not nodes:
         return
-    for change in list(made):
-        fewer = [each for each in made if each is not change]
-        if there := _after(fewer, ws, rsc, now).places:
-            made, where = fewer, there
-    parts = tuple(_trial(change, rsc, where) for change in made)
-    yield Trial(kind="together", subject=rsc.id, node=None, remedy=None, places=where, parts=parts)
+    for change in list(change_set):
+        fewer = [other for other in change_set if other is not change]
+        if nodes_with_fewer := _placement_after(fewer, ws, rsc, now).places:
+            change_set, nodes = fewer, nodes_with_fewer
+    parts = tuple(_trial(change, rsc, nodes) for change in change_set)
+    yield Trial(kind="together", subject=rsc.id, node=None, remedy=None, places=nodes, parts=parts)
 
 
-def _bare(names: tuple[str, ...]) -> set[str]:
+def _without_roles(names: tuple[str, ...]) -> set[str]:
     return {name.partition(" ")[0] for name in names}
 
 
-def _changes(done: Schedule, rsc: Resource, views: list[Explanation]) -> Iterator[_Change]:
+def _candidate_changes(plan: Schedule, rsc: Resource, views: list[Explanation]) -> Iterator[_Change]:
     """Yield the changes to try, the likeliest first.
 
     First remove the obstacles for the resource and for those that it needs, then add preferences, then put the current
     node into standby.
     """
-    ws = done.working_set
+    ws = plan.working_set
     assert ws is not None
     needed = [
-        found
+        dependency
         for view in views
-        for each in view.not_running
-        if each.kind == "needs" and (found := find(ws, each.resource or ""))
+        for cause in view.not_running
+        if cause.kind == "needs" and (dependency := find(ws, cause.resource or ""))
     ]
-    behind = [explain(done, part) for found in needed for part in primitives(found)]
-    for view in (*behind, *views):
+    dependency_views = [explain(plan, part) for dependency in needed for part in primitives(dependency)]
+    for view in (*dependency_views, *views):
         for because in view.not_running + view.blocked:
-            yield from _against(ws, rsc, because, because.node, needed)
-    for view in (*behind, *views):
-        for one in view.nodes:
-            if one.verdict != "chosen":
-                for because in one.because:
-                    yield from _against(ws, rsc, because, one.node, needed)
+            yield from _changes_for_cause(ws, rsc, because, because.node, needed)
+    for view in (*dependency_views, *views):
+        for node_view in view.nodes:
+            if node_view.verdict != "chosen":
+                for because in node_view.because:
+                    yield from _changes_for_cause(ws, rsc, because, node_view.node, needed)
     for view in views:
-        for one in view.nodes:
-            if one.verdict == "chosen":
-                for because in one.because:
+        for node_view in view.nodes:
+            if node_view.verdict == "chosen":
+                for because in node_view.because:
                     if because.kind in ("location", "colocation", "stickiness"):
-                        yield from _against(ws, rsc, because, one.node, needed)
+                        yield from _changes_for_cause(ws, rsc, because, node_view.node, needed)
     for view in views:
         best = view.score if view.score is not None else 0
-        for one in view.nodes:
-            if one.verdict == "possible" and one.score is not None and best < INFINITY:
-                yield _prefer(rsc, one.node, best - one.score + 1)
+        for node_view in view.nodes:
+            if node_view.verdict == "possible" and node_view.score is not None and best < INFINITY:
+                yield _preference_change(rsc, node_view.node, best - node_view.score + 1)
     for view in views:
         if view.node is not None:
             yield _Change(
@@ -239,11 +253,11 @@ def _changes(done: Schedule, rsc: Resource, views: list[Explanation]) -> Iterato
                 "standby",
                 view.node,
                 f"crm_standby -N {view.node} -v on",
-                changes.standby(ws, view.node, True),
+                changes.standby_edit(ws, view.node, True),
             )
 
 
-def _against(
+def _changes_for_cause(
     ws: WorkingSet, rsc: Resource, because: Because, node: str | None, needed: list[Resource]
 ) -> Iterator[_Change]:
     """Yield the changes that remove one cause.
@@ -253,14 +267,18 @@ def _against(
     is never suggested: nothing is offered for DRBD's ban, and for a ticket only the way to grant it.
     """
     kind, subject, other = because.kind, because.subject, because.resource
-    held = None
+    disabled = None
     if kind in ("colocation", "ordering") and other in ws.resource_by_id:
-        held = stopped.held_stopped(ws.resource_by_id[other])
-        if held is not None:
-            yield _meta(held, "target-role", "Started")
+        disabled = stopped.disabling_resource(ws.resource_by_id[other])
+        if disabled is not None:
+            yield _meta_change(disabled, "target-role", "Started")
     if kind == "health" and node is not None and because.detail:
         yield _Change(
-            "attribute", because.detail, node, f"see why: {because.detail}", lambda root: changes.healthy(root, node)
+            "attribute",
+            because.detail,
+            node,
+            f"see why: {because.detail}",
+            lambda root: changes.clear_health_attributes(root, node),
         )
     elif kind == "location" and node is not None and because.detail and subject is not None:
         yield _Change(
@@ -268,50 +286,56 @@ def _against(
             because.detail,
             node,
             f"see why: {because.detail}",
-            lambda root: changes.spare(root, subject, node),
+            lambda root: changes.exempt_node(root, subject, node),
         )
     elif kind == "ticket" and other is not None:
-        wish = "--activate" if because.detail == "in standby" else "--grant --force"
-        remedy = f"only when no other site has it: crm_ticket --ticket {other} {wish}"
-        yield _Change("ticket-granted", other, None, remedy, lambda root: changes.grant(root, other))
+        flags = "--activate" if because.detail == "in standby" else "--grant --force"
+        remedy = f"only when no other site has it: crm_ticket --ticket {other} {flags}"
+        yield _Change("ticket-granted", other, None, remedy, lambda root: changes.grant_ticket(root, other))
     elif kind in ("location", "colocation", "ordering") and subject is not None:
-        is_innocent = kind != "location" and held is None and bool(needed)
-        element = None if is_innocent else constraint(ws, subject)
-        if element is not None and not subject.startswith(BY_FENCING):
+        is_blameless = kind != "location" and disabled is None and bool(needed)
+        element = None if is_blameless else find_constraint(ws, subject)
+        if element is not None and not subject.startswith(DRBD_FENCING_PREFIXES):
             yield _Change(
                 "constraint-removed",
                 subject,
                 None,
-                _lifting(element, subject),
+                _format_removal(element, subject),
                 lambda root: changes.remove_constraint(root, subject),
             )
     elif kind == "stickiness":
-        yield _meta(rsc, "resource-stickiness", "0")
-    elif kind in FAILED and node is not None:
-        yield from _cleaned(ws, rsc, because, node)
+        yield _meta_change(rsc, "resource-stickiness", "0")
+    elif kind in FAILURE_KINDS and node is not None:
+        yield from _cleanup_change(ws, rsc, because, node)
     elif kind == "target-role":
-        yield _meta(ws.resource_by_id.get(other or "", rsc), "target-role", "Started")
+        yield _meta_change(ws.resource_by_id.get(other or "", rsc), "target-role", "Started")
     elif kind == "unmanaged":
-        yield _meta(
+        yield _meta_change(
             ws.resource_by_id.get(other or "", rsc),
             subject or "is-managed",
             "false" if subject == "maintenance" else "true",
         )
     elif kind == "clone-limit" and subject == "clone-max" and other is not None:
-        yield _meta(ws.resource_by_id.get(other, rsc), "clone-max", str(len(ws.nodes)))
+        yield _meta_change(ws.resource_by_id.get(other, rsc), "clone-max", str(len(ws.nodes)))
     elif kind == "standby" and node is not None:
-        yield _Change("not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby(ws, node, False))
+        yield _Change(
+            "not-standby", "standby", node, f"crm_standby -N {node} -v off", changes.standby_edit(ws, node, False)
+        )
     elif kind == "maintenance" and subject == "maintenance-mode" or kind == "option" and subject is not None:
         yield _Change(
             "option",
             f"{subject}=false",
             None,
             f"crm_attribute -n {subject} -v false",
-            lambda root: changes.option(root, subject or "", "false"),
+            lambda root: changes.set_cluster_option(root, subject or "", "false"),
         )
     elif kind == "node-offline" and node is not None:
         yield _Change(
-            "node-online", "node", node, f"start the cluster on {node}", lambda root: changes.online(ws, root, node)
+            "node-online",
+            "node",
+            node,
+            f"start the cluster on {node}",
+            lambda root: changes.mark_online(ws, root, node),
         )
     elif kind == "quorum":
         yield _Change(
@@ -323,7 +347,7 @@ def _against(
             f"{subject}={ACCEPTED}",
             None,
             f"configure fencing or an arbiter; or accept that it may run twice: crm_attribute -n {subject} -v {ACCEPTED}",
-            lambda root: changes.option(root, subject or "", ACCEPTED),
+            lambda root: changes.set_cluster_option(root, subject or "", ACCEPTED),
         )
     elif kind == "fencing" and subject is not None:
         yield _Change(
@@ -331,11 +355,11 @@ def _against(
             "fencing",
             None,
             "configure a fencing device: `quorate doctor` shows how",
-            changes.with_device,
+            changes.add_fence_device,
         )
 
 
-def _lifting(element: etree._Element, identifier: str) -> str:
+def _format_removal(element: etree._Element, identifier: str) -> str:
     """Return the advice for removing a constraint. For a ban it includes a warning, because the ban may have a good
     reason.
     """
@@ -343,40 +367,40 @@ def _lifting(element: etree._Element, identifier: str) -> str:
         (rule.get("score") or "").upper() == "-INFINITY" for rule in element.iterchildren("rule")
     )
     command, resource = f"crm configure delete {identifier}", element.get("rsc", "")
-    if is_ban and identifier.startswith(BY_COMMAND) and can_be_typed(resource):
+    if is_ban and identifier.startswith(CLI_CONSTRAINT_PREFIXES) and is_shell_safe(resource):
         command = f"crm_resource --clear -r {resource}"
     return f"somebody has set this ban: ask why before you lift it: {command}" if is_ban else command
 
 
-def _cleaned(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iterator[_Change]:
+def _cleanup_change(ws: WorkingSet, rsc: Resource, because: Because, node: str) -> Iterator[_Change]:
     """Yield the change that cleans up a failure on a node, if the node can report what runs on it.
 
     The failed resource is `rsc`, a part of it, or a resource that it needs.
     """
-    found = ws.node_by_name.get(node)
-    if found is None or not found.online or found.unclean:
+    target = ws.node_by_name.get(node)
+    if target is None or not target.online or target.unclean:
         return
     failed = find(ws, because.resource or "") or rsc
     if stopped.is_within(failed, rsc) or stopped.is_within(rsc, failed):
         failed = rsc
-    last = explanation.newest_failures(primitives(failed), found.index)
+    last = explanation.newest_failures(primitives(failed), target.index)
     cause = last[0] if last and last[0].lasts else None
     yield _Change(
         CLEANED,
         failed.id,
         node,
         f"crm_resource --cleanup -r {failed.id} -N {node}",
-        lambda root: changes.clean(ws, root, failed, node),
+        lambda root: changes.simulate_cleanup(ws, root, failed, node),
         cause=cause,
     )
 
 
-def _meta(rsc: Resource, name: str, value: str) -> _Change:
+def _meta_change(rsc: Resource, name: str, value: str) -> _Change:
     remedy = f"crm_resource -r {rsc.id} --meta -p {name} -v {value}"
-    return _Change("meta", f"{name}={value} of {rsc.id}", None, remedy, changes.meta(rsc, name, value))
+    return _Change("meta", f"{name}={value} of {rsc.id}", None, remedy, changes.meta_attribute_edit(rsc, name, value))
 
 
-def _prefer(rsc: Resource, node: str, score: int) -> _Change:
+def _preference_change(rsc: Resource, node: str, score: int) -> _Change:
     subject = rsc.top_with_bundle.id
     remedy = f"crm_resource -M -r {subject} -N {node}"
     return _Change(
@@ -384,7 +408,7 @@ def _prefer(rsc: Resource, node: str, score: int) -> _Change:
         f"{subject} prefers {node} by {score}",
         node,
         remedy,
-        changes.prefer(subject, node, score),
+        changes.preference_edit(subject, node, score),
         subject,
         score,
     )
@@ -395,9 +419,9 @@ def _prefer(rsc: Resource, node: str, score: int) -> _Change:
 # the id.
 
 
-_acts = lazy_pattern(r"[$`;|&<>(){}\\\x00-\x1f\x7f]")
+_SHELL_METACHARACTERS = lazy_pattern(r"[$`;|&<>(){}\\\x00-\x1f\x7f]")
 
 
-def can_be_typed(*texts: str) -> bool:
+def is_shell_safe(*texts: str) -> bool:
     """Return whether the texts are free of shell metacharacters and control characters."""
-    return not any(map(_acts.search, texts))
+    return not any(map(_SHELL_METACHARACTERS.search, texts))

@@ -17,7 +17,7 @@ import msgspec
 from lxml import etree
 
 from quorate.base import atomic_file
-from quorate.core.replication.stored import carry_out
+from quorate.core.replication.stored import apply_stored_change
 from quorate.model import entries
 from quorate.model.cib import Cib, CibError
 from quorate.model.entries import Position
@@ -30,25 +30,25 @@ from quorate.model.state.history import (
     FORKS,
     NOTE_SUFFIX,
     Fork,
+    HistorySnapshot,
     HistoryStep,
     LossNote,
     TakeFork,
     Unreadable,
-    Whole,
-    note_text,
+    encode_note,
     parse_note,
 )
 from quorate.model.update import STEP
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from .incidents.entries import may_be_of_an_agent
+from .incidents.entries import may_be_from_agent
 
-CLUSTER = "quorate-core"  # the client name on changes that the cluster makes by itself
+CLUSTER_CLIENT = "quorate-core"  # the client name on changes that the cluster makes by itself
 ITSELF, SETTINGS = "the cluster by itself", "a change of the cluster's settings"
-AWAY = "changes made while this node was away"
-UNREAD = "what came of the changes that cannot be read"
-FIRST = "the oldest configuration that is kept"
+OFFLINE_NOTE = "changes made while this node was away"
+UNREADABLE_NOTE = "what came of the changes that cannot be read"
+OLDEST_NOTE = "the oldest configuration that is kept"
 
 
 class Entry(msgspec.Struct, kw_only=True):
@@ -74,17 +74,17 @@ class Entry(msgspec.Struct, kw_only=True):
     def cib(self) -> Cib:
         """Return the CIB of this entry. Raises CommandFailed if it cannot be rebuilt."""
         if not self.packed:
-            told = f"The configuration of this entry cannot be rebuilt: {self.problem}; choose one before it, or a later one with a number"
-            raise CommandFailed(Exit.DATAERR, told)
-        return unpacked(self.packed)
+            message = f"The configuration of this entry cannot be rebuilt: {self.problem}; choose one before it, or a later one with a number"
+            raise CommandFailed(Exit.DATAERR, message)
+        return decompress_cib(self.packed)
 
 
-def unpacked(data: bytes) -> Cib:
+def decompress_cib(data: bytes) -> Cib:
     """Restore a CIB that `_compress_cib` produced. It needs no validation."""
     return Cib(etree.fromstring(zlib.decompress(data)))
 
 
-def _packed(cib: Cib) -> bytes:
+def _compress_cib(cib: Cib) -> bytes:
     return zlib.compress(cib.serialize(), 1)
 
 
@@ -93,40 +93,40 @@ class ConfigurationHistory:
 
     def __init__(self, directory: Path) -> None:
         try:
-            found = [path for path in directory.iterdir() if FILE_NAME.fullmatch(path.name)]
+            paths = [path for path in directory.iterdir() if FILE_NAME.fullmatch(path.name)]
         except FileNotFoundError:
-            found = []
+            paths = []
         except OSError as error:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{directory}: {error.strerror}; run as root") from None
-        self._left = sorted(found)
+        self._unread_paths = sorted(paths)
         self.entries: list[Entry] = []
 
-    def read_back(self) -> bool:
+    def read_older_file(self) -> bool:
         """Read the next older file. Return False if none is left."""
-        if not self._left:
+        if not self._unread_paths:
             return False
-        path = self._left.pop()
+        path = self._unread_paths.pop()
         try:
-            older = list(_entries(history.records(path.read_bytes())))
+            older = list(_file_entries(history.records(path.read_bytes())))
         except FileNotFoundError:  # it was just pruned, and so were all older files
-            self._left.clear()
+            self._unread_paths.clear()
             return False
         except OSError as error:
             raise CommandFailed(Exit.NOINPUT, f"{path}: {error.strerror}; run as root, or check the disk") from None
         if older and self.entries:
-            _join(older[-1], self.entries)
+            _link_files(older[-1], self.entries)
         self.entries[:0] = older
-        if not self._left:
-            _first(self.entries)
-        _number(self.entries)
+        if not self._unread_paths:
+            _mark_oldest(self.entries)
+        _assign_numbers(self.entries)
         return True
 
     def read_all(self) -> None:
-        while self.read_back():
+        while self.read_older_file():
             pass
 
     def latest(self, count: int) -> list[Entry]:
-        while len(self.changes) <= count and self.read_back():
+        while len(self.changes) <= count and self.read_older_file():
             pass
         return self.changes[-count:]
 
@@ -135,54 +135,54 @@ class ConfigurationHistory:
         """Return the entries that are listed to the user, which are all but the upgrade steps."""
         return [entry for entry in self.entries if not entry.is_step]
 
-    def numbered(self, number: str) -> Entry | None:
+    def find_by_number(self, number: str) -> Entry | None:
         """Return the entry with this number: `45`, or `0.45` with the admin_epoch."""
         while True:
-            found = next(
-                (each for each in reversed(self.entries) if each.number in (number, number.removeprefix("0."))), None
+            match = next(
+                (entry for entry in reversed(self.entries) if entry.number in (number, number.removeprefix("0."))), None
             )
-            if found is not None or not self.read_back():
-                return found
+            if match is not None or not self.read_older_file():
+                return match
 
     def as_of(self, at: int) -> Entry | None:
         """Return the entry that was in force at this time."""
         while True:
-            found = next((each for each in reversed(self.entries[1:]) if each.at <= at), None)
-            if found is not None or not self.read_back():
+            match = next((entry for entry in reversed(self.entries[1:]) if entry.at <= at), None)
+            if match is not None or not self.read_older_file():
                 break
-        return found or next((each for each in self.entries[:1] if each.at <= at), None)
+        return match or next((entry for entry in self.entries[:1] if entry.at <= at), None)
 
     def at_position(self, position: Position) -> Entry | None:
         """Return the entry at this log position, or else the last one before it."""
         self.read_all()
-        known = [each for each in self.entries if each.position is not None and each.packed]
-        return next((each for each in reversed(known) if each.position == position), None) or next(
-            (each for each in reversed(known) if each.position is not None and each.position <= position), None
+        known = [entry for entry in self.entries if entry.position is not None and entry.packed]
+        return next((entry for entry in reversed(known) if entry.position == position), None) or next(
+            (entry for entry in reversed(known) if entry.position is not None and entry.position <= position), None
         )
 
 
-def _entries(found: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
+def _file_entries(records: Iterator[history.Record | Unreadable]) -> Iterator[Entry]:
     """Yield the entries of one file. The first one has no predecessor yet."""
     cib: Cib | None = None
-    before, last_at, why, was_lost = b"", 0, "there is no whole configuration before it", False
-    for record in found:
+    before, last_at, reason, was_lost = b"", 0, "there is no whole configuration before it", False
+    for record in records:
         if isinstance(record, Unreadable):
-            cib, why, was_lost = None, f"a change before it {in_words(record.why)}", True
+            cib, reason, was_lost = None, f"a change before it {in_words(record.why)}", True
             yield Entry(at=last_at, note="unreadable", problem=f"this record {in_words(record.why)}")
             continue
-        entry = _of_step(record) if isinstance(record, HistoryStep) else _of_whole(record)
-        if isinstance(record, Whole):
-            cib, why = _parsed(record.document), "its document is damaged"
-        elif cib is not None and (refused := _taken(cib, record)):
-            cib, why = None, f"a change before it cannot be carried out again ({refused})"
+        entry = _step_entry(record) if isinstance(record, HistoryStep) else _snapshot_entry(record)
+        if isinstance(record, HistorySnapshot):
+            cib, reason = _try_parse(record.document), "its document is damaged"
+        elif cib is not None and (replay_error := _replay_step(cib, record)):
+            cib, reason = None, f"a change before it cannot be carried out again ({replay_error})"
         last_at = entry.at
         if cib is None:
-            entry.problem = why
+            entry.problem = reason
         else:
-            entry.packed, entry.before, entry.epoch = _packed(cib), before, _epoch(cib)
-            if before and not entry.command and not entry.fork and _same(before, entry.packed):
+            entry.packed, entry.before, entry.epoch = _compress_cib(cib), before, _epoch(cib)
+            if before and not entry.command and not entry.fork and _is_same_configuration(before, entry.packed):
                 continue  # the same configuration was stored again, usually at a start
-            entry.note = UNREAD if was_lost and entry.note == AWAY else entry.note
+            entry.note = UNREADABLE_NOTE if was_lost and entry.note == OFFLINE_NOTE else entry.note
             before = entry.packed
         was_lost = cib is None
         yield entry
@@ -193,89 +193,101 @@ def _epoch(cib: Cib) -> str:
     return f"{version.admin_epoch}.{version.epoch}" if version.admin_epoch else str(version.epoch)
 
 
-def _taken(cib: Cib, step: HistoryStep) -> str:
+def _replay_step(cib: Cib, step: HistoryStep) -> str:
     """Apply a logged change to `cib`. Return "" on success, or else the reason why it failed."""
     try:
-        return carry_out(cib, entries.decode_change(step.change))
+        return apply_stored_change(cib, entries.decode_change(step.change))
     except msgspec.MsgspecError:
         return "it was written by a later release"
 
 
-def _parsed(document: bytes) -> Cib | None:
+def _try_parse(document: bytes) -> Cib | None:
     try:
         return Cib.parse(document)
     except CibError:
         return None
 
 
-def _of_step(step: HistoryStep) -> Entry:
-    return _authored(step.change, step.position, 0)
+def _step_entry(step: HistoryStep) -> Entry:
+    return _change_entry(step.change, step.position, 0)
 
 
-def _of_whole(whole: Whole) -> Entry:
-    if whole.change:
-        return _authored(whole.change, whole.position, whole.at)
+def _snapshot_entry(snapshot: HistorySnapshot) -> Entry:
+    if snapshot.change:
+        return _change_entry(snapshot.change, snapshot.position, snapshot.at)
     note = (
-        f"the cluster's configuration took the place of this node's, which is kept as {whole.fork}"
-        if whole.fork
-        else AWAY
+        f"the cluster's configuration took the place of this node's, which is kept as {snapshot.fork}"
+        if snapshot.fork
+        else OFFLINE_NOTE
     )
-    return Entry(at=whole.at, position=whole.position, note=note, fork=whole.fork)
+    return Entry(at=snapshot.at, position=snapshot.position, note=note, fork=snapshot.fork)
 
 
-def _authored(data: bytes, position: Position, at: int) -> Entry:
+def _change_entry(data: bytes, position: Position, at: int) -> Entry:
     """Build the entry for an encoded change, with its author and command."""
     try:
         change = entries.decode_change(data)
     except msgspec.MsgspecError:
         return Entry(at=at, position=position, note="a change of a later release")
-    own = SETTINGS if change.user else ITSELF  # both kinds of change have the cluster as their client
+    cluster_label = SETTINGS if change.user else ITSELF  # both kinds of change have the cluster as their client
     return Entry(
         at=change.at or at,
         position=position,
         node=change.origin,
         user=change.user,
-        command=mask_urls(change.command) or (own if change.client == CLUSTER else change.client or change.kind),
-        is_step=change.client == CLUSTER and change.request.startswith(STEP),
-        is_by_agent=may_be_of_an_agent(change),
+        command=mask_urls(change.command)
+        or (cluster_label if change.client == CLUSTER_CLIENT else change.client or change.kind),
+        is_step=change.client == CLUSTER_CLIENT and change.request.startswith(STEP),
+        is_by_agent=may_be_from_agent(change),
     )
 
 
-def _same(one: bytes, other: bytes) -> bool:
+def _is_same_configuration(packed: bytes, other_packed: bytes) -> bool:
     """Return whether two compressed CIBs have the same configuration."""
-    if one == other:
+    if packed == other_packed:
         return True
-    first, second = unpacked(one), unpacked(other)
+    first, second = decompress_cib(packed), decompress_cib(other_packed)
     return first.root.get("validate-with") == second.root.get("validate-with") and etree.tostring(
         first.configuration
     ) == etree.tostring(second.configuration)
 
 
-def _join(last: Entry, following: list[Entry]) -> None:
+def _link_files(last: Entry, following: list[Entry]) -> None:
     """Link the first entry of a file to the last entry of the previous file, and drop it if it only repeats that one."""
     first = following[0]
     first.before = last.packed
-    if last.packed and first.packed and not first.command and not first.fork and _same(last.packed, first.packed):
+    if (
+        last.packed
+        and first.packed
+        and not first.command
+        and not first.fork
+        and _is_same_configuration(last.packed, first.packed)
+    ):
         del following[0]
 
 
-def _first(found: list[Entry]) -> None:
-    if found and not found[0].command and not found[0].fork and not found[0].problem:
-        found[0].note = FIRST
+def _mark_oldest(history_entries: list[Entry]) -> None:
+    if (
+        history_entries
+        and not history_entries[0].command
+        and not history_entries[0].fork
+        and not history_entries[0].problem
+    ):
+        history_entries[0].note = OLDEST_NOTE
 
 
-def _number(found: list[Entry]) -> None:
+def _assign_numbers(history_entries: list[Entry]) -> None:
     """Number the entries by epoch, which is the same on all nodes.
 
     An epoch can recur after a fork. The earlier entry is then marked with ~.
     """
-    taken: set[str] = set()
-    for entry in reversed(found):
+    used_numbers: set[str] = set()
+    for entry in reversed(history_entries):
         if not (number := entry.epoch):
             continue
-        while number in taken:
+        while number in used_numbers:
             number += "~"
-        taken.add(number)
+        used_numbers.add(number)
         entry.number = number
 
 
@@ -283,7 +295,7 @@ def _number(found: list[Entry]) -> None:
 # Viewing the fork acknowledges the note.
 
 
-class Kept(msgspec.Struct, frozen=True, kw_only=True):
+class StoredFork(msgspec.Struct, frozen=True, kw_only=True):
     """A fork that is stored on this node."""
 
     name: str
@@ -296,30 +308,32 @@ class Kept(msgspec.Struct, frozen=True, kw_only=True):
         return self.note is not None and not self.note.seen_by
 
 
-def _directory_of(state: Path) -> Path:
+def _forks_directory(state: Path) -> Path:
     return state / "cib" / FORKS
 
 
-def forks_here(state: Path) -> list[Kept]:
+def local_forks(state: Path) -> list[StoredFork]:
     """Return the forks that are stored on this node, oldest first."""
-    found = []
+    forks = []
     try:
-        for path in _directory_of(state).glob("*.xml"):
-            note = _note(path)
+        for path in _forks_directory(state).glob("*.xml"):
+            note = _read_note(path)
             at = note.at if note is not None and note.at else int(path.stat().st_mtime)
-            found.append(Kept(name=path.stem, at=at, note=note))
+            forks.append(StoredFork(name=path.stem, at=at, note=note))
     except OSError as error:
-        raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"{_directory_of(state)}: {error.strerror}; run as root") from None
-    return sorted(found, key=lambda fork: (fork.at, fork.name))
+        raise CommandFailed(
+            Exit.INSUFFICIENT_PRIV, f"{_forks_directory(state)}: {error.strerror}; run as root"
+        ) from None
+    return sorted(forks, key=lambda fork: (fork.at, fork.name))
 
 
-def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
+def take_fork(state: Path, request: TakeFork) -> Fork | None:
     """Read a fork with what is needed to restore it, and mark its note as seen. Return None if this node has no such
     fork.
     """
-    if not FORK_NAME.fullmatch(wanted.name):
+    if not FORK_NAME.fullmatch(request.name):
         return None
-    path = _directory_of(state) / f"{wanted.name}.xml"
+    path = _forks_directory(state) / f"{request.name}.xml"
     try:
         document = path.read_bytes()
         Cib.parse(document)
@@ -329,9 +343,9 @@ def take_fork(state: Path, wanted: TakeFork) -> Fork | None:
         raise CommandFailed(
             Exit.NOINPUT, f"{path} cannot be read: {getattr(error, 'strerror', None) or error}"
         ) from None
-    note = _note(path)
+    note = _read_note(path)
     if note is not None and not note.seen_by:
-        _settle(path, msgspec.structs.replace(note, seen_by=wanted.by or "root"))
+        _write_note(path, msgspec.structs.replace(note, seen_by=request.by or "root"))
     base = _base(state / DIRECTORY, note)
     return Fork(document=document, base=base.cib.serialize() if base is not None else b"")
 
@@ -341,16 +355,16 @@ def _base(history: Path, note: LossNote | None) -> Entry | None:
     return ConfigurationHistory(history).at_position(note.base) if note is not None and note.base is not None else None
 
 
-def _note(path: Path) -> LossNote | None:
+def _read_note(path: Path) -> LossNote | None:
     try:
         return parse_note(path.with_name(path.stem + NOTE_SUFFIX).read_bytes())
     except FileNotFoundError:
         return None
 
 
-def _settle(path: Path, note: LossNote) -> None:
+def _write_note(path: Path, note: LossNote) -> None:
     target = path.with_name(path.stem + NOTE_SUFFIX)
     try:
-        atomic_file.write(target, note_text(note), 0o600)
+        atomic_file.write(target, encode_note(note), 0o600)
     except OSError as error:
         raise CommandFailed(Exit.CANTCREAT, f"{target}: {error.strerror}; the loss goes on being told") from None

@@ -8,18 +8,18 @@ from collections.abc import Iterator, Sequence
 
 from lxml import etree
 
-from quorate.core.replication.stored import is_own
+from quorate.core.replication.stored import is_internal_set
 from quorate.model.cib import Cib
-from quorate.model.settings.agreed import AgreedError, agreed_in, differences
+from quorate.model.settings.agreed import AgreedError, agreed_settings, differences
 from quorate.model.words import in_words
 
 from ..masks import HIDDEN, Masks
-from ..shell.language.kinds import Object, listed, objects
+from ..shell.language.kinds import Object, in_listing_order, objects
 from ..shell.language.render import render
 from ..shell.language.render_sets import Rendering
 
 Element = etree._Element
-_OPEN = Rendering(checked=False)  # shows all values, for comparison only
+_UNMASKED = Rendering(checked=False)  # shows all values, for comparison only
 
 
 def difference(old: Cib, new: Cib) -> list[str]:
@@ -28,84 +28,87 @@ def difference(old: Cib, new: Cib) -> list[str]:
     """
     schemas = [cib.root.get("validate-with") for cib in (old, new)]
     lines = [] if schemas[0] == schemas[1] else [f"- schema {schemas[0]}", f"+ schema {schemas[1]}"]
-    lines += [f"+ settings: {each}" for each in _of_settings(old, new)]
+    lines += [f"+ settings: {change}" for change in _settings_changes(old, new)]
     nodes = sorted({node.get("uname") or "" for cib in (old, new) for node in cib.configuration.iterfind("nodes/node")})
-    how = Rendering(hidden=Masks().hides, nodes=nodes, checked=False, masks_urls=True)
-    before, after = (_by_name(part) for part in _without_what_is_equal(old.configuration, new.configuration))
+    rendering = Rendering(hidden=Masks().hides, nodes=nodes, checked=False, masks_urls=True)
+    before, after = (_by_name(part) for part in _without_equal_elements(old.configuration, new.configuration))
     for name in sorted({**before, **after}, key=lambda name: (after.get(name) or before[name]).kind.rank):
-        lines += _changed(before.get(name), after.get(name), how)
+        lines += _diff_object(before.get(name), after.get(name), rendering)
     return lines
 
 
-def _of_settings(old: Cib, new: Cib) -> Sequence[str]:
+def _settings_changes(old: Cib, new: Cib) -> Sequence[str]:
     """Return the changes in the cluster-wide settings: nodes, links, votes and so on.
 
     A CIB that is read from a running cluster does not contain these settings.
     """
     try:
-        before, after = agreed_in(old), agreed_in(new)
+        before, after = agreed_settings(old), agreed_settings(new)
     except AgreedError:
         return ["of a later release"]
-    return () if before is None or after is None else [in_words(each) for each in differences(before, after)]
+    return () if before is None or after is None else [in_words(change) for change in differences(before, after)]
 
 
 # each section with its children and their serialized XML
 _Sections = list[tuple[Element, list[tuple[bytes, Element]]]]
 
 
-def _without_what_is_equal(old: Element, new: Element) -> tuple[Element, Element]:
+def _without_equal_elements(old: Element, new: Element) -> tuple[Element, Element]:
     """Return copies of both configurations without the elements that are equal in both. Usually a few of thousands
     remain.
     """
     before, after = _sections(old), _sections(new)
-    return _pruned(before, after), _pruned(after, before)
+    return _prune(before, after), _prune(after, before)
 
 
 def _sections(configuration: Element) -> _Sections:
     return [
-        (section, [(etree.tostring(child, with_tail=False), child) for child in section if not is_own(child)])
+        (section, [(etree.tostring(child, with_tail=False), child) for child in section if not is_internal_set(child)])
         for section in configuration.iterchildren(etree.Element)
     ]
 
 
-def _pruned(sections: _Sections, other: _Sections) -> Element:
+def _prune(sections: _Sections, other: _Sections) -> Element:
     equal = {text for _, children in other for text, _ in children}
-    found = etree.Element("configuration")
+    configuration = etree.Element("configuration")
     for section, children in sections:
-        left = [child for text, child in children if text not in equal]
-        if left:
+        differing = [child for text, child in children if text not in equal]
+        if differing:
             part = etree.SubElement(
-                found, section.tag, {str(name): str(value) for name, value in section.attrib.items()}
+                configuration, section.tag, {str(name): str(value) for name, value in section.attrib.items()}
             )
-            part.extend(copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else left))
-    return found
+            part.extend(copy.deepcopy(child) for child in (section if section.tag == "fencing-topology" else differing))
+    return configuration
 
 
 def _by_name(configuration: Element) -> dict[tuple[str, str], Object]:
-    return {(each.keyword, each.id): each for each in listed(objects(configuration))}
+    return {
+        (config_object.keyword, config_object.id): config_object
+        for config_object in in_listing_order(objects(configuration))
+    }
 
 
-def _changed(before: Object | None, after: Object | None, how: Rendering) -> Iterator[str]:
-    old, new = _lines(before, how), _lines(after, how)
+def _diff_object(before: Object | None, after: Object | None, rendering: Rendering) -> Iterator[str]:
+    old, new = _lines(before, rendering), _lines(after, rendering)
     if old != new:
-        yield from _merged(old, new)
-    elif _text(before, _OPEN) != _text(after, _OPEN):  # they differ only in a masked value
+        yield from _diff_lines(old, new)
+    elif _text(before, _UNMASKED) != _text(after, _UNMASKED):  # they differ only in a masked value
         for line in old:
             yield from (f"- {line}", f"+ {line}") if HIDDEN in line else (f"  {line}",)
 
 
-def _lines(found: Object | None, how: Rendering) -> list[str]:
+def _lines(config_object: Object | None, rendering: Rendering) -> list[str]:
     """Return the lines of an object without continuation backslashes, which would make the line before a new one differ
     too.
     """
-    return [line.rstrip(" \\") for line in Masks().text(_text(found, how)).expandtabs(4).splitlines()]
+    return [line.rstrip(" \\") for line in Masks().text(_text(config_object, rendering)).expandtabs(4).splitlines()]
 
 
-def _text(found: Object | None, how: Rendering) -> str:
-    return "" if found is None else render(found, how)
+def _text(config_object: Object | None, rendering: Rendering) -> str:
+    return "" if config_object is None else render(config_object, rendering)
 
 
-def _merged(old: list[str], new: list[str]) -> Iterator[str]:
+def _diff_lines(old: list[str], new: list[str]) -> Iterator[str]:
     matcher = difflib.SequenceMatcher(None, old, new, autojunk=False)
     for operation, i, j, k, m in matcher.get_opcodes():
         if operation == "equal":

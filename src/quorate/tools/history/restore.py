@@ -13,7 +13,7 @@ from collections.abc import Collection
 import msgspec
 from lxml import etree
 
-from quorate.core.replication.stored import as_read, carry_out
+from quorate.core.replication.stored import apply_stored_change, without_internal_sets
 from quorate.core.scheduler import schedule
 from quorate.model import entries
 from quorate.model.cib import Cib, diff
@@ -21,7 +21,7 @@ from quorate.model.cib.document import CONFIGURATION_SECTIONS
 from quorate.model.zones import LocalTime
 
 from ..failure import CommandFailed, Exit
-from ..shell.configuration import Overtaken, apply_changes
+from ..shell.configuration import EditConflict, apply_changes
 from ..simulate import summary as simulate_summary
 from .difference import difference
 
@@ -36,14 +36,14 @@ class Restoration(msgspec.Struct, frozen=True, kw_only=True):
     result: Cib  # The CIB that the cluster will have.
 
 
-def as_it_was(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
+def with_past_configuration(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
     """Return `present` with the configuration of `past`, or with only the given sections of it."""
-    target, past = present.copy(), as_read(past)
+    target, past = present.copy(), without_internal_sets(past)
     for name in sections or CONFIGURATION_SECTIONS:
         new = past.section(name)
         old = target.section(name)
         if name == "nodes":
-            _take_attributes(old, new)
+            _restore_node_attributes(old, new)
         elif new is None:
             if old is not None:
                 target.configuration.remove(old)
@@ -57,11 +57,11 @@ def as_it_was(present: Cib, past: Cib, sections: Collection[str] = ()) -> Cib:
     return target
 
 
-def _take_attributes(present: Element | None, past: Element | None) -> None:
+def _restore_node_attributes(present: Element | None, past: Element | None) -> None:
     """Restore the attributes of the nodes that exist in both. Nodes that were added or removed since stay that way."""
-    known = {node.get("uname"): node for node in past.iterchildren("node")} if past is not None else {}
+    past_nodes = {node.get("uname"): node for node in past.iterchildren("node")} if past is not None else {}
     for node in present.iterchildren("node") if present is not None else ():
-        before = known.get(node.get("uname"))
+        before = past_nodes.get(node.get("uname"))
         if before is not None:
             node[:] = [copy.deepcopy(child) for child in before]
 
@@ -74,16 +74,16 @@ def with_changes_of(present: Cib, base: Cib, fork: Cib) -> Cib:
     """
     target = present.copy()
     try:
-        mixed = apply_changes(as_read(base), as_read(fork), present)
-    except Overtaken as failure:
-        told = f"The cluster has changed the same places since{failure.place}; look at both, and choose by --whole or by hand"
-        raise CommandFailed(Exit.OLD, told) from None
-    target.root.replace(target.configuration, mixed)
+        merged = apply_changes(without_internal_sets(base), without_internal_sets(fork), present)
+    except EditConflict as failure:
+        message = f"The cluster has changed the same places since{failure.place}; look at both, and choose by --whole or by hand"
+        raise CommandFailed(Exit.OLD, message) from None
+    target.root.replace(target.configuration, merged)
     target.touch()
     return target
 
 
-def staged(
+def stage_change(
     present: Cib, target: Cib, at: int, remedy: str = "give other sections with it, or fewer (--only)"
 ) -> Restoration | None:
     """Prepare the change from `present` to `target`, or return None if nothing would change.
@@ -96,13 +96,13 @@ def staged(
     xml: bytes = etree.tostring(patch, encoding="utf-8", xml_declaration=False)
     result = present.copy()
     change = entries.Change(request="", origin="", client="quorate", user="root", kind="patch", xml=xml, at=at)
-    if refused := carry_out(result, change, is_new=True):
-        raise CommandFailed(Exit.CONFIG, f"The cluster would refuse this: {refused}; {remedy}")
+    if refusal := apply_stored_change(result, change, is_new=True):
+        raise CommandFailed(Exit.CONFIG, f"The cluster would refuse this: {refusal}; {remedy}")
     lines = difference(present, result)
     return Restoration(patch=xml, lines=lines, result=result) if lines else None
 
 
-def foreseen(result: Cib, now: LocalTime) -> list[str]:
+def preview_actions(result: Cib, now: LocalTime) -> list[str]:
     """Return the actions that the cluster would take with this CIB, one line for each resource and node."""
-    done = schedule(etree.fromstring(result.serialize()), now)
-    return simulate_summary.lines(done.working_set) if done.working_set is not None else []
+    plan = schedule(etree.fromstring(result.serialize()), now)
+    return simulate_summary.format_summary(plan.working_set) if plan.working_set is not None else []

@@ -10,99 +10,103 @@ import time
 from collections.abc import Mapping, Sequence
 
 from quorate.model.state.drills import Drill, DrillStep
-from quorate.model.time import in_calendar
+from quorate.model.time import clamp_to_calendar
 from quorate.model.update import UpdateRun
-from quorate.model.words import in_words, readable
+from quorate.model.words import in_words, message_or_fallback
 
-from .book import ITSELF, ConfigurationHistory, Entry, Kept, unpacked
+from .book import ITSELF, ConfigurationHistory, Entry, StoredFork, decompress_cib
 from .difference import difference
 
 BRIEF_LINES = 6  # the most diff lines that the list shows for one entry
 
 
-def stamp(at: int) -> str:
-    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(in_calendar(at))) if at else "time not known"
+def format_time(at: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(clamp_to_calendar(at))) if at else "time not known"
 
 
 def changes_of(entry: Entry) -> list[str]:
     if not entry.packed or not entry.before:
         return []
-    return difference(unpacked(entry.before), entry.cib)
+    return difference(decompress_cib(entry.before), entry.cib)
 
 
-def head(entry: Entry) -> str:
-    who = "" if not entry.node else f"on {entry.node}" if entry.is_by_agent else f"{entry.user or '?'}@{entry.node}"
-    what = entry.command or entry.note
+def format_heading(entry: Entry) -> str:
+    author = "" if not entry.node else f"on {entry.node}" if entry.is_by_agent else f"{entry.user or '?'}@{entry.node}"
+    description = entry.command or entry.note
     if entry.problem:
-        what = f"{what} ({entry.problem})" if entry.command else entry.problem
-    return f"{entry.number or '-':>5}  {stamp(entry.at)}  " + "  ".join(part for part in (who, what) if part)
+        description = f"{description} ({entry.problem})" if entry.command else entry.problem
+    return f"{entry.number or '-':>5}  {format_time(entry.at)}  " + "  ".join(
+        part for part in (author, description) if part
+    )
 
 
-def brief(entry: Entry) -> list[str]:
+def format_brief(entry: Entry) -> list[str]:
     """Return an entry's heading and the first lines of its diff. Return nothing for the cluster's internal bookkeeping."""
     if entry.command == ITSELF and entry.before and not changes_of(entry):
         return []
     # keeps the changed lines and the line that names their object
     changed = [line for line in changes_of(entry) if not line.startswith("   ")]
     shown = changed if len(changed) <= BRIEF_LINES else changed[: BRIEF_LINES - 1]
-    lines = [head(entry), *(f"         {line}" for line in shown)]
+    lines = [format_heading(entry), *(f"         {line}" for line in shown)]
     if len(changed) > len(shown):
         lines.append(f"         ... {len(changed) - len(shown)} more lines: quorate history show {entry.number}")
     return lines
 
 
-def of_drill(drill: Drill) -> str:
+def format_drill(drill: Drill) -> str:
     """Return one line that describes a drill."""
     kind = "power cut" if drill.is_hard else "planned move"
-    steps = [f"{step.origin} to {step.target} {measured(step)}" for step in drill.steps]
-    went = ", ".join(steps) or "nothing moved"
-    return f"{stamp(drill.at)}  {drill.service}  {kind} by {drill.by}: {went}; {drill.outcome or 'not finished'}"
+    steps = [f"{step.origin} to {step.target} {format_outage(step)}" for step in drill.steps]
+    moves = ", ".join(steps) or "nothing moved"
+    return f"{format_time(drill.at)}  {drill.service}  {kind} by {drill.by}: {moves}; {drill.outcome or 'not finished'}"
 
 
-def of_update(run: UpdateRun) -> list[str]:
+def format_update(run: UpdateRun) -> list[str]:
     """Return one line that describes an update run, and one more for each time it stopped."""
-    done = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
+    updated_nodes = [turn.node + (" (rebooted)" if turn.has_rebooted else "") for turn in run.turns if turn.ended_at]
     suspect = "".join(f"; {turn.node} was not completed" for turn in run.turns if turn.is_suspect)
-    causes = [in_words(readable(cause, cause if isinstance(cause, str) else cause.code)) for cause in run.stops]
-    line = f"{stamp(run.began_at)}  update by {run.by}: {', '.join(done) or 'no node'}{suspect}; {run.step.value} at {stamp(run.step_at)}"
+    causes = [
+        in_words(message_or_fallback(cause, cause if isinstance(cause, str) else cause.code)) for cause in run.stops
+    ]
+    line = f"{format_time(run.began_at)}  update by {run.by}: {', '.join(updated_nodes) or 'no node'}{suspect}; {run.step.value} at {format_time(run.step_at)}"
     return [line, *(f"    stopped: {cause}" for cause in causes)]
 
 
-def measured(step: DrillStep) -> str:
+def format_outage(step: DrillStep) -> str:
     """Describe the outage of a drill step, or the step's duration if no client could measure the outage."""
     if step.measured_ms >= 0:
         return f"{step.measured_ms / 1000:.1f} s without an answer"
     return f"in {step.took_ms / 1000:.1f} s"
 
 
-def of_fork(fork: Kept) -> str:
+def format_fork(fork: StoredFork) -> str:
     state = "changes that the cluster does not have" if fork.note is not None else "a configuration that was replaced"
-    seen = " NOBODY HAS LOOKED AT THEM" if fork.is_unseen else ""
-    return f"    *  {stamp(fork.at)}  {fork.name}: {state}{'.' if seen else ''}{seen}"
+    unseen_warning = " NOBODY HAS LOOKED AT THEM" if fork.is_unseen else ""
+    return f"    *  {format_time(fork.at)}  {fork.name}: {state}{'.' if unseen_warning else ''}{unseen_warning}"
 
 
-def timeline(entries: Sequence[Entry], forks: Sequence[Kept]) -> list[str]:
+def format_timeline(entries: Sequence[Entry], forks: Sequence[StoredFork]) -> list[str]:
     """Return the lines for entries and forks in time order. Forks that are older than the first entry appear only if
     they are unseen.
     """
     since = entries[0].at if entries else 0
-    left = [fork for fork in forks if fork.is_unseen or fork.at >= since]
+    remaining_forks = [fork for fork in forks if fork.is_unseen or fork.at >= since]
     lines: list[str] = []
     for entry in entries:
-        while left and left[0].at <= entry.at:
-            lines.append(of_fork(left.pop(0)))
-        lines += brief(entry)
-    return [*lines, *map(of_fork, left)]
+        while remaining_forks and remaining_forks[0].at <= entry.at:
+            lines.append(format_fork(remaining_forks.pop(0)))
+        lines += format_brief(entry)
+    return [*lines, *map(format_fork, remaining_forks)]
 
 
-def between(book: ConfigurationHistory, since: int, until: int) -> list[str]:
+def format_period(history: ConfigurationHistory, since: int, until: int) -> list[str]:
     """Return the lines for the entries from `since` to `until`, as the list shows them."""
-    while (not book.entries or book.entries[0].at >= since) and book.read_back():
+    while (not history.entries or history.entries[0].at >= since) and history.read_older_file():
         pass
-    return [line for entry in book.entries if since <= entry.at <= until for line in brief(entry)]
+    return [line for entry in history.entries if since <= entry.at <= until for line in format_brief(entry)]
 
 
-def values(entry: Entry) -> Mapping[str, object]:
+def entry_as_dict(entry: Entry) -> Mapping[str, object]:
     return {
         "number": entry.number,
         "at": entry.at,

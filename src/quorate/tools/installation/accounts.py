@@ -30,9 +30,19 @@ class Account(msgspec.Struct, frozen=True):
     command: tuple[str, ...]  # the command that creates it
 
 
-def _user(name: str, home: str, *more: str) -> Account:
-    words = ("useradd", "--system", *more, "--no-create-home", "--home-dir", home, "--shell", "/usr/sbin/nologin", name)
-    return Account(name, Path("/etc/passwd"), words)
+def _user(name: str, home: str, *options: str) -> Account:
+    argv = (
+        "useradd",
+        "--system",
+        *options,
+        "--no-create-home",
+        "--home-dir",
+        home,
+        "--shell",
+        "/usr/sbin/nologin",
+        name,
+    )
+    return Account(name, Path("/etc/passwd"), argv)
 
 
 ACCOUNTS = (
@@ -44,9 +54,9 @@ ACCOUNTS = (
 )
 
 
-def missing(root: Path = Path("/")) -> list[Account]:
+def missing_accounts(root: Path = Path("/")) -> list[Account]:
     """Return the accounts that the system lacks. An image without its own account files lacks none."""
-    return [each for each in ACCOUNTS if inside(root, each.file).exists() and not _is_known(each, root)]
+    return [account for account in ACCOUNTS if inside(root, account.file).exists() and not _is_known(account, root)]
 
 
 def _is_known(account: Account, root: Path) -> bool:
@@ -60,12 +70,14 @@ def _is_known(account: Account, root: Path) -> bool:
     return subprocess.run(["getent", kind, account.name], stdout=subprocess.DEVNULL, check=False).returncode == 0
 
 
-def make(account: Account, root: Path = Path("/")) -> str:
+def create_account(account: Account, root: Path = Path("/")) -> str:
     """Create an account. Return "" on success, or else the reason for the failure."""
-    program, *words = account.command
+    program, *args = account.command
     try:
         prefix = ("--prefix", str(root)) if root != Path("/") else ()
-        done = subprocess.run([program, *prefix, *words], capture_output=True, text=True, errors="replace")
+        result = subprocess.run([program, *prefix, *args], capture_output=True, text=True, errors="replace")
     except OSError as error:
         return f"{program}: {error.strerror}"
-    return "" if done.returncode == 0 else done.stderr.strip() or f"{program} ended with exit code {done.returncode}"
+    return (
+        "" if result.returncode == 0 else result.stderr.strip() or f"{program} ended with exit code {result.returncode}"
+    )

@@ -44,7 +44,7 @@ SHARED = (
 ZSH = "share/zsh/site-functions"
 ZSH_OF_DEBIAN = "share/zsh/vendor-completions"
 MARK = "# Written by `quorate setup`; `quorate setup --remove` deletes it.\n"
-_OF_TESTS = frozenset({"fence_laboratory"})
+_TEST_ONLY_AGENTS = frozenset({"fence_laboratory"})
 _PROGRAM = re.compile(r"^(Exec\w+=)/usr/sbin/", re.MULTILINE)
 
 
@@ -82,19 +82,28 @@ def links(installed: Path, root: Path = Path("/")) -> list[Symlink]:
 
     Files that are already at their final path, as after a pip installation for the system's Python, need none.
     """
-    found = (
-        link for part in (_commands, _daemons, _shared, _agents, _restarts, _alias) for link in part(installed, root)
+    all_links = (
+        link
+        for make_links in (
+            _command_links,
+            _daemon_links,
+            _shared_file_links,
+            _agent_links,
+            _needrestart_links,
+            _pacemaker_alias_links,
+        )
+        for link in make_links(installed, root)
     )
-    return [link for link in found if link.place != link.target]
+    return [link for link in all_links if link.place != link.target]
 
 
-def _commands(installed: Path, root: Path) -> Iterator[Symlink]:
+def _command_links(installed: Path, root: Path) -> Iterator[Symlink]:
     for name in (*OWN_COMMANDS, *COMMANDS):
         if inside(root, installed / "bin" / name).exists():
             yield Symlink(SBIN / name, installed / "bin" / name, name)
 
 
-def _daemons(installed: Path, root: Path) -> Iterator[Symlink]:
+def _daemon_links(installed: Path, root: Path) -> Iterator[Symlink]:
     """Yield the links that stand in for Pacemaker's daemons. They point to the command launcher, which dispatches on
     the name it is called by.
     """
@@ -109,21 +118,21 @@ def _is_debian(root: Path) -> bool:
     return inside(root, Path("/etc/debian_version")).exists()
 
 
-def _shared(installed: Path, root: Path) -> Iterator[Symlink]:
+def _shared_file_links(installed: Path, root: Path) -> Iterator[Symlink]:
     zsh = ZSH_OF_DEBIAN if _is_debian(root) else ZSH
-    for source, place in (*((each, each) for each in SHARED), (ZSH, zsh)):
+    for source, destination in (*((directory, directory) for directory in SHARED), (ZSH, zsh)):
         for name in _names(inside(root, installed / source)):
             yield Symlink(
-                Path("/usr") / place / name,
+                Path("/usr") / destination / name,
                 installed / source / name,
                 name.removesuffix(".gz").split(".")[0].lstrip("_"),
             )
 
 
-def _agents(installed: Path, root: Path) -> Iterator[Symlink]:
+def _agent_links(installed: Path, root: Path) -> Iterator[Symlink]:
     own = installed / "share" / "quorate"
     for name in _names(inside(root, own / "fence")):
-        if name.startswith("fence_") and name not in _OF_TESTS:
+        if name.startswith("fence_") and name not in _TEST_ONLY_AGENTS:
             yield Symlink(SBIN / name, own / "fence" / name)
     for provider in _names(inside(root, own / "ocf/resource.d")):
         directory = own / "ocf/resource.d" / provider
@@ -132,13 +141,13 @@ def _agents(installed: Path, root: Path) -> Iterator[Symlink]:
                 yield Symlink(AGENTS / provider / name, directory / name)
 
 
-def _restarts(installed: Path, root: Path) -> Iterator[Symlink]:
+def _needrestart_links(installed: Path, root: Path) -> Iterator[Symlink]:
     directory = installed / "share/quorate/needrestart"
     for name in _names(inside(root, directory)):
         yield Symlink(RESTARTS / name, directory / name, name.removesuffix(".service"))
 
 
-def _alias(installed: Path, root: Path) -> Iterator[Symlink]:
+def _pacemaker_alias_links(installed: Path, root: Path) -> Iterator[Symlink]:
     """Yield the link that makes pacemaker.service an alias of quorate.service.
 
     crmsh and published guides use that name to query, start and stop the cluster.
@@ -150,7 +159,7 @@ def _alias(installed: Path, root: Path) -> Iterator[Symlink]:
 
 def _names(directory: Path) -> list[str]:
     try:
-        return sorted(each.name for each in directory.iterdir() if not each.name.startswith((".", "__")))
+        return sorted(entry.name for entry in directory.iterdir() if not entry.name.startswith((".", "__")))
     except FileNotFoundError:
         return []
 
@@ -178,13 +187,13 @@ def _group_of_serial_lines(root: Path) -> str:
     Fedora.
     """
     try:
-        known = {
+        groups = {
             line.partition(":")[0] for line in inside(root, Path("/etc/group")).read_text(errors="replace").splitlines()
         }
     except OSError:
         return SERIAL_LINES
-    found = next((name for name in ("dialout", "uucp") if name in known), "")
-    return f"SupplementaryGroups={found}\n" if found else ""
+    group = next((name for name in ("dialout", "uucp") if name in groups), "")
+    return f"SupplementaryGroups={group}\n" if group else ""
 
 
 # How a node is started on this machine: by systemd if it runs and knows the unit, else by hand.
@@ -198,6 +207,6 @@ def has_systemd() -> bool:
 
 
 def start_command() -> str:
-    if has_systemd() and any((place / UNIT).exists() for place in (UNITS, *UNITS_OF_PACKAGES)):
+    if has_systemd() and any((directory / UNIT).exists() for directory in (UNITS, *UNITS_OF_PACKAGES)):
         return "systemctl enable --now quorate"
     return "quorate run"

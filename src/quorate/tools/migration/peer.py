@@ -61,26 +61,26 @@ def read_conf(path: Path) -> Section:
         raise CommandFailed(Exit.CONFIG, str(error)) from None
 
 
-def find_cib(call: Invocation, given: str | None) -> Source:
+def find_cib(call: Invocation, path: str | None) -> Source:
     """Return the CIB from the file `path`, else from the running Pacemaker, else the one that Pacemaker saved. Raises
     CommandFailed.
     """
-    if given is None:
+    if path is None:
         running = running_cib()
         if running is not None:
             return Source(cib=running, name="the running Pacemaker", is_running=True)
-        given = SAVED_CIB
+        path = SAVED_CIB
     try:
-        data = call.read_file(given)
+        data = call.read_file(path)
     except FileNotFoundError:
-        what = "Pacemaker does not run here, and there is no file" if given == SAVED_CIB else "there is no file"
-        raise CommandFailed(Exit.NOINPUT, f"{what} {given}; name its CIB with --cib") from None
+        problem = "Pacemaker does not run here, and there is no file" if path == SAVED_CIB else "there is no file"
+        raise CommandFailed(Exit.NOINPUT, f"{problem} {path}; name its CIB with --cib") from None
     except OSError as error:
-        raise CommandFailed(Exit.NOINPUT, f"{given} cannot be read: {error.strerror or error}") from None
-    return Source(cib=_parsed(data.removeprefix(b"\xef\xbb\xbf"), given), name=given)
+        raise CommandFailed(Exit.NOINPUT, f"{path} cannot be read: {error.strerror or error}") from None
+    return Source(cib=_parse_cib(data.removeprefix(b"\xef\xbb\xbf"), path), name=path)
 
 
-def _parsed(data: bytes, source: str) -> Cib:
+def _parse_cib(data: bytes, source: str) -> Cib:
     try:
         return Cib.parse(data)
     except CibError as error:
@@ -91,10 +91,10 @@ def running_cib() -> Cib | None:
     """Return the CIB of the running Pacemaker, or None if Pacemaker is not running here or not installed."""
     if real_command("cibadmin") is None or not is_running("pacemakerd"):
         return None
-    return _parsed(ask("cibadmin", "--query").encode(), "the running Pacemaker's answer")
+    return _parse_cib(run_pacemaker_command("cibadmin", "--query").encode(), "the running Pacemaker's answer")
 
 
-def ask(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
+def run_pacemaker_command(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
     """Run Pacemaker's own command of this name, and return its output. Raises CommandFailed with its error message."""
     real = real_command(name)
     if real is None:
@@ -107,7 +107,7 @@ def ask(name: str, *arguments: str, seconds: int = COMMAND_SECONDS) -> str:
 def run(command: Sequence[str], seconds: int) -> str:
     """Run a command, and return its output. Raises CommandFailed."""
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             command,
             capture_output=True,
             text=True,
@@ -118,10 +118,10 @@ def run(command: Sequence[str], seconds: int) -> str:
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise CommandFailed(Exit.OSERR, f"{' '.join(command)}: {error}") from None
-    if done.returncode:
-        said = " ".join((done.stderr or done.stdout).split())
-        raise CommandFailed(Exit.ERROR, f"{' '.join(command)} ended with {done.returncode}: {said}")
-    return done.stdout
+    if result.returncode:
+        output = " ".join((result.stderr or result.stdout).split())
+        raise CommandFailed(Exit.ERROR, f"{' '.join(command)} ended with {result.returncode}: {output}")
+    return result.stdout
 
 
 def is_running(program: str) -> bool:
@@ -144,4 +144,14 @@ def resolve(host: str) -> str:
         return ""
 
 
-__all__ = ["CannotImport", "Source", "ask", "find_cib", "is_running", "read_conf", "resolve", "run", "running_cib"]
+__all__ = [
+    "CannotImport",
+    "Source",
+    "run_pacemaker_command",
+    "find_cib",
+    "is_running",
+    "read_conf",
+    "resolve",
+    "run",
+    "running_cib",
+]

@@ -22,13 +22,13 @@ from quorate.model.cib import Cib, options_at
 from quorate.model.cib.options import option_texts
 from quorate.model.entries import Position
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import first_cib, where_it_ran
+from quorate.model.migration.configuration import active_nodes_by_resource, first_cib
 from quorate.model.migration.members import Member
 from quorate.model.sentences import say
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
-from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, sealed, unsealed
+from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, encode_generation
 from quorate.model.words import in_words
 from quorate.tools.pacemaker_commands import execute
 
@@ -36,7 +36,7 @@ from ..backends import open_backend
 from ..failure import CommandFailed, Exit
 from ..installation.places import has_systemd
 from ..invocation import Invocation
-from ..node_files import is_running, read_settings, write_whole
+from ..node_files import is_running, read_settings, write_atomically
 from ..setup.check import PORT_IN_USE, examine_machine
 from . import peer
 
@@ -51,7 +51,7 @@ _FORMER = "imported.xml"  # Pacemaker's CIB as it was read, in the state directo
 
 def key_text(root: Section, cluster: str) -> str | None:
     """Return the text of a key file that is derived from Corosync's key, or None if Corosync has no key."""
-    totem = root.merged("totem").values
+    totem = root.merged_section("totem").values
     shared = totem.get("key", "").encode()
     path = Path(totem.get("keyfile") or corosync_conf.KEY_FILE_DEFAULT)
     if "keyfile" in totem or not shared:
@@ -77,16 +77,16 @@ def former_cib(settings: Settings) -> Cib | None:
         return None
 
 
-def objections(settings: Settings, target: Path, text: str, key: str | None) -> Iterator[str]:
+def find_conflicts(settings: Settings, target: Path, text: str, key: str | None) -> Iterator[str]:
     """Yield a description of each existing file or state that the import would replace with something different."""
-    for path, wanted in ((target, text), (Path(settings.key_file), key)):
-        if wanted is not None and path.exists() and path.read_text(errors="replace") != wanted:
+    for path, content in ((target, text), (Path(settings.key_file), key)):
+        if content is not None and path.exists() and path.read_text(errors="replace") != content:
             yield f"{path} exists and says something else"
     if not _is_untouched(Path(settings.state_dir) / "cib"):
         yield f"{settings.state_dir} holds the configuration of a cluster that has run here"
 
 
-def check_place(settings: Settings, target: Path) -> None:
+def check_writable(settings: Settings, target: Path) -> None:
     """Check that the files can be written, before the first one is. Raises CommandFailed."""
     if is_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; `quorate stop` it before you import")
@@ -98,13 +98,13 @@ def check_place(settings: Settings, target: Path) -> None:
 
 def write_settings(settings: Settings, target: Path, text: str, key: str | None) -> None:
     """Write the key and then quorate.toml, so that a configuration never exists without its key."""
-    wanted = ((Path(settings.key_file), key, 0o600), (target, text, 0o644))
-    for path, content, mode in wanted:
+    files = ((Path(settings.key_file), key, 0o600), (target, text, 0o644))
+    for path, content, mode in files:
         if content is None or (path.exists() and path.read_text(errors="replace") == content):
             continue
         if path.exists():
-            os.replace(path, _old(path))
-        write_whole(path, content, mode)
+            os.replace(path, _backup_path(path))
+        write_atomically(path, content, mode)
 
 
 def write_state(settings: Settings, former: Cib, first: Cib) -> None:
@@ -113,8 +113,8 @@ def write_state(settings: Settings, former: Cib, first: Cib) -> None:
     _set_aside(state)
     directories.own(state, 0o750)
     directories.own(state / "cib", 0o700)
-    write_whole(state / _FORMER, former.serialize(pretty=True).decode(), 0o600)
-    write_whole(state / "cib" / "cib-1.xml", sealed(1, 0, FIRST, first.serialize()).decode(), 0o600)
+    write_atomically(state / _FORMER, former.serialize(pretty=True).decode(), 0o600)
+    write_atomically(state / "cib" / "cib-1.xml", encode_generation(1, 0, FIRST, first.serialize()).decode(), 0o600)
 
 
 def undo(settings: Settings, target: Path) -> list[str]:
@@ -130,18 +130,18 @@ def undo(settings: Settings, target: Path) -> list[str]:
         raise CommandFailed(Exit.NOSUCH, f"{target} was not imported, so there is nothing to undo")
     _set_aside(state)
     (state / _FORMER).unlink()
-    done = []
+    lines = []
     for path in (target, Path(settings.key_file)):
         if path.exists():
             os.replace(path, path.with_name(f"{path.name}.undone"))
-            done.append(f"{path} is {path.name}.undone")
-        if _old(path).exists():
-            os.replace(_old(path), path)
-            done.append(f"{path} is as before")
-    return done
+            lines.append(f"{path} is {path.name}.undone")
+        if _backup_path(path).exists():
+            os.replace(_backup_path(path), path)
+            lines.append(f"{path} is as before")
+    return lines
 
 
-def _old(path: Path) -> Path:
+def _backup_path(path: Path) -> Path:
     return path.with_name(f"{path.name}.old")
 
 
@@ -151,25 +151,25 @@ def _set_aside(state: Path) -> None:
     An imported configuration that was never started is deleted instead.
     """
     for name in ("cib", "settings", "history"):
-        place = state / name
-        if not place.exists():
+        path = state / name
+        if not path.exists():
             continue
-        if name == "cib" and _is_untouched(place):
-            (place / "cib-1.xml").unlink(missing_ok=True)
+        if name == "cib" and _is_untouched(path):
+            (path / "cib-1.xml").unlink(missing_ok=True)
             continue
         number = next(number for number in range(1, 10_000) if not (state / f"{name}.old{number}").exists())
-        os.replace(place, state / f"{name}.old{number}")
+        os.replace(path, state / f"{name}.old{number}")
 
 
 def _is_untouched(directory: Path) -> bool:
     """Return whether a directory holds no stored state, except perhaps what an import wrote."""
     names = [path.name for path in directory.iterdir()] if directory.exists() else []
-    kept = [
+    state_files = [
         name for name in names if GENERATION_NAME.fullmatch(name) or JOURNAL_NAME.fullmatch(name) or name == "promise"
     ]
-    if kept != ["cib-1.xml"]:
-        return not kept
-    first = unsealed(1, (directory / "cib-1.xml").read_bytes())
+    if state_files != ["cib-1.xml"]:
+        return not state_files
+    first = decode_generation(1, (directory / "cib-1.xml").read_bytes())
     return first is not None and first.position == FIRST and first.promised == 0
 
 
@@ -198,10 +198,10 @@ def hold(undo: bool) -> list[str]:
             f"Pacemaker {'leaves' if is_held else 'does not leave'} the services alone already; nothing was changed."
         ]
     if undo:
-        peer.ask("crm_attribute", *_OPTION, "--update", "false")
+        peer.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "false")
         return ["Pacemaker manages the services again."]
-    peer.ask("crm_attribute", *_OPTION, "--update", "true")
-    peer.ask("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
+    peer.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "true")
+    peer.run_pacemaker_command("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
 
 
@@ -211,7 +211,7 @@ def switch(config: Path, undo: bool) -> list[str]:
     former = ["pacemaker"] if settings.engine == "corosync" else ["pacemaker", "corosync"]
     if undo:
         _check_held(settings)
-        return _exchange(["quorate"], former[::-1])
+        return _swap_units(["quorate"], former[::-1])
     if is_running(settings):
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
     if former_cib(settings) is None:
@@ -231,7 +231,7 @@ def switch(config: Path, undo: bool) -> list[str]:
             cib, _members(settings, cib), cluster=settings.cluster, version=__version__, engine=settings.engine
         )
         write_state(settings, cib, first)
-    return _exchange(former, ["quorate"])
+    return _swap_units(former, ["quorate"])
 
 
 def _check_no_dlm() -> None:
@@ -250,10 +250,10 @@ def _check_no_dlm() -> None:
 
 def _check_readiness(settings: Settings) -> None:
     """Check that quorate can start, before anything is stopped here. Raises CommandFailed."""
-    for found in examine_machine(settings):
-        if found.fatal and found.reason != PORT_IN_USE:  # Corosync still holds the port
-            told = in_words(say("flaws.at", place=found.place, problem=found.whole))
-            raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {told}")
+    for problem in examine_machine(settings):
+        if problem.fatal and problem.reason != PORT_IN_USE:  # Corosync still holds the port
+            message = in_words(say("flaws.at", place=problem.place, problem=problem.full_message))
+            raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
     if has_systemd():
         try:
             peer.run(["systemctl", "cat", "quorate"], WAIT_SECONDS)
@@ -278,7 +278,7 @@ def _check_held(settings: Settings) -> None:
     """Check that quorate is in maintenance mode or is not running. Raises CommandFailed."""
     if not is_running(settings):
         return
-    with closing(open_backend(_own_call(settings))) as backend:
+    with closing(open_backend(_local_invocation(settings))) as backend:
         if not options_at(backend.cib(), int(time.time())).maintenance_mode:
             raise CommandFailed(
                 Exit.UNSAFE,
@@ -286,22 +286,22 @@ def _check_held(settings: Settings) -> None:
             )
 
 
-def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
+def _swap_units(to_stop: Sequence[str], to_start: Sequence[str]) -> list[str]:
     """Stop and disable the units `to_stop`, then start and enable `to_start`, in order. Without systemd, return
     instructions instead.
     """
     if not has_systemd():
-        ends, starts = ", then ".join(ended), ", then ".join(started)
+        stops, starts = ", then ".join(to_stop), ", then ".join(to_start)
         return [
-            f"systemd does not run here. By what supervises your services: end {ends}; start {starts}. See to the next boot, too.",
+            f"systemd does not run here. By what supervises your services: end {stops}; start {starts}. See to the next boot, too.",
             "By hand quorate is started with `quorate run`, and ended with `quorate stop`.",
         ]
-    commands = [["systemctl", "disable", "--now", *ended], ["systemctl", "enable", "--now", *started]]
+    commands = [["systemctl", "disable", "--now", *to_stop], ["systemctl", "enable", "--now", *to_start]]
     for number, command in enumerate(commands):
         try:
             peer.run(command, WAIT_SECONDS)
         except CommandFailed as failure:
-            rest = "; then: ".join(" ".join(each) for each in commands[number:])
+            rest = "; then: ".join(" ".join(argv) for argv in commands[number:])
             raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {rest}") from None
     return [f"Done: {' '.join(command)}" for command in commands]
 
@@ -309,56 +309,58 @@ def _exchange(ended: Sequence[str], started: Sequence[str]) -> list[str]:
 def manage(config: Path, undo: bool, forced: bool) -> list[str]:
     """Let quorate manage the services, or undo that. Run this once, on any node, after all nodes have switched."""
     settings = own_settings(config)
-    call = _own_call(settings)
+    call = _local_invocation(settings)
     with closing(open_backend(call)) as backend:
         if undo:
             _set_option(call, "maintenance-mode", "true")
             return ["quorate leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
         status = backend.status(cib=False)
-        away = [node.name for node in status.nodes if not (node.manager and node.synced)]
-        missing = [] if forced else _not_found(settings, where_it_ran(backend.cib()), away)
-        if away and not forced:
-            raise CommandFailed(Exit.UNSAFE, f"{' and '.join(away)} has not switched yet; wait for it, or use --force")
+        unswitched = [node.name for node in status.nodes if not (node.manager and node.synced)]
+        missing = [] if forced else _missing_services(settings, active_nodes_by_resource(backend.cib()), unswitched)
+        if unswitched and not forced:
+            raise CommandFailed(
+                Exit.UNSAFE, f"{' and '.join(unswitched)} has not switched yet; wait for it, or use --force"
+            )
         if missing:
             raise CommandFailed(
                 Exit.UNSAFE,
                 f"{'; '.join(missing)}; wait a moment, look at `crm_mon -1`, or use --force, and what does not run is started",
             )
-        _end_pause(call, former_cib(settings))
+        _end_maintenance(call, former_cib(settings))
         return ["quorate manages the services."]
 
 
-def _not_found(settings: Settings, present: dict[str, set[str]], away: Sequence[str]) -> list[str]:
+def _missing_services(settings: Settings, present: dict[str, set[str]], unswitched: Sequence[str]) -> list[str]:
     """Describe each resource that ran under Pacemaker but is not found on the same nodes now. Nodes in `unswitched` are
     ignored.
     """
     former = former_cib(settings)
     if former is None:
         return []
-    found = []
-    for resource, nodes in sorted(where_it_ran(former).items()):
-        lacking = sorted(nodes - present.get(resource, set()) - set(away))
+    messages = []
+    for resource, nodes in sorted(active_nodes_by_resource(former).items()):
+        lacking = sorted(nodes - present.get(resource, set()) - set(unswitched))
         if lacking:
-            found.append(f"{resource} ran on {' and '.join(lacking)} and is not found there")
-    return found
+            messages.append(f"{resource} ran on {' and '.join(lacking)} and is not found there")
+    return messages
 
 
-def _own_call(settings: Settings) -> Invocation:
+def _local_invocation(settings: Settings) -> Invocation:
     environ = {**os.environ, "QUORATE_RUN": settings.run_dir}
     return Invocation(name="quorate import", args=[], out=sys.stdout, err=sys.stderr, cwd=os.getcwd(), environ=environ)
 
 
-def _end_pause(call: Invocation, former: Cib | None) -> None:
+def _end_maintenance(call: Invocation, former: Cib | None) -> None:
     """Restore startup-fencing, then end maintenance mode.
 
     In this order, a node that has not joined is fenced before its resources are started elsewhere.
     """
-    wanted = "true" if former is None else next(iter(option_texts(former, "startup-fencing")), "true")
-    _set_option(call, "startup-fencing", wanted)
+    startup_fencing = "true" if former is None else next(iter(option_texts(former, "startup-fencing")), "true")
+    _set_option(call, "startup-fencing", startup_fencing)
     _set_option(call, "maintenance-mode", "false")
 
 
 def _set_option(call: Invocation, name: str, value: str) -> None:
-    code = execute(call.derived("crm_attribute", ["--name", name, "--update", value]))
+    code = execute(call.for_command("crm_attribute", ["--name", name, "--update", value]))
     if code:
         raise CommandFailed(code, f"{name}={value} could not be set")

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from quorate.core.doctor import Point
 
 # The codes of the points that the manager's own warnings already cover.
-_TOLD = (
+_COVERED_BY_MANAGER = (
     "arbiter",
     "at-work",
     "being-fenced",
@@ -43,7 +43,7 @@ def headlines(cib: etree._Element, now: int, reply: StatusReply, *, is_down: boo
     # imported late: it loads much of the core, and only a live status needs it
     from quorate.core.doctor import verdict
 
-    return of_points(verdict(Cib(cib), now, reply), now, is_down=is_down)
+    return format_points(verdict(Cib(cib), now, reply), now, is_down=is_down)
 
 
 def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterable[str] = ()) -> tuple[str, ...]:
@@ -55,35 +55,39 @@ def first_lines(cib: etree._Element, now: int, reply: StatusReply, more: Iterabl
     from quorate.core.doctor import Rank, verdict
 
     points = verdict(Cib(cib), now, reply)
-    down, found = (
-        of_points(points, now, is_down=True),
-        of_points([point for point in points if point.rank is not Rank.REST], now),
+    down, main_lines = (
+        format_points(points, now, is_down=True),
+        format_points([point for point in points if point.rank is not Rank.REST], now),
     )
-    rest = of_points([point for point in points if point.rank is Rank.REST], now)
-    waiting = tuple(each.text for each in reply.waiting)
+    rest = format_points([point for point in points if point.rank is Rank.REST], now)
+    waiting = tuple(wait.text for wait in reply.waiting)
     # these come first, because they block everything else
-    still = tuple(each.text for each in reply.waiting if each.stops_all)
+    blocking = tuple(wait.text for wait in reply.waiting if wait.stops_all)
     # a headline already says this
-    thin = {in_words(said) for said in reply.sentences if said.code == "manager.thin-quorum"}
+    thin_quorum_warnings = {in_words(message) for message in reply.sentences if message.code == "manager.thin-quorum"}
     others = tuple(
-        text for text in reply.banners if text not in waiting and not (text in thin and len(found) > len(down))
+        text
+        for text in reply.banners
+        if text not in waiting and not (text in thin_quorum_warnings and len(main_lines) > len(down))
     )
-    waits = tuple(text for text in waiting if text not in still)
-    return (*still, *down, *waits, *(line for line in found if line not in down), *others, *rest, *more)
+    waits = tuple(text for text in waiting if text not in blocking)
+    return (*blocking, *down, *waits, *(line for line in main_lines if line not in down), *others, *rest, *more)
 
 
-def of_points(points: Iterable[Point], now: int, *, is_down: bool = False) -> tuple[str, ...]:
+def format_points(points: Iterable[Point], now: int, *, is_down: bool = False) -> tuple[str, ...]:
     """Return a line for each warning or error among `points` that the manager does not report itself."""
-    from quorate.core.doctor import Rank, as_line
+    from quorate.core.doctor import Rank, format_point_with_command
 
     points = tuple(points)
-    found, ranks = [], (Rank.DOWN,) if is_down else tuple(Rank)
+    lines, ranks = [], (Rank.DOWN,) if is_down else tuple(Rank)
     # without quorum, the manager does not report what ran on lost nodes
-    is_cut = any(point.code == "no-quorum" for point in points)
+    lacks_quorum = any(point.code == "no-quorum" for point in points)
     for point in points:
         # the manager says only that the arbiter (quorum tie-breaker) is silent
-        is_more = point.code == "arbiter" and bool(point.said.fields["risk"])
-        is_told = point.code in _TOLD and not (is_cut and point.code == "down-unseen") and not is_more
-        if point.rank in ranks and point.level in ("warning", "error") and not is_told:
-            found.append(in_words(as_line(point, now)))
-    return tuple(found)
+        adds_detail = point.code == "arbiter" and bool(point.said.fields["risk"])
+        is_covered = (
+            point.code in _COVERED_BY_MANAGER and not (lacks_quorum and point.code == "down-unseen") and not adds_detail
+        )
+        if point.rank in ranks and point.level in ("warning", "error") and not is_covered:
+            lines.append(in_words(format_point_with_command(point, now)))
+    return tuple(lines)

@@ -8,7 +8,7 @@ from .status import ClusterStatus
 from .text import render as render_text
 
 _STYLE = "body{font-family:sans-serif} .banner{color:#fff;background:#b00;padding:.3em} .bad{color:#b00} pre{margin:0}"
-_BAD = ("FAILED", "OFFLINE", "UNCLEAN", "Failed", "WITHOUT")
+_PROBLEM_WORDS = ("FAILED", "OFFLINE", "UNCLEAN", "Failed", "WITHOUT")
 
 
 def render(
@@ -32,9 +32,9 @@ def render(
         if item.startswith("* "):
             level = (len(line) - len(item)) // 2
             depth = _nest(lines, depth, max(level, 1))
-            words = item[2:].expandtabs(2)
-            bad = ' class="bad"' if any(word in words for word in _BAD) else ""
-            lines.append(f"<li{bad}>{html.escape(words)}</li>")
+            item_text = item[2:].expandtabs(2)
+            bad = ' class="bad"' if any(word in item_text for word in _PROBLEM_WORDS) else ""
+            lines.append(f"<li{bad}>{html.escape(item_text)}</li>")
             continue
         depth = _nest(lines, depth, 0)
         if line.startswith("!! "):
@@ -47,7 +47,7 @@ def render(
     return head + "\n".join(lines) + "\n"
 
 
-def _nest(lines: list[str], depth: int, wanted: int) -> int:
+def _nest(lines: list[str], depth: int, new_depth: int) -> int:
     """Append the list tags that lead from `depth` to `new_depth`, and return `new_depth`."""
-    lines += ["<ul>"] * (wanted - depth) + ["</ul>"] * (depth - wanted)
-    return wanted
+    lines += ["<ul>"] * (new_depth - depth) + ["</ul>"] * (depth - new_depth)
+    return new_depth

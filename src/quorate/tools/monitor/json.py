@@ -13,7 +13,7 @@ from lxml import etree
 from .status import ClusterStatus
 from .xml import fill
 
-_TRUTH = {"true": True, "false": False}
+_BOOLEANS = {"true": True, "false": False}
 
 
 def render(status: ClusterStatus) -> str:
@@ -47,7 +47,7 @@ def as_object(element: etree._Element) -> dict[str, Any]:
     """Convert an element to a dict: attributes become members ("true" and "false" as booleans), and children become
     lists by tag.
     """
-    value: dict[str, Any] = {str(n): _TRUTH.get(str(t), str(t)) for n, t in element.attrib.items()}
+    value: dict[str, Any] = {str(n): _BOOLEANS.get(str(t), str(t)) for n, t in element.attrib.items()}
     for child in element.iterchildren(etree.Element):
         value.setdefault(str(child.tag), []).append(as_object(child))
     return value

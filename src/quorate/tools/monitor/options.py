@@ -73,16 +73,16 @@ class ShownParts(msgspec.Struct, kw_only=True):
         return bool(self.sections & (SUMMARY | {"options"}))
 
 
-def choose(sections: set[str], text: str, *, include: bool, default: frozenset[str]) -> None:
+def apply_section_option(sections: set[str], text: str, *, include: bool, default: frozenset[str]) -> None:
     """Apply one --include or --exclude value."""
     for word in (part.strip() for part in text.split(",") if part.strip()):
         if word in ("default", "defaults") and include:
             sections |= default
             continue
         if word in ("all", "none"):
-            chosen_all = (word == "all") == include
+            selects_all = (word == "all") == include
             sections.clear()
-            if chosen_all:
+            if selects_all:
                 sections |= ALIASES["all"] if default == XML_DEFAULT else ALIASES["all"] - {"options"}
             continue
         group = ALIASES.get(word) or (frozenset({word}) if word in SECTIONS else None)
@@ -116,32 +116,32 @@ class Key(msgspec.Struct, frozen=True):
     press: Callable[[ShownParts], None]
 
 
-def _section(letter: str, name: str) -> Key:
+def _section_key(letter: str, name: str) -> Key:
     def press(shown: ShownParts) -> None:
         shown.sections ^= {name}
 
     return Key(letter, lambda shown: shown.has(name), press)
 
 
-def _switch(letter: str, field: str) -> Key:
+def _flag_key(letter: str, field: str) -> Key:
     def press(shown: ShownParts) -> None:
         setattr(shown, field, not getattr(shown, field))
 
     return Key(letter, lambda shown: bool(getattr(shown, field)), press)
 
 
-def _operations(shown: ShownParts) -> None:
+def _toggle_operations(shown: ShownParts) -> None:
     shown.sections ^= {"operations"}
     shown.timing = shown.timing and shown.has("operations")
 
 
-def _timing(shown: ShownParts) -> None:
+def _toggle_timing(shown: ShownParts) -> None:
     shown.timing = not shown.timing
     if shown.timing:
         shown.sections.add("operations")
 
 
-def _headers(shown: ShownParts) -> None:
+def _toggle_headers(shown: ShownParts) -> None:
     """Hide all summary sections if any is shown, else show them all."""
     if shown.sections & SUMMARY:
         shown.sections -= SUMMARY
@@ -149,30 +149,30 @@ def _headers(shown: ShownParts) -> None:
         shown.sections |= SUMMARY
 
 
-def _fencing(shown: ShownParts) -> None:
+def _cycle_fencing_level(shown: ShownParts) -> None:
     """Show the next level of fencing history; after the last level, show none."""
     shown.fence_level = (shown.fence_level + 1) % _FENCE_LEVELS
     shown.sections |= FENCING
 
 
 KEYS = (
-    _section("c", "tickets"),
-    _section("f", "failcounts"),
-    _switch("n", "by_node"),
-    Key("o", lambda shown: shown.has("operations"), _operations),
-    _switch("r", "inactive"),
-    Key("t", lambda shown: shown.timing, _timing),
-    _section("A", "attributes"),
-    _section("L", "bans"),
-    Key("D", lambda shown: not shown.sections & SUMMARY, _headers),
-    _switch("R", "detail"),
-    _switch("b", "brief"),
-    Key("m", lambda shown: shown.fence_level > 0, _fencing),
+    _section_key("c", "tickets"),
+    _section_key("f", "failcounts"),
+    _flag_key("n", "by_node"),
+    Key("o", lambda shown: shown.has("operations"), _toggle_operations),
+    _flag_key("r", "inactive"),
+    Key("t", lambda shown: shown.timing, _toggle_timing),
+    _section_key("A", "attributes"),
+    _section_key("L", "bans"),
+    Key("D", lambda shown: not shown.sections & SUMMARY, _toggle_headers),
+    _flag_key("R", "detail"),
+    _flag_key("b", "brief"),
+    Key("m", lambda shown: shown.fence_level > 0, _cycle_fencing_level),
 )
 _BY_LETTER = {key.letter: key for key in KEYS}
 
 
-def press(shown: ShownParts, letter: str) -> bool:
+def on_key(shown: ShownParts, letter: str) -> bool:
     """Toggle the part of the display that a key controls. Return False for a key without a function."""
     key = _BY_LETTER.get(letter)
     if key is not None:

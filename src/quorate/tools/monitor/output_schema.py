@@ -11,27 +11,27 @@ import functools
 import os
 import re
 
-PLACE = "/usr/share/pacemaker/api"
+SCHEMA_DIRECTORY = "/usr/share/pacemaker/api"
 MAINTENANCE = 28  # a resource's `maintenance`; optional
 REMOVED = 41  # `removed` on a resource and its history, next to the old name `orphaned`; required
 FENCING = 42  # `fencing-enabled` and `fencing-timeout-ms`, next to the old names; required
 
 
-def knows(feature: int, *, by_default: bool = False) -> bool:
+def has_feature(feature: int, *, by_default: bool = False) -> bool:
     """Return whether the installed schemas have a feature. If none is installed, nothing is validated, and `by_default`
     is returned.
     """
     try:
-        newest = _newest(PLACE, os.stat(PLACE).st_mtime_ns)
+        newest = _newest_version(SCHEMA_DIRECTORY, os.stat(SCHEMA_DIRECTORY).st_mtime_ns)
     except OSError:
         return by_default
     return newest >= feature if newest else by_default
 
 
 @functools.lru_cache(maxsize=4)
-def _newest(place: str, changed: int) -> int:
+def _newest_version(directory: str, mtime_ns: int) -> int:
     """Return the N of the newest status schema 2.N, or 0 if there is none. `mtime_ns` serves only to invalidate the
     cache.
     """
-    versions = (re.fullmatch(r"(?:resources|crm_mon)-2\.(\d+)\.rng", name) for name in os.listdir(place))
-    return max((int(found[1]) for found in versions if found), default=0)
+    versions = (re.fullmatch(r"(?:resources|crm_mon)-2\.(\d+)\.rng", name) for name in os.listdir(directory))
+    return max((int(match[1]) for match in versions if match), default=0)

@@ -14,22 +14,22 @@ from quorate.model.reports import exit_description
 from .options import ShownParts
 from .resources import (
     all_managed,
-    any_below,
     collective_remarks,
     current_node,
     current_role,
     description_text,
     display_id,
     failed_probe,
+    format_primitive,
+    has_flag_in_tree,
     is_active,
     nodes_of,
-    primitive_line,
     replica_parts,
     runs_on_any,
     single_location,
 )
 from .status import ClusterStatus, name_key
-from .storage_sets import SetState, Whereabouts, states
+from .storage_sets import SetLocation, SetState, states
 from .words import Lines
 
 Names = frozenset[str] | None  # None means no filter
@@ -79,7 +79,9 @@ class ResourceText:
         """Write the resources without a title, and return whether there were any."""
         before = len(self.lines.lines)
         if self.shown.brief and not self.shown.by_node:
-            self.brief([r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._passes(r)])
+            self.write_brief(
+                [r for r in self.ws.resources if r.kind is ResourceVariant.PRIMITIVE and self._matches_filter(r)]
+            )
         for rsc in self.ws.resources:
             if self._is_listed(rsc):
                 self.write(rsc, self.only_resources)
@@ -97,67 +99,67 @@ class ResourceText:
             return self.shown.inactive
         return runs_on_any(rsc, self.only_nodes)
 
-    def _passes(self, rsc: Resource, only: Names = None) -> bool:
+    def _matches_filter(self, rsc: Resource, only: Names = None) -> bool:
         only = self.only_resources if only is None else only
         if only is None:
             return True
         names = {rsc.id, rsc.history_id, display_id(rsc)}
-        return bool(names & only) or any(self._passes(child, only) for child in rsc.children)
+        return bool(names & only) or any(self._matches_filter(child, only) for child in rsc.children)
 
     def write(self, rsc: Resource, only: Names) -> None:
-        if only is not None and not self._passes(rsc, only):
+        if only is not None and not self._matches_filter(rsc, only):
             return
         if rsc.kind is ResourceVariant.PRIMITIVE:
             # internal resources are implied by the configured ones
             if rsc.meta.get("internal") != "true" or self.shown.detail:
-                self._primitive(rsc)
+                self._write_primitive(rsc)
         elif rsc.kind is ResourceVariant.GROUP:
-            self._group(rsc, only)
+            self._write_group(rsc, only)
         elif rsc.kind is ResourceVariant.CLONE:
-            self._clone(rsc, only)
+            self._write_clone(rsc, only)
         else:
-            self._bundle(rsc, only)
+            self._write_bundle(rsc, only)
 
-    def _primitive(self, rsc: Resource) -> None:
+    def _write_primitive(self, rsc: Resource) -> None:
         node = (current_node(rsc) or rsc.pending_node or rsc.lock_node) if self.with_nodes else None
-        self.lines.item(self._line(rsc, display_id(rsc), node))
+        self.lines.item(self._format_line(rsc, display_id(rsc), node))
 
-    def _line(self, rsc: Resource, name: str, node: Node | None) -> str:
-        return primitive_line(self.ws, rsc, name, node, with_node=self.with_nodes, described=self.shown.description)
+    def _format_line(self, rsc: Resource, name: str, node: Node | None) -> str:
+        return format_primitive(self.ws, rsc, name, node, with_node=self.with_nodes, described=self.shown.description)
 
     def _description(self, rsc: Resource) -> str:
         return description_text(rsc) if self.shown.description else ""
 
-    def _group(self, rsc: Resource, only: Names) -> None:
+    def _write_group(self, rsc: Resource, only: Names) -> None:
         inner = None if only is not None and {rsc.id, display_id(rsc)} & only else only
         inactive = sum(not is_active(child, wholly=True) for child in rsc.children)
-        words = []
+        remarks = []
         partly = is_active(rsc, wholly=False) and inactive
         if partly and not self.shown.inactive:
-            words.append(f"{inactive} member{'' if inactive == 1 else 's'} inactive")
-        words += collective_remarks(rsc)
+            remarks.append(f"{inactive} member{'' if inactive == 1 else 's'} inactive")
+        remarks += collective_remarks(rsc)
         if not self.shown.inactive and not is_active(rsc, wholly=False):
             return  # an instance of a clone that runs nowhere
-        self.lines.begin(f"Resource Group: {rsc.id}{_in_parentheses(words)}{self._description(rsc)}:")
+        self.lines.begin(f"Resource Group: {rsc.id}{_in_parentheses(remarks)}{self._description(rsc)}:")
         if self.shown.brief:
-            self.brief(rsc.children, totals=True)
+            self.write_brief(rsc.children, totals=True)
         else:
             for child in rsc.children:
                 if self.shown.inactive or is_active(child, wholly=True):
                     self.write(child, inner)
         self.lines.end()
 
-    def _clone(self, rsc: Resource, only: Names) -> None:
+    def _write_clone(self, rsc: Resource, only: Names) -> None:
         inner = None if only is not None and (rsc.id in only or rsc.history_id in only) else only
-        words = ["promotable"] * rsc.promotable + ["unique"] * rsc.unique + collective_remarks(rsc)
+        remarks = ["promotable"] * rsc.promotable + ["unique"] * rsc.unique + collective_remarks(rsc)
         child_id = _clone_child_id(rsc)
-        self.lines.begin(f"Clone Set: {rsc.id} [{child_id}]{_in_parentheses(words)}{self._description(rsc)}:")
+        self.lines.begin(f"Clone Set: {rsc.id} [{child_id}]{_in_parentheses(remarks)}{self._description(rsc)}:")
         promoted: list[Node] = []
         started: list[Node] = []
         for child in rsc.children:
-            if inner is not None and not self._passes(child, inner):
+            if inner is not None and not self._matches_filter(child, inner):
                 continue
-            if self._stands_alone(rsc, child):
+            if self._has_own_line(rsc, child):
                 if not is_active(child, wholly=False) or runs_on_any(child, self.only_nodes):
                     self.write(child, inner)
             elif is_active(child, wholly=False):
@@ -165,13 +167,13 @@ class ResourceText:
                 assert location is not None
                 (promoted if current_role(child) > Role.UNPROMOTED else started).append(location)
         if not self.shown.detail:
-            self._node_list("Promoted", promoted)
-            self._node_list("Unpromoted" if rsc.promotable else "Started", started)
+            self._write_node_list("Promoted", promoted)
+            self._write_node_list("Unpromoted" if rsc.promotable else "Started", started)
             if self.shown.inactive and not rsc.unique:
-                self._stopped_lists(rsc, len(promoted) + len(started))
+                self._write_stopped_lists(rsc, len(promoted) + len(started))
         self.lines.end()
 
-    def _stands_alone(self, clone: Resource, child: Resource) -> bool:
+    def _has_own_line(self, clone: Resource, child: Resource) -> bool:
         """Return whether an instance gets its own line, instead of only its node's name in a list."""
         partly = is_active(child, wholly=False)
         if self.shown.detail:
@@ -182,19 +184,19 @@ class ResourceText:
             return True
         if not partly:
             return False
-        if any_below(child, "removed") or not all_managed(child) or any_below(child, "failed"):
+        if has_flag_in_tree(child, "removed") or not all_managed(child) or has_flag_in_tree(child, "failed"):
             return True
         if not is_active(child, wholly=True):
             return True
         location = single_location(child)
         return location is None or (not location.online and location.unclean)
 
-    def _node_list(self, title: str, nodes: list[Node]) -> None:
+    def _write_node_list(self, title: str, nodes: list[Node]) -> None:
         names = sorted({n.name for n in nodes if self.only_nodes is None or n.name in self.only_nodes}, key=name_key)
         if names:
             self.lines.item(f"{title}: [ {' '.join(names)} ]")
 
-    def _stopped_lists(self, rsc: Resource, active: int) -> None:
+    def _write_stopped_lists(self, rsc: Resource, active: int) -> None:
         """List the nodes without a running instance, grouped by reason, if fewer instances run than clone-max allows."""
         assert rsc.clone is not None
         if rsc.clone.clone_max <= active:
@@ -210,7 +212,7 @@ class ResourceText:
                 reason = f"Stopped ({exit_description(probe)})"
             by_reason.setdefault(reason, []).append(node)
         for reason in sorted(by_reason):
-            self._node_list(reason, by_reason[reason])
+            self._write_node_list(reason, by_reason[reason])
 
     def _may_be_listed(self, rsc: Resource, node: Node) -> bool:
         """Return whether the clone may run on the node or, while that is unknown (in an asymmetric cluster), was probed
@@ -218,13 +220,13 @@ class ResourceText:
         """
         return node.index in (rsc.allowed or rsc.known_on)
 
-    def _bundle(self, rsc: Resource, only: Names) -> None:
+    def _write_bundle(self, rsc: Resource, only: Names) -> None:
         bundle = rsc.bundle
         assert bundle is not None
         inner = None if only is not None and rsc.id in only else only
-        words = ["unique"] * rsc.unique + collective_remarks(rsc)
+        flags = ["unique"] * rsc.unique + collective_remarks(rsc)
         kind = "Container bundle set" if len(bundle.replicas) > 1 else "Container bundle"
-        remarks = "".join(f" ({word})" for word in words) + self._description(rsc)
+        remarks = "".join(f" ({flag})" for flag in flags) + self._description(rsc)
         self.lines.begin(f"{kind}: {rsc.id} [{bundle.image}]{remarks}:")
         for replica in bundle.replicas:
             if (
@@ -233,33 +235,33 @@ class ResourceText:
                 and not any(node.name in self.only_nodes for node in replica.container.running_on)
             ):
                 continue
-            parts = [part for part in replica_parts(replica) if inner is None or self._passes(part, inner)]
+            parts = [part for part in replica_parts(replica) if inner is None or self._matches_filter(part, inner)]
             if self.shown.detail or (
                 inner is not None and parts
             ):  # show the parts that match the filter, not the whole replica
-                self._replica_detail(replica, len(bundle.replicas), parts)
+                self._write_replica_detail(replica, len(bundle.replicas), parts)
             elif parts:
-                self._replica(replica)
+                self._write_replica(replica)
         self.lines.end()
 
-    def _replica_detail(self, replica: BundleReplica, count: int, parts: list[Resource]) -> None:
+    def _write_replica_detail(self, replica: BundleReplica, count: int, parts: list[Resource]) -> None:
         if count > 1:
             self.lines.begin(f"Replica[{replica.offset}]")
         else:
-            self.lines.deeper()
+            self.lines.indent()
         for part in parts:
-            self._primitive(part)
+            self._write_primitive(part)
         self.lines.end()
 
-    def _replica(self, replica: BundleReplica) -> None:
+    def _write_replica(self, replica: BundleReplica) -> None:
         rsc = replica.child or replica.container
         name = display_id(replica.remote) if replica.remote is not None else display_id(replica.container)
         if replica.ip_address:
             name += f" ({replica.ip_address})"
         node = replica.container.running_on[0] if replica.container.running_on and self.with_nodes else None
-        self.lines.item(self._line(rsc, name, node))
+        self.lines.item(self._format_line(rsc, name, node))
 
-    def brief(self, resources: list[Resource], *, by_node: bool = False, totals: bool = False) -> None:
+    def write_brief(self, resources: list[Resource], *, by_node: bool = False, totals: bool = False) -> None:
         """Write the number of active resources by agent and node. With `totals`, or if inactive ones are listed, add
         the total.
         """
@@ -288,8 +290,8 @@ def _clone_child_id(rsc: Resource) -> str:
     return rsc.children[0].history_id if rsc.children else ""
 
 
-def _in_parentheses(words: list[str]) -> str:
-    return f" ({', '.join(words)})" if words else ""
+def _in_parentheses(remarks: list[str]) -> str:
+    return f" ({', '.join(remarks)})" if remarks else ""
 
 
 # The sections on storage sets that are not on their home node or that need an operator. Only clusters with storage sets
@@ -297,13 +299,17 @@ def _in_parentheses(words: list[str]) -> str:
 
 
 def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:
-    known = status.ws.resource_by_id
-    found = [
-        each for each in states(status.ws) if status.shows_resource(known.get(each.each.resource), each.each.resource)
+    resource_by_id = status.ws.resource_by_id
+    set_states = [
+        state
+        for state in states(status.ws)
+        if status.shows_resource(resource_by_id.get(state.storage_set.resource), state.storage_set.resource)
     ]
-    away = [f"{each.each.name}: {each.sentence}" for each in found if each.whereabouts is Whereabouts.AWAY]
-    troubles = [line for each in found for line in _troubles(each)]
-    for title, items in (("Storage Sets Away From Home", away), ("Storage Sets With Problems", troubles)):
+    away = [
+        f"{state.storage_set.name}: {state.sentence}" for state in set_states if state.whereabouts is SetLocation.AWAY
+    ]
+    problems = [line for state in set_states for line in _format_problems(state)]
+    for title, items in (("Storage Sets Away From Home", away), ("Storage Sets With Problems", problems)):
         if items:
             lines.section(title)
             for item in items:
@@ -311,10 +317,10 @@ def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:
             lines.end_section()
 
 
-def _troubles(state: SetState) -> Iterator[str]:
+def _format_problems(state: SetState) -> Iterator[str]:
     if state.worry:
         yield state.worry
     if state.node and not state.task:
         for volume, missing in state.unserved.items():
             if missing:
-                yield f"{state.each.name}: no client reaches the files of {volume}, because {missing[0]} does not run"
+                yield f"{state.storage_set.name}: no client reaches the files of {volume}, because {missing[0]} does not run"

@@ -70,12 +70,12 @@ def nodes_of(rsc: Resource) -> list[Node]:
     """Return the nodes on which the resource or any part of it is active, without duplicates."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
         return list(rsc.running_on)
-    found: dict[int, Node] = {}
+    nodes_by_index: dict[int, Node] = {}
     parts = bundle_parts(rsc) if rsc.kind is ResourceVariant.BUNDLE else iter(rsc.children)
     for part in parts:
         for node in nodes_of(part):
-            found.setdefault(node.index, node)
-    return list(found.values())
+            nodes_by_index.setdefault(node.index, node)
+    return list(nodes_by_index.values())
 
 
 def runs_on_any(rsc: Resource, only: frozenset[str] | None) -> bool:
@@ -135,14 +135,14 @@ def masked_probes(ws: WorkingSet) -> dict[str, dict[str, int]]:
     A masked probe reported that the resource cannot run on the node (agent not installed, or invalid parameters). It
     does not count as a failure and is shown next to the stopped resource.
     """
-    found = ws.extra.get("masked_probes")
-    if found is None:
-        found = ws.extra["masked_probes"] = {}
+    cached = ws.extra.get("masked_probes")
+    if cached is None:
+        cached = ws.extra["masked_probes"] = {}
         for failure in ws.failures:  # does not include expired failures
             code = masked_code(failure.xml)
             if code is not None:
-                found.setdefault(failure.history_id, {})[failure.node.name] = code
-    probes: dict[str, dict[str, int]] = found
+                cached.setdefault(failure.history_id, {})[failure.node.name] = code
+    probes: dict[str, dict[str, int]] = cached
     return probes
 
 
@@ -166,30 +166,30 @@ def failed_probe(ws: WorkingSet, rsc: Resource, node: str | None) -> int | None:
 
 def remarks(rsc: Resource, node: Node | None) -> list[str]:
     """Return the remarks that are shown in parentheses after a primitive's state."""
-    words: list[str] = []
+    labels: list[str] = []
     if node is not None and not node.online and node.unclean:
-        words.append("UNCLEAN")
+        labels.append("UNCLEAN")
     if node is not None and rsc.lock_node is not None and node is rsc.lock_node:
-        words.append("LOCKED")
+        labels.append("LOCKED")
     pending = pending_text(rsc)
     if pending is not None:
-        words.append(pending)
+        labels.append(pending)
     if rsc.target_role is Role.STOPPED:
-        words.append("disabled")
+        labels.append("disabled")
     elif rsc.target_role is Role.UNPROMOTED and rsc.top.promotable:
-        words.append(f"target-role:{target_role_text(rsc) or 'Unpromoted'}")
+        labels.append(f"target-role:{target_role_text(rsc) or 'Unpromoted'}")
     if rsc.blocked:
-        words.append("blocked")
+        labels.append("blocked")
     elif rsc.maintenance:
-        words.append("maintenance")
+        labels.append("maintenance")
     elif not rsc.managed:
-        words.append("unmanaged")
+        labels.append("unmanaged")
     if rsc.failure_ignored:
-        words.append("failure ignored")
-    return words
+        labels.append("failure ignored")
+    return labels
 
 
-def primitive_line(
+def format_primitive(
     ws: WorkingSet, rsc: Resource, name: str, node: Node | None, *, with_node: bool = True, described: bool = False
 ) -> str:
     """Return a primitive's status line: `name (agent): State node (remarks) (description)`, with tabs around the agent.
@@ -213,9 +213,9 @@ def primitive_line(
     probe = failed_probe(ws, rsc, node.name if node else None) if rsc.role is Role.STOPPED else None
     if probe is not None:
         text += f" ({exit_description(probe)}) "
-    found = remarks(rsc, node)
-    if found:
-        text += f" ({', '.join(found)})"
+    labels = remarks(rsc, node)
+    if labels:
+        text += f" ({', '.join(labels)})"
     if described or not with_node or len(rsc.running_on) > 1:
         text += description_text(rsc)
     if with_node and len(rsc.running_on) > 1:
@@ -230,20 +230,20 @@ def description_text(rsc: Resource) -> str:
 
 
 def collective_remarks(rsc: Resource) -> list[str]:
-    words: list[str] = []
+    labels: list[str] = []
     # for a bundle, the replicas carry this remark
     if rsc.kind is not ResourceVariant.BUNDLE and is_disabled(rsc):
-        words.append("disabled")
+        labels.append("disabled")
     if rsc.maintenance:
-        words.append("maintenance")
+        labels.append("maintenance")
     elif not rsc.managed:
-        words.append("unmanaged")
-    return words
+        labels.append("unmanaged")
+    return labels
 
 
-def any_below(rsc: Resource, wanted: str) -> bool:
+def has_flag_in_tree(rsc: Resource, flag: str) -> bool:
     """Return whether the boolean attribute named `flag` is set on the resource or on any descendant."""
-    return bool(getattr(rsc, wanted)) or any(any_below(child, wanted) for child in rsc.children)
+    return bool(getattr(rsc, flag)) or any(has_flag_in_tree(child, flag) for child in rsc.children)
 
 
 def all_managed(rsc: Resource) -> bool:
@@ -251,5 +251,5 @@ def all_managed(rsc: Resource) -> bool:
 
 
 def single_location(rsc: Resource) -> Node | None:
-    found = nodes_of(rsc)
-    return found[0] if len(found) == 1 else None
+    nodes = nodes_of(rsc)
+    return nodes[0] if len(nodes) == 1 else None

@@ -16,9 +16,9 @@ import time
 import tty
 from types import TracebackType
 
-_HOME, _END_OF_LINE, _REST = "\033[H", "\033[K", "\033[J"
+_HOME, _CLEAR_LINE, _CLEAR_BELOW = "\033[H", "\033[K", "\033[J"
 _STYLE = re.compile(r"\033\[[\d;]*m")
-GONE = ""  # returned by `read_key` when no more input can arrive
+TERMINAL_CLOSED = ""  # returned by `read_key` when no more input can arrive
 
 
 class Screen:
@@ -26,7 +26,7 @@ class Screen:
 
     def __init__(self) -> None:
         self._input = sys.stdin.fileno()
-        self._former = termios.tcgetattr(self._input)
+        self._saved_settings = termios.tcgetattr(self._input)
 
     def __enter__(self) -> Screen:
         return self
@@ -35,21 +35,21 @@ class Screen:
         self, _kind: type[BaseException] | None, _value: BaseException | None, _trace: TracebackType | None
     ) -> None:
         with contextlib.suppress(termios.error):  # the terminal may be closed
-            if self._is_ours():
-                termios.tcsetattr(self._input, termios.TCSADRAIN, self._former)
+            if self._is_in_foreground():
+                termios.tcsetattr(self._input, termios.TCSADRAIN, self._saved_settings)
 
     def show(self, text: str) -> None:
         """Draw a page over the previous one. A page that is too long keeps its top, where the banners are."""
         columns, rows = shutil.get_terminal_size()
-        lines = fitting(text.rstrip("\n").split("\n"), columns, rows - 1)
-        sys.stdout.write(_HOME + "".join(f"{line}{_END_OF_LINE}\n" for line in lines) + _REST)
+        lines = truncate_to_screen(text.rstrip("\n").split("\n"), columns, rows - 1)
+        sys.stdout.write(_HOME + "".join(f"{line}{_CLEAR_LINE}\n" for line in lines) + _CLEAR_BELOW)
         sys.stdout.flush()
 
-    def key(self, seconds: float | None) -> str | None:
+    def read_key(self, seconds: float | None) -> str | None:
         """Return the next key press, or None if there is none within `seconds`. A background process only waits and
         gets None.
         """
-        if not self._is_ours():
+        if not self._is_in_foreground():
             time.sleep(1 if seconds is None else seconds)
             return None
         try:
@@ -59,9 +59,9 @@ class Screen:
             ready, _, _ = select.select([self._input], [], [], seconds)
             return os.read(self._input, 1).decode(errors="replace") if ready else None
         except (OSError, termios.error):  # the terminal is closed
-            return GONE
+            return TERMINAL_CLOSED
 
-    def _is_ours(self) -> bool:
+    def _is_in_foreground(self) -> bool:
         """Return whether this process is in the foreground. A background process that changes the terminal settings is
         stopped.
         """
@@ -71,7 +71,7 @@ class Screen:
             return True
 
 
-def fitting(lines: list[str], columns: int, rows: int) -> list[str]:
+def truncate_to_screen(lines: list[str], columns: int, rows: int) -> list[str]:
     """Return the lines that fit on the screen. If some do not fit, end with a line that says how many were left out."""
     heights = [max(1, -(-len(_STYLE.sub("", line).expandtabs()) // max(1, columns))) for line in lines]
     if sum(heights) <= rows:

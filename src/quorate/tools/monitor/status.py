@@ -17,11 +17,11 @@ from quorate.core.scheduler.constraints.tickets import unpack_ticket
 from quorate.core.scheduler.working_set import Node, Resource, ResourceVariant, Ticket
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.messages import protocol
-from quorate.model.options import odd_values
-from quorate.model.posix import PatternError, compiled
+from quorate.model.options import invalid_value_messages
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import Said
-from quorate.model.values import parse_integer, parse_score, whole
+from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
 from .headlines import first_lines, headlines
@@ -83,16 +83,16 @@ class ClusterStatus(msgspec.Struct, kw_only=True):
         """The warning banners of a live cluster. Problems in a CIB file are left to crm_verify."""
         if self.reply is None:
             return ()
-        return (*self.reply.banners, *self._odd)
+        return (*self.reply.banners, *self._invalid_value_banners)
 
     @property
     def first_lines(self) -> tuple[str, ...]:
         """The headlines and banners, most important first."""
-        return () if self.reply is None else first_lines(self.cib, self.now, self.reply, self._odd)
+        return () if self.reply is None else first_lines(self.cib, self.now, self.reply, self._invalid_value_banners)
 
     @property
-    def _odd(self) -> tuple[str, ...]:
-        return tuple(f"NOT A VALID VALUE: {in_words(said)}" for said in odd_values(self.cib))
+    def _invalid_value_banners(self) -> tuple[str, ...]:
+        return tuple(f"NOT A VALID VALUE: {in_words(message)}" for message in invalid_value_messages(self.cib))
 
 
 class HistoryOperation(msgspec.Struct, frozen=True, kw_only=True):
@@ -137,7 +137,7 @@ class ShownFailure(msgspec.Struct, frozen=True, kw_only=True):
     raw_reason: str  # as recorded; "none" and "" mean that there is no reason
     exec_text: str | None
     queue_text: str | None
-    said: Said = ""  # the exit reason as a localizable message, with its message code
+    localized_reason: Said = ""  # the exit reason as a localizable message, with its message code
 
 
 class Ban(msgspec.Struct, frozen=True, kw_only=True):
@@ -165,21 +165,21 @@ def build(
         for element in cib.iterfind("configuration/constraints/rsc_ticket"):
             unpack_ticket(ws, element)
     for facts in reply.nodes if reply is not None else ():
-        known = ws.node_by_name.get(facts.name)
-        if known is not None and known.feature_set is None and facts.feature_set:
-            known.feature_set = facts.feature_set
+        node = ws.node_by_name.get(facts.name)
+        if node is not None and node.feature_set is None and facts.feature_set:
+            node.feature_set = facts.feature_set
     return ClusterStatus(
         ws=ws,
         now=now,
         reply=reply,
         shown=shown,
         node_names=_node_names(ws, shown.only_node),
-        resource_names=_tagged(ws, shown.only_resource),
+        resource_names=_expand_filter(ws, shown.only_resource),
         frozen=frozenset(rsc.id for rsc in ws.all_resources if rsc.blocked and rsc.id not in blocked),
     )
 
 
-def _tagged(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
+def _expand_filter(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
     """Return `name` plus, if it is a tag, the ids that it refers to. Return None if there is no filter."""
     if name is None or name == "*":
         return None
@@ -188,16 +188,18 @@ def _tagged(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
 
 def _node_names(ws: WorkingSet, name: str | None) -> frozenset[str] | None:
     """Expand the node filter. A tag refers to nodes by id, so their names are added."""
-    found = _tagged(ws, name)
-    if found is None:
+    names = _expand_filter(ws, name)
+    if names is None:
         return None
-    return found | {ws.node_by_id[each].name for each in ws.tags.get(name or "", ()) if each in ws.node_by_id}
+    return names | {ws.node_by_id[node_id].name for node_id in ws.tags.get(name or "", ()) if node_id in ws.node_by_id}
 
 
 def name_key(name: str) -> tuple[tuple[int, int, str], ...]:
     """Return a natural sort key for a name: digits compare as numbers, and case is ignored."""
     return tuple(
-        (0, whole(part), "") if part.isdecimal() else (1, 0, part.lower()) for part in re.split(r"(\d+)", name) if part
+        (0, parse_digits(part), "") if part.isdecimal() else (1, 0, part.lower())
+        for part in re.split(r"(\d+)", name)
+        if part
     )
 
 
@@ -243,8 +245,8 @@ def is_mixed_version(status: ClusterStatus) -> bool:
     reported it yet.
     """
     members = [node for node in status.ws.nodes if node.online and node.expected_up and not node.is_remote_or_guest]
-    found = {node.feature_set if status.reply is not None else feature_set_of(node) for node in members}
-    return len(found - {None}) > 1
+    feature_sets = {node.feature_set if status.reply is not None else feature_set_of(node) for node in members}
+    return len(feature_sets - {None}) > 1
 
 
 def attributes_of(node: Node) -> list[tuple[str, str]]:
@@ -266,16 +268,16 @@ def expected_pingd(status: ClusterStatus, node: Node, name: str) -> int | None:
             continue
         hosts = len(parameters.get("host_list", "").split())
         multiplier = parameters.get("multiplier", "1")
-        return hosts * whole(multiplier) if multiplier.isdecimal() else hosts
+        return hosts * parse_digits(multiplier) if multiplier.isdecimal() else hosts
     return None
 
 
 def parameters_of(rsc: Resource) -> dict[str, str]:
     """Return the instance attributes as written, without evaluating rules."""
-    found: dict[str, str] = {}
+    parameters: dict[str, str] = {}
     for pair in rsc.xml.iterfind("instance_attributes/nvpair"):
-        found.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return found
+        parameters.setdefault(pair.get("name", ""), pair.get("value", ""))
+    return parameters
 
 
 def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node, list[ResourceHistory]]]:
@@ -287,12 +289,12 @@ def histories(status: ClusterStatus, *, operations: bool) -> Iterator[tuple[Node
         node = status.ws.node_by_name.get(state.get("uname", "")) or status.ws.node_by_id.get(state.get("id", ""))
         if node is None or not node.online or not status.shows_node(node.name):
             continue
-        found = []
+        node_histories = []
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
             history = _history(status, node, entry, operations)
             if history is not None:
-                found.append(history)
-        yield node, found
+                node_histories.append(history)
+        yield node, node_histories
 
 
 def _history(status: ClusterStatus, node: Node, entry: etree._Element, operations: bool) -> ResourceHistory | None:
@@ -325,10 +327,10 @@ def _is_shown_with_others(status: ClusterStatus, rsc: Resource) -> bool:
 
 def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Resource | None:
     """Return the resource that a history id refers to, preferring the clone instance that runs on `node`."""
-    found = ws.resource_by_id.get(name)
+    exact_match = ws.resource_by_id.get(name)
     candidates = (
-        [found]
-        if found is not None
+        [exact_match]
+        if exact_match is not None
         else [
             r
             for r in ws.all_resources
@@ -343,7 +345,7 @@ def find_by_history(ws: WorkingSet, name: str, node: Node | None = None) -> Reso
 
 
 def _operations(entry: etree._Element) -> list[HistoryOperation]:
-    found = []
+    operations = []
     for xml in entry.iterfind("lrm_rsc_op"):
         task = xml.get("operation", "")
         interval_ms = _number(xml.get("interval-ms") or xml.get("interval")) or 0
@@ -352,7 +354,7 @@ def _operations(entry: etree._Element) -> list[HistoryOperation]:
             task = "probe"
         if task == "notify" or (task == "probe" and rc == 7):
             continue
-        found.append(
+        operations.append(
             HistoryOperation(
                 call=xml.get("call-id", "0"),
                 task=task,
@@ -363,8 +365,8 @@ def _operations(entry: etree._Element) -> list[HistoryOperation]:
                 queue_ms=xml.get("queue-time"),
             )
         )
-    found.sort(key=lambda op: _number(op.call) or 0)
-    return found
+    operations.sort(key=lambda op: _number(op.call) or 0)
+    return operations
 
 
 def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[int, int]:
@@ -373,7 +375,7 @@ def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[i
     Both come from node attributes, whether expired or not. Clusters up to feature set 3.0.12 counted per resource, so
     per-operation counts in their status are ignored.
     """
-    by_operation = _numbers(feature_set) >= COUNTS_BY_OPERATION
+    by_operation = _version_numbers(feature_set) >= COUNTS_BY_OPERATION
     total, last = 0, 0
     for key, value in node.attributes.items():
         for prefix in ("fail-count-", "last-failure-"):
@@ -392,8 +394,8 @@ def fail_count(node: Node, name: str, feature_set: str | None = None) -> tuple[i
     return total, last
 
 
-def _numbers(version: str | None) -> list[int]:
-    return [whole(part) for part in re.findall(r"\d+", version or "")]
+def _version_numbers(version: str | None) -> list[int]:
+    return [parse_digits(part) for part in re.findall(r"\d+", version or "")]
 
 
 def _number(text: str | None) -> int | None:
@@ -402,7 +404,7 @@ def _number(text: str | None) -> int | None:
 
 def failures(status: ClusterStatus) -> list[ShownFailure]:
     """Return the failed actions on online nodes that pass the filters, one per operation and node."""
-    found = []
+    shown_failures = []
     seen: set[tuple[str, str]] = set()
     for operation in status.ws.failures:
         xml, node = operation.xml, operation.node
@@ -415,7 +417,7 @@ def failures(status: ClusterStatus) -> list[ShownFailure]:
         if (key, node.name) in seen:
             continue
         seen.add((key, node.name))
-        found.append(
+        shown_failures.append(
             ShownFailure(
                 key=key,
                 has_key=xml.get("operation_key") is not None,
@@ -433,10 +435,10 @@ def failures(status: ClusterStatus) -> list[ShownFailure]:
                 raw_reason=xml.get("exit-reason", "none"),
                 exec_text=xml.get("exec-time"),
                 queue_text=xml.get("queue-time"),
-                said=exit_reason(xml),
+                localized_reason=exit_reason(xml),
             )
         )
-    return found
+    return shown_failures
 
 
 def _resource_in(key: str, fallback: str) -> str:
@@ -454,7 +456,7 @@ def bans(status: ClusterStatus) -> list[Ban]:
     """Return the location constraints that ban a resource from a node, in reverse configuration order (as crm_mon
     does).
     """
-    found = []
+    shown_bans = []
     constraints = status.cib.findall("configuration/constraints/rsc_location")
     for location in reversed(constraints):
         if not location.get("id", "").startswith(status.shown.ban_prefix):
@@ -464,18 +466,20 @@ def bans(status: ClusterStatus) -> list[Ban]:
                 continue
             for id, node, weight, promoted in reversed(list(weights_of(status.ws, location))):
                 if weight < 0:
-                    found.append(Ban(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted))
-    return found
+                    shown_bans.append(
+                        Ban(id=id, resource=rsc.id, node=node.name, weight=weight, promoted_only=promoted)
+                    )
+    return shown_bans
 
 
 def tickets(ws: WorkingSet) -> list[Ticket]:
     """Return the tickets that have a state, followed by those that only constraints name, which count as revoked."""
-    named = [
-        str(each.get("ticket"))
-        for each in ws.cib.iterfind("configuration/constraints/rsc_ticket")
-        if each.get("ticket")
+    ticket_names = [
+        str(constraint.get("ticket"))
+        for constraint in ws.cib.iterfind("configuration/constraints/rsc_ticket")
+        if constraint.get("ticket")
     ]
-    return [*ws.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(named) if name not in ws.tickets)]
+    return [*ws.tickets.values(), *(Ticket(id=name) for name in dict.fromkeys(ticket_names) if name not in ws.tickets)]
 
 
 def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource]:
@@ -486,14 +490,14 @@ def located_resources(ws: WorkingSet, location: etree._Element) -> list[Resource
     if pattern:
         negated = pattern.startswith("!")
         try:
-            expression = compiled(pattern.removeprefix("!"))
+            expression = compile_pattern(pattern.removeprefix("!"))
         except PatternError:  # the scheduler also skips the constraint, and reports that
             return []
         names += [r.id for r in ws.resources if (expression.search(r.id) is not None) != negated]
     resolved: list[Resource] = []
     for name in names:
-        for one in ws.tags.get(name or "", None) or ws.templates.get(name or "", None) or [name or ""]:
-            rsc = ws.resource_by_id.get(one)
+        for resource_id in ws.tags.get(name or "", None) or ws.templates.get(name or "", None) or [name or ""]:
+            rsc = ws.resource_by_id.get(resource_id)
             if rsc is not None:
                 resolved.append(rsc)
     return resolved

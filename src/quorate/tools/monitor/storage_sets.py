@@ -14,11 +14,11 @@ import msgspec
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Node, Resource, Role
-from quorate.model.storage_looks import worry_of
+from quorate.model.storage_looks import degraded_reason
 from quorate.model.storage_sets import Share, StorageSet, storage_of
 
 
-class Whereabouts(enum.Enum):
+class SetLocation(enum.Enum):
     """Where a storage set runs, relative to its home node."""
 
     HOME = "home"
@@ -52,8 +52,8 @@ class Path(msgspec.Struct, frozen=True, kw_only=True):
 class SetState(msgspec.Struct, frozen=True, kw_only=True):
     """The state of one storage set."""
 
-    each: StorageSet  # the set as configured
-    whereabouts: Whereabouts
+    storage_set: StorageSet  # the set as configured
+    whereabouts: SetLocation
     node: str = ""  # where the set runs or was last seen; "" for nowhere
     task: str = ""  # "Starting" or "Stopping" while that action is in flight
     # interface -> node -> has link; None if not checked yet
@@ -68,58 +68,63 @@ class SetState(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def cache(self) -> Cache:
-        if not self.each.journal:
+        if not self.storage_set.journal:
             return Cache.NONE
         return Cache.UNKNOWN if self.worry is None else Cache.WRITE_THROUGH if self.worry else Cache.WRITE_BACK
 
     @property
-    def sentence(self) -> str:
+    def location_text(self) -> str:
         """The set's location as a phrase, without the set's name."""
-        home, node = self.each.home, self.node
+        home, node = self.storage_set.home, self.node
         match self.whereabouts:
-            case Whereabouts.HOME:
-                said = f"on {node}, its home"
-            case Whereabouts.AWAY:
-                said = f"on {node}, taken over from {home}, not given back"
-            case Whereabouts.HOMELESS:
-                said = f"on {node}; it has no home"
-            case Whereabouts.TWICE:
-                said = f"on {node} at once, which damages data"
-            case Whereabouts.STOPPED:
-                said = "runs nowhere"
-            case Whereabouts.UNKNOWN:
-                said = f"not known: {node} does not answer and is not fenced yet"
-        return f"{said} ({self.task.lower()})" if self.task else said
+            case SetLocation.HOME:
+                text = f"on {node}, its home"
+            case SetLocation.AWAY:
+                text = f"on {node}, taken over from {home}, not given back"
+            case SetLocation.HOMELESS:
+                text = f"on {node}; it has no home"
+            case SetLocation.TWICE:
+                text = f"on {node} at once, which damages data"
+            case SetLocation.STOPPED:
+                text = "runs nowhere"
+            case SetLocation.UNKNOWN:
+                text = f"not known: {node} does not answer and is not fenced yet"
+        return f"{text} ({self.task.lower()})" if self.task else text
 
 
 def states(ws: WorkingSet) -> list[SetState]:
     """Return the states of all storage sets, sorted by name."""
-    return [_state(ws, each) for each in sorted(storage_of(ws.cib).sets, key=lambda each: each.name)]
+    return [
+        _state(ws, storage_set)
+        for storage_set in sorted(storage_of(ws.cib).sets, key=lambda storage_set: storage_set.name)
+    ]
 
 
-def _state(ws: WorkingSet, each: StorageSet) -> SetState:
-    resource = ws.resource_by_id.get(each.resource)
-    where = resource.running_on if resource is not None else []
-    whereabouts, node = _whereabouts(ws, each, where)
-    paths = {volume.name: _paths(ws, volume.front) for volume in each.volumes}
-    unserved = {share.name: _unserved(ws, share) for share in each.shares}
-    unsure = {volume.name for volume in each.volumes if _is_unsure(ws, volume.front, paths[volume.name])}
-    unsure |= {share.name for share in each.shares if not unserved[share.name] and _idle(ws, share)}
+def _state(ws: WorkingSet, storage_set: StorageSet) -> SetState:
+    resource = ws.resource_by_id.get(storage_set.resource)
+    active_nodes = resource.running_on if resource is not None else []
+    location, node = _locate_set(ws, storage_set, active_nodes)
+    paths = {volume.name: _paths(ws, volume.front) for volume in storage_set.volumes}
+    unserved = {share.name: _missing_resources(ws, share) for share in storage_set.shares}
+    unsure = {volume.name for volume in storage_set.volumes if _is_unsure(ws, volume.front, paths[volume.name])}
+    unsure |= {
+        share.name for share in storage_set.shares if not unserved[share.name] and _inactive_resources(ws, share)
+    }
     return SetState(
-        each=each,
-        whereabouts=whereabouts,
+        storage_set=storage_set,
+        whereabouts=location,
         node=node,
         task=(resource.pending_task or "")
         if resource is not None and resource.pending_task in ("Starting", "Stopping")
         else "",
         ports={
             port.interface: {node.name: _has_link(node, port.attribute) for node in controllers(ws)}
-            for port in each.ports
+            for port in storage_set.ports
         },
         paths=paths,
         unserved=unserved,
         unsure=frozenset(unsure),
-        worry=_worry(ws, each.resource, node),
+        worry=_degraded_reason(ws, storage_set.resource, node),
     )
 
 
@@ -127,18 +132,22 @@ def controllers(ws: WorkingSet) -> list[Node]:
     return [node for node in ws.nodes if not node.is_remote_or_guest]
 
 
-def _whereabouts(ws: WorkingSet, each: StorageSet, where: list[Node]) -> tuple[Whereabouts, str]:
-    lost = [node.name for node in where if _is_lost(node)]
+def _locate_set(ws: WorkingSet, storage_set: StorageSet, active_nodes: list[Node]) -> tuple[SetLocation, str]:
+    lost = [node.name for node in active_nodes if _is_lost(node)]
     if lost:
-        return Whereabouts.UNKNOWN, lost[0]
-    if len(where) > 1:
-        return Whereabouts.TWICE, " and ".join(sorted(node.name for node in where))
-    if not where:
-        silent = [node.name for node in controllers(ws) if _is_lost(node)]
-        return (Whereabouts.UNKNOWN, silent[0]) if silent else (Whereabouts.STOPPED, "")
-    node = where[0].name
+        return SetLocation.UNKNOWN, lost[0]
+    if len(active_nodes) > 1:
+        return SetLocation.TWICE, " and ".join(sorted(node.name for node in active_nodes))
+    if not active_nodes:
+        lost_controllers = [node.name for node in controllers(ws) if _is_lost(node)]
+        return (SetLocation.UNKNOWN, lost_controllers[0]) if lost_controllers else (SetLocation.STOPPED, "")
+    node = active_nodes[0].name
     return (
-        Whereabouts.HOMELESS if not each.home else Whereabouts.HOME if node == each.home else Whereabouts.AWAY
+        SetLocation.HOMELESS
+        if not storage_set.home
+        else SetLocation.HOME
+        if node == storage_set.home
+        else SetLocation.AWAY
     ), node
 
 
@@ -154,10 +163,10 @@ def _may_run(ws: WorkingSet, rsc: Resource | None) -> bool:
     )
 
 
-def _worry(ws: WorkingSet, resource: str, name: str) -> str | None:
+def _degraded_reason(ws: WorkingSet, resource: str, name: str) -> str | None:
     """Return why the resource is degraded on the node `name`: "" if it is healthy, None if that is not known."""
     node = ws.node_by_name.get(name)
-    return None if node is None or not node.online else worry_of(ws.cib, resource, node.id)
+    return None if node is None or not node.online else degraded_reason(ws.cib, resource, node.id)
 
 
 def _has_link(node: Node, attribute: str) -> bool | None:
@@ -165,37 +174,38 @@ def _has_link(node: Node, attribute: str) -> bool | None:
     return None if value is None else value not in ("0", "")
 
 
-def _paths(ws: WorkingSet, front: str) -> tuple[Path, ...]:
+def _paths(ws: WorkingSet, export_id: str) -> tuple[Path, ...]:
     active = [
         (rsc.role is not Role.PROMOTED, node.name)
-        for rsc in _instances(ws, front)
+        for rsc in _instances(ws, export_id)
         for node in rsc.running_on
         if node.online
     ]
     return tuple(
-        Path(node=name, is_best=not is_other, worry=_worry(ws, front, name) or "") for is_other, name in sorted(active)
+        Path(node=name, is_best=not is_other, worry=_degraded_reason(ws, export_id, name) or "")
+        for is_other, name in sorted(active)
     )
 
 
-def _instances(ws: WorkingSet, front: str) -> list[Resource]:
-    return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == front]
+def _instances(ws: WorkingSet, export_id: str) -> list[Resource]:
+    return [rsc for rsc in ws.all_resources if rsc.id.partition(":")[0] == export_id]
 
 
-def _is_unsure(ws: WorkingSet, front: str, paths: tuple[Path, ...]) -> bool:
+def _is_unsure(ws: WorkingSet, export_id: str, paths: tuple[Path, ...]) -> bool:
     """Return whether clients may still reach a volume through a lost controller.
 
     This is not the case if an online controller has the best path, because the other controller forwards all I/O to
     that one.
     """
-    return not any(path.is_best for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, front))
+    return not any(path.is_best for path in paths) and any(_may_run(ws, rsc) for rsc in _instances(ws, export_id))
 
 
-def _idle(ws: WorkingSet, share: Share) -> list[str]:
+def _inactive_resources(ws: WorkingSet, share: Share) -> list[str]:
     """Return the ids of the share's resources that run on no online controller."""
     needed = [(name, ws.resource_by_id.get(name)) for name in (share.mount, share.export, *share.addresses)]
     return [name for name, rsc in needed if rsc is None or not any(node.online for node in rsc.running_on)]
 
 
-def _unserved(ws: WorkingSet, share: Share) -> tuple[str, ...]:
+def _missing_resources(ws: WorkingSet, share: Share) -> tuple[str, ...]:
     """Return the ids of the share's resources that are known not to be running."""
-    return tuple(name for name in _idle(ws, share) if not _may_run(ws, ws.resource_by_id.get(name)))
+    return tuple(name for name in _inactive_resources(ws, share) if not _may_run(ws, ws.resource_by_id.get(name)))

@@ -11,7 +11,7 @@ from quorate.model.words import in_words
 
 from . import resource_text
 from .resource_text import ResourceText
-from .resources import display_id, is_bundle_connection, primitive_line
+from .resources import display_id, format_primitive, is_bundle_connection
 from .status import (
     ClusterStatus,
     HistoryOperation,
@@ -30,10 +30,20 @@ from .status import (
     tickets,
 )
 from .summary import summarize
-from .words import Lines, calendar, interval, iso, newest_first, plural, rc_text, settled_later, status_text
+from .words import (
+    Lines,
+    format_ctime,
+    format_interval,
+    format_iso_time,
+    format_later_resolution,
+    newest_first,
+    plural,
+    rc_text,
+    status_text,
+)
 
 BANNER_MARK = "!!"
-EXPLAINED_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
+RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default
 
 
 def render(status: ClusterStatus) -> str:
@@ -43,86 +53,86 @@ def render(status: ClusterStatus) -> str:
         lines.raw(f"{BANNER_MARK} {banner}")
     shown = status.shown
     if shown.any_summary or summarize(status).dc is None:
-        _summary(status, lines)
+        _write_summary(status, lines)
     if shown.has("nodes"):
-        _nodes(status, lines)
+        _write_nodes(status, lines)
     if shown.has("resources"):
-        _resources(status, lines).write_list()
+        _resource_writer(status, lines).write_list()
         resource_text.write_storage_sets(status, lines)
     if shown.has("attributes"):
-        _attributes(status, lines)
+        _write_attributes(status, lines)
     if shown.has("operations") or shown.has("failcounts"):
-        _histories(status, lines)
+        _write_histories(status, lines)
     if shown.has("failures"):
-        _failures(status, lines)
+        _write_failures(status, lines)
     failed, pending, successes = fences(status)
     if shown.fence_level and shown.has("fencing-failed") and failed:
-        _fencing(status, lines, "Failed Fencing Actions", failed)
+        _write_fencing(status, lines, "Failed Fencing Actions", failed)
     if shown.has("tickets"):
-        _tickets(status, lines)
+        _write_tickets(status, lines)
     if shown.has("bans"):
-        _bans(status, lines)
+        _write_bans(status, lines)
     if shown.fence_level and shown.has("fencing-pending") and pending:
-        _fencing(status, lines, "Pending Fencing Actions", pending)
+        _write_fencing(status, lines, "Pending Fencing Actions", pending)
     if shown.fence_level == 1:
-        successes = [record for record in successes if _explains(record, status.now)]
+        successes = [record for record in successes if _is_recent_failure_fencing(record, status.now)]
     if (
         shown.fence_level
         and shown.has("fencing-succeeded" if shown.fence_level > 1 else "fencing-failed")
         and successes
     ):
-        _fencing(status, lines, "Fencing History", successes)
+        _write_fencing(status, lines, "Fencing History", successes)
     return lines.text
 
 
-def _resources(status: ClusterStatus, lines: Lines) -> ResourceText:
+def _resource_writer(status: ClusterStatus, lines: Lines) -> ResourceText:
     return ResourceText(
         status.ws, lines, status.shown, only_nodes=status.node_names, only_resources=status.resource_names
     )
 
 
-def _summary(status: ClusterStatus, lines: Lines) -> None:
-    shown, about = status.shown, summarize(status)
+def _write_summary(status: ClusterStatus, lines: Lines) -> None:
+    shown, summary = status.shown, summarize(status)
     lines.section("Cluster Summary")
     if shown.has("stack"):
-        running = " (Pacemaker is running)" if about.pacemaker_running else ""
-        lines.item(f"Stack: {about.stack}{running}")
-    if about.dc is None:  # never hidden
+        running = " (Pacemaker is running)" if summary.pacemaker_running else ""
+        lines.item(f"Stack: {summary.stack}{running}")
+    if summary.dc is None:  # never hidden
         lines.item("Current DC: NONE")
     elif shown.has("dc"):
-        quorum = "with" if about.has_quorum else "WITHOUT"
-        name = display_name(about.dc, detail=shown.detail)
-        mixed = "MIXED-VERSION " if about.mixed_version else ""
-        lines.item(f"Current DC: {name} (version {about.dc_version}) - {mixed}partition {quorum} quorum")
+        quorum = "with" if summary.has_quorum else "WITHOUT"
+        name = display_name(summary.dc, detail=shown.detail)
+        mixed = "MIXED-VERSION " if summary.mixed_version else ""
+        lines.item(f"Current DC: {name} (version {summary.dc_version}) - {mixed}partition {quorum} quorum")
     if shown.has("times"):
         on = f" on {status.reply.node}" if status.reply is not None and status.reply.node else ""
-        lines.item(f"Last updated: {calendar(status.now)}{on}")
-        by = [(" by ", about.change_user), (" via ", about.change_client), (" on ", about.change_origin)]
-        lines.item(f"Last change:  {about.last_change}{''.join(word + value for word, value in by if value)}")
+        lines.item(f"Last updated: {format_ctime(status.now)}{on}")
+        by = [(" by ", summary.change_user), (" via ", summary.change_client), (" on ", summary.change_origin)]
+        lines.item(f"Last change:  {summary.last_change}{''.join(word + value for word, value in by if value)}")
     if shown.has("counts"):
-        lines.item(f"{plural(about.nodes, 'node')} configured")
+        lines.item(f"{plural(summary.nodes, 'node')} configured")
         lines.item(
-            f"{plural(about.instances, 'resource instance')} configured{_disabled(about.disabled, about.blocked)}"
+            f"{plural(summary.instances, 'resource instance')} configured{_format_inactive_counts(summary.disabled, summary.blocked)}"
         )
     if shown.has("stack") and status.reply is not None:
         for sentence in summarize_promises(status.reply.promises):
             lines.item(f"Self-fencing: {in_words(sentence)}")
     if shown.has("options"):
-        _options(status, lines)
+        _write_options(status, lines)
     lines.end_section()
     if shown.has("maint-mode"):
-        _maintenance(status, lines)
+        _write_maintenance_notice(status, lines)
 
 
-def _disabled(disabled: int, blocked: int) -> str:
+def _format_inactive_counts(disabled: int, blocked: int) -> str:
     parts = [f"{disabled} DISABLED"] * bool(disabled)
     parts += [f"{blocked} BLOCKED from further action due to failure"] * bool(blocked)
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def _options(status: ClusterStatus, lines: Lines) -> None:
+def _write_options(status: ClusterStatus, lines: Lines) -> None:
     ws = status.ws
-    words = {
+    policy_labels = {
         "ignore": "Ignore",
         "demote": "Demote non-remote promotable resources",
         "freeze": "Freeze resources",
@@ -132,10 +142,10 @@ def _options(status: ClusterStatus, lines: Lines) -> None:
     }
     lines.item(f"STONITH of failed nodes {'enabled' if ws.fencing_enabled else 'disabled'}")
     lines.item(f"Cluster is {'symmetric' if ws.symmetric else 'asymmetric'}")
-    lines.item(f"No quorum policy: {words.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
+    lines.item(f"No quorum policy: {policy_labels.get(ws.quorum_policy.value, ws.quorum_policy.value)}")
 
 
-def _maintenance(status: ClusterStatus, lines: Lines) -> None:
+def _write_maintenance_notice(status: ClusterStatus, lines: Lines) -> None:
     if status.ws.maintenance_mode:
         lines.raw("")
         lines.raw("              *** Resource management is DISABLED ***")
@@ -146,7 +156,7 @@ def _maintenance(status: ClusterStatus, lines: Lines) -> None:
         lines.raw("  The cluster will keep all resources stopped")
 
 
-def node_state_text(node: Node) -> str:
+def format_node_state(node: Node) -> str:
     if node.unclean:
         state = "online" if node.online else ("pending" if node.pending else "offline")
         return f"UNCLEAN ({state})"
@@ -182,7 +192,7 @@ def node_kind(node: Node) -> str:
     return "GuestNode" if node.is_guest else "RemoteNode" if node.is_remote else "Node"
 
 
-def _nodes(status: ClusterStatus, lines: Lines) -> None:
+def _write_nodes(status: ClusterStatus, lines: Lines) -> None:
     shown = status.shown
     lists: dict[str, list[str]] = {}
     nodes = shown_nodes(status)
@@ -191,7 +201,7 @@ def _nodes(status: ClusterStatus, lines: Lines) -> None:
     lines.section("Node List")
     for node in nodes:
         health = health_of(status.ws, node)
-        alone = (
+        needs_own_line = (
             node.unclean
             or node.pending
             or (node.standby_onfail and node.online)
@@ -201,8 +211,8 @@ def _nodes(status: ClusterStatus, lines: Lines) -> None:
             or shown.detail
             or health != "green"
         )
-        if alone:
-            _node(status, lines, node, health)
+        if needs_own_line:
+            _write_node(status, lines, node, health)
         elif node.online:
             key = "GuestOnline" if node.is_guest else "RemoteOnline" if node.is_remote else "Online"
             lists.setdefault(key, []).append(node.name)
@@ -214,9 +224,9 @@ def _nodes(status: ClusterStatus, lines: Lines) -> None:
     lines.end_section()
 
 
-def _node(status: ClusterStatus, lines: Lines, node: Node, health: str) -> None:
+def _write_node(status: ClusterStatus, lines: Lines, node: Node, health: str) -> None:
     shown = status.shown
-    text = f"{node_kind(node)} {display_name(node, detail=shown.detail)}: {node_state_text(node)}"
+    text = f"{node_kind(node)} {display_name(node, detail=shown.detail)}: {format_node_state(node)}"
     if health != "green":
         text += f" (health is {health.upper()})"
     feature_set = feature_set_of(node)
@@ -231,20 +241,20 @@ def _node(status: ClusterStatus, lines: Lines, node: Node, health: str) -> None:
     lines.begin(f"{text}:")
     lines.begin("Resources:")
     if shown.brief:
-        _resources(status, lines).brief(running, by_node=True)
+        _resource_writer(status, lines).write_brief(running, by_node=True)
     else:
         for rsc in (r for r in running if not is_bundle_connection(r)):
-            lines.item(primitive_line(status.ws, rsc, display_id(rsc), None, with_node=False))
+            lines.item(format_primitive(status.ws, rsc, display_id(rsc), None, with_node=False))
     lines.end()
     lines.end()
 
 
-def _attributes(status: ClusterStatus, lines: Lines) -> None:
-    found = [(n, a) for n in shown_nodes(status) if n.online and (a := attributes_of(n))]
-    if not found:
+def _write_attributes(status: ClusterStatus, lines: Lines) -> None:
+    attributes_by_node = [(n, a) for n in shown_nodes(status) if n.online and (a := attributes_of(n))]
+    if not attributes_by_node:
         return
     lines.section("Node Attributes")
-    for node, attributes in found:
+    for node, attributes in attributes_by_node:
         lines.begin(f"Node: {display_name(node, detail=status.shown.detail)}:")
         for name, value in attributes:
             text = f"{name:<32}\t: {value:<10}"
@@ -260,48 +270,48 @@ def _attributes(status: ClusterStatus, lines: Lines) -> None:
     lines.end_section()
 
 
-def _histories(status: ClusterStatus, lines: Lines) -> None:
+def _write_histories(status: ClusterStatus, lines: Lines) -> None:
     operations = status.shown.has("operations")
-    found = list(histories(status, operations=operations))
-    if not found:
+    node_histories = list(histories(status, operations=operations))
+    if not node_histories:
         return
     lines.section("Operations" if operations else "Migration Summary")
-    for node, entries in found:
+    for node, entries in node_histories:
         if not entries:
             continue
         lines.begin(f"Node: {display_name(node, detail=status.shown.detail)}:")
         for entry in entries:
-            head = _history_head(entry)
+            head = _format_history_heading(entry)
             if not entry.operations:
                 lines.item(head)
                 continue
             lines.begin(f"{head}:")
             for operation in entry.operations:
-                lines.item(_operation(operation, timing=status.shown.timing))
+                lines.item(_format_operation(operation, timing=status.shown.timing))
             lines.end()
         lines.end()
     lines.end_section()
 
 
-def _history_head(entry: ResourceHistory) -> str:
+def _format_history_heading(entry: ResourceHistory) -> str:
     if entry.resource is None:
         return f"{entry.id}: orphan"
     text = f"{entry.id}: migration-threshold={entry.threshold}"
     if entry.fail_count > 0:
         text += f" fail-count={entry.fail_count}"
     if entry.last_failure > 0:
-        text += f" last-failure='{calendar(entry.last_failure)}'"
+        text += f" last-failure='{format_ctime(entry.last_failure)}'"
     return text
 
 
-def _operation(operation: HistoryOperation, *, timing: bool) -> str:
+def _format_operation(operation: HistoryOperation, *, timing: bool) -> str:
     text = f"({operation.call}) {operation.task}"
-    every = f' interval="{operation.interval_ms}ms"' if operation.interval_ms else ""
+    interval_text = f' interval="{operation.interval_ms}ms"' if operation.interval_ms else ""
     if not timing:
-        return f"{text}:{every}" if every else text
-    text += f":{every}"
+        return f"{text}:{interval_text}" if interval_text else text
+    text += f":{interval_text}"
     if operation.last_change:
-        text += f' last-rc-change="{calendar(operation.last_change)}"'
+        text += f' last-rc-change="{format_ctime(operation.last_change)}"'
     if operation.exec_ms is not None:
         text += f' exec-time="{operation.exec_ms}ms"'
     if operation.queue_ms is not None:
@@ -309,19 +319,19 @@ def _operation(operation: HistoryOperation, *, timing: bool) -> str:
     return f"{text} rc={operation.rc} ({rc_text(operation.rc)})"
 
 
-def _failures(status: ClusterStatus, lines: Lines) -> None:
-    found = failures(status)
-    if not found:
+def _write_failures(status: ClusterStatus, lines: Lines) -> None:
+    shown_failures = failures(status)
+    if not shown_failures:
         return
     lines.section("Failed Resource Actions")
-    for failure in found:
-        lines.item(technical_failure(failure) if status.shown.detail else friendly_failure(failure))
+    for failure in shown_failures:
+        lines.item(format_failure_detail(failure) if status.shown.detail else format_failure(failure))
     lines.end_section()
 
 
-def friendly_failure(failure: ShownFailure) -> str:
+def format_failure(failure: ShownFailure) -> str:
     if failure.task == "monitor":
-        task = f"{interval(failure.interval_ms)}-interval monitor" if failure.interval_ms else "probe"
+        task = f"{format_interval(failure.interval_ms)}-interval monitor" if failure.interval_ms else "probe"
     else:
         task = failure.task
     text = f"{failure.resource} {task} on {failure.node}"
@@ -332,13 +342,13 @@ def friendly_failure(failure: ShownFailure) -> str:
         text += f" could not be executed ({status_text(failure.status)}"
         text += f": {failure.reason})" if failure.reason else ")"
     if failure.last_change:
-        text += f" at {calendar(failure.last_change)}"
+        text += f" at {format_ctime(failure.last_change)}"
     if failure.exec_ms:
-        text += f" after {interval(failure.exec_ms)}"
+        text += f" after {format_interval(failure.exec_ms)}"
     return text
 
 
-def technical_failure(failure: ShownFailure) -> str:
+def format_failure_detail(failure: ShownFailure) -> str:
     text = (
         f"{failure.key} on {failure.node} '{rc_text(failure.rc)}' ({failure.rc}): call={failure.call}, "
         f"status='{status_text(failure.status)}'"
@@ -346,7 +356,7 @@ def technical_failure(failure: ShownFailure) -> str:
     if failure.reason:
         text += f", exitreason='{failure.reason}'"
     if failure.last_change:
-        text += f", last-rc-change='{calendar(failure.last_change)}'"
+        text += f", last-rc-change='{format_ctime(failure.last_change)}'"
     if failure.queue_text is not None:
         text += f", queued={failure.queue_text}ms"
     if failure.exec_text is not None:
@@ -354,24 +364,24 @@ def technical_failure(failure: ShownFailure) -> str:
     return text
 
 
-def _explains(record: protocol.FenceRecord, now: int) -> bool:
+def _is_recent_failure_fencing(record: protocol.FenceRecord, now: int) -> bool:
     """Return whether a completed fencing is recent and was caused by a failed resource.
 
     Such a fencing is still worth showing: the operator who is called out would otherwise find only a healthy cluster.
     """
-    return record.ended_at > now - EXPLAINED_S and bool(failed_resource(record.why))
+    return record.ended_at > now - RECENT_FENCING_S and bool(failed_resource(record.why))
 
 
-def fencing_line(record: protocol.FenceRecord, later: str = "") -> str:
+def format_fencing(record: protocol.FenceRecord, later: str = "") -> str:
     """Return the status line of a fencing event.
 
     `later` says what has since resolved a failed fencing. If a resource failure caused the fencing, the cause is
     appended last, so that the text before it matches crm_mon's.
     """
-    return _fencing_line(record) + later + (f": {record.cause}" if failed_resource(record.why) else "")
+    return _format_fencing_outcome(record) + later + (f": {record.cause}" if failed_resource(record.why) else "")
 
 
-def _fencing_line(record: protocol.FenceRecord) -> str:
+def _format_fencing_outcome(record: protocol.FenceRecord) -> str:
     text = f"{record.action} of {record.target}"
     if record.executor and record.state != "pending":
         text += f" by {record.executor}"
@@ -381,49 +391,49 @@ def _fencing_line(record: protocol.FenceRecord) -> str:
     text += " successful" if record.state == "success" else " failed"
     if record.state == "failed" and record.reason:
         text += f" ({record.reason})"
-    return f"{text} at {iso(record.ended_at)}" if record.ended_at else text
+    return f"{text} at {format_iso_time(record.ended_at)}" if record.ended_at else text
 
 
-def technical_fencing(record: protocol.FenceRecord) -> str:
-    words = {"success": "successful", "failed": "failed"}
+def format_fencing_detail(record: protocol.FenceRecord) -> str:
+    state_labels = {"success": "successful", "failed": "failed"}
     parts = [f"delegate={record.executor}"] * bool(record.executor)
     parts += [f"client={record.client}", f"origin={record.origin}"]
     if record.state == "failed" and record.reason:
         parts.append(f"exit-reason='{record.reason}'")
     if record.state != "pending":
-        parts.append(f"completed='{iso(record.ended_at)}'")
+        parts.append(f"completed='{format_iso_time(record.ended_at)}'")
     if failed_resource(record.why):
         parts.append(f"cause='{record.cause}'")
-    return f"{record.action} of {record.target} {words.get(record.state, 'pending')}: {', '.join(parts)}"
+    return f"{record.action} of {record.target} {state_labels.get(record.state, 'pending')}: {', '.join(parts)}"
 
 
-def _fencing(status: ClusterStatus, lines: Lines, title: str, records: list[protocol.FenceRecord]) -> None:
+def _write_fencing(status: ClusterStatus, lines: Lines, title: str, records: list[protocol.FenceRecord]) -> None:
     lines.section(title)
-    known = newest_first(status.reply.fences) if status.reply else []
+    history = newest_first(status.reply.fences) if status.reply else []
     for record in records:
-        later = settled_later(record, known)
-        lines.item(technical_fencing(record) + later if status.shown.detail else fencing_line(record, later))
+        later = format_later_resolution(record, history)
+        lines.item(format_fencing_detail(record) + later if status.shown.detail else format_fencing(record, later))
     lines.end_section()
 
 
-def _tickets(status: ClusterStatus, lines: Lines) -> None:
+def _write_tickets(status: ClusterStatus, lines: Lines) -> None:
     if not tickets(status.ws):
         return
     lines.section("Tickets")
     for ticket in tickets(status.ws):
         text = f"{ticket.id}: {'granted' if ticket.granted else 'revoked'}{' [standby]' if ticket.standby else ''}"
         if ticket.last_granted is not None and ticket.last_granted >= 0:
-            text += f' last-granted="{calendar(ticket.last_granted)}"'
+            text += f' last-granted="{format_ctime(ticket.last_granted)}"'
         lines.item(text)
     lines.end_section()
 
 
-def _bans(status: ClusterStatus, lines: Lines) -> None:
-    found = bans(status)
-    if not found:
+def _write_bans(status: ClusterStatus, lines: Lines) -> None:
+    shown_bans = bans(status)
+    if not shown_bans:
         return
     lines.section("Negative Location Constraints")
-    for ban in found:
+    for ban in shown_bans:
         node = status.ws.node_by_name[ban.node]
         promoted = "as promoted " if ban.promoted_only else ""
         lines.item(
@@ -433,13 +443,13 @@ def _bans(status: ClusterStatus, lines: Lines) -> None:
     lines.end_section()
 
 
-def simple(status: ClusterStatus) -> str:
+def format_simple_status(status: ClusterStatus) -> str:
     """Return the one-line status for monitoring systems (crm_mon --simple-status). As in Pacemaker, standby is not a
     warning.
     """
     ws = status.ws
-    is_seen = status.reply is None or ws.cib.find("status/node_state") is not None
-    offline = [node.name for node in sorted_nodes(ws) if not node.online and is_seen]
+    has_node_states = status.reply is None or ws.cib.find("status/node_state") is not None
+    offline = [node.name for node in sorted_nodes(ws) if not node.online and has_node_states]
     problems = ["No DC"] * (summarize(status).dc is None)
     if offline:
         problems.append(" ".join(f"offline node: {name}" for name in offline))

@@ -12,7 +12,7 @@ from quorate.model.harmless import one_line
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.fencings import MANUAL
-from quorate.model.time import in_calendar
+from quorate.model.time import clamp_to_calendar
 
 RC_TEXT = {
     0: "ok",
@@ -81,21 +81,21 @@ _STATUS = {
 }
 
 
-def result(rc: int, status: int) -> Sentence:
+def result_message(rc: int, status: int) -> Sentence:
     """Return a localizable message for a failed operation: the execution status if it is not 0, else the agent's exit
     code.
     """
     return say(f"reasons.{_STATUS.get(status, 'unknown') if status else _RC.get(rc, 'unknown')}")
 
 
-def calendar(seconds: float) -> str:
+def format_ctime(seconds: float) -> str:
     """Format a timestamp in local time, as in `Sat Nov 21 11:59:11 2026`."""
-    return time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(in_calendar(seconds)))
+    return time.strftime("%a %b %e %H:%M:%S %Y", time.localtime(clamp_to_calendar(seconds)))
 
 
-def iso(seconds: float) -> str:
+def format_iso_time(seconds: float) -> str:
     """Format a timestamp as in `2026-11-21 11:59:11Z`, with the local zone's offset in place of `Z` if it is not UTC."""
-    local = time.localtime(in_calendar(seconds))
+    local = time.localtime(clamp_to_calendar(seconds))
     offset = local.tm_gmtoff
     if offset == 0:
         return time.strftime("%Y-%m-%d %H:%M:%SZ", local)
@@ -104,7 +104,7 @@ def iso(seconds: float) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S ", local) + f"{sign}{minutes // 60:02d}:{minutes % 60:02d}"
 
 
-def interval(milliseconds: int) -> str:
+def format_interval(milliseconds: int) -> str:
     """Format a duration, as in `10s`, `1m30s`, `15.001s` or `33ms`."""
     if milliseconds <= 0:
         return "0s"
@@ -162,7 +162,7 @@ class Lines:
         self.item(title)
         self._level += 1
 
-    def deeper(self) -> None:
+    def indent(self) -> None:
         """Begin a nested list without a title."""
         self._level += 1
 
@@ -182,7 +182,7 @@ def newest_first(records: Iterable[protocol.FenceRecord]) -> list[protocol.Fence
     return sorted(reversed(list(records)), key=lambda record: -(record.ended_at or record.began_at))
 
 
-def settled_later(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
+def format_later_resolution(record: protocol.FenceRecord, records: Sequence[protocol.FenceRecord]) -> str:
     """Return the suffix that says what later resolved a failed fencing, or "" if nothing has.
 
     `records` is the fencing history, newest first.
@@ -190,9 +190,17 @@ def settled_later(record: protocol.FenceRecord, records: Sequence[protocol.Fence
     if record.state != "failed":
         return ""
     later = [
-        each for each in records[: records.index(record)] if each.state == "success" and each.target == record.target
+        later_record
+        for later_record in records[: records.index(record)]
+        if later_record.state == "success" and later_record.target == record.target
     ]
-    attempts = [each.executor for each in later if each.action == record.action and each.device != MANUAL]
+    attempts = [
+        later_record.executor
+        for later_record in later
+        if later_record.action == record.action and later_record.device != MANUAL
+    ]
     if attempts:
         return f" (a later attempt from {record.executor if record.executor in attempts else attempts[0]} succeeded)"
-    return " (confirmed as off by a person since)" if any(each.device == MANUAL for each in later) else ""
+    return (
+        " (confirmed as off by a person since)" if any(later_record.device == MANUAL for later_record in later) else ""
+    )

@@ -12,7 +12,7 @@ from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, Re
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
-from .output_schema import FENCING, MAINTENANCE, REMOVED, knows
+from .output_schema import FENCING, MAINTENANCE, REMOVED, has_feature
 from .resources import (
     display_id,
     is_active,
@@ -37,7 +37,7 @@ from .status import (
 )
 from .summary import summarize
 from .text import health_of
-from .words import calendar, iso, rc_text, status_text
+from .words import format_ctime, format_iso_time, rc_text, status_text
 
 Element = etree._Element
 
@@ -46,25 +46,27 @@ def fill(root: Element, status: ClusterStatus) -> None:
     """Add the selected sections to `root` (`crm_mon` or `pacemaker-result`)."""
     shown = status.shown
     if status.reply is not None:
-        etree.SubElement(root, "pacemakerd", sys_from="pacemakerd", state="running", last_updated=iso(status.now))
+        etree.SubElement(
+            root, "pacemakerd", sys_from="pacemakerd", state="running", last_updated=format_iso_time(status.now)
+        )
     if shown.any_summary or summarize(status).dc is None:
-        _summary(root, status)
+        _add_summary(root, status)
     if shown.has("nodes"):
-        _nodes(root, status)
+        _add_nodes(root, status)
     if shown.has("resources"):
         fill_resources(root, status)
     if shown.has("attributes"):
-        _attributes(root, status)
+        _add_attributes(root, status)
     if shown.has("operations") or shown.has("failcounts"):
-        _histories(root, status)
+        _add_histories(root, status)
     if shown.has("failures"):
-        _failures(root, status)
+        _add_failures(root, status)
     if shown.fence_level:
-        _fences(root, status)
+        _add_fence_history(root, status)
     if shown.has("tickets"):
-        _tickets(root, status)
+        _add_tickets(root, status)
     if shown.has("bans"):
-        _bans(root, status)
+        _add_bans(root, status)
     # Banners are XML comments because the schema has no element for them. They come last because agents pass the output
     # to printf, which stops at a stray "%".
     for banner in status.first_lines:
@@ -79,42 +81,42 @@ def _sub(parent: Element, tag: str, **attributes: str) -> Element:
     return etree.SubElement(parent, tag, attributes)
 
 
-def _summary(root: Element, status: ClusterStatus) -> None:
-    shown, about, ws = status.shown, summarize(status), status.ws
-    holder = _sub(root, "summary")
+def _add_summary(root: Element, status: ClusterStatus) -> None:
+    shown, summary, ws = status.shown, summarize(status), status.ws
+    section = _sub(root, "summary")
     if shown.has("stack"):
-        _sub(holder, "stack", type=about.stack)
-    if about.dc is None:  # never hidden
-        _sub(holder, "current_dc", present="false")
+        _sub(section, "stack", type=summary.stack)
+    if summary.dc is None:  # never hidden
+        _sub(section, "current_dc", present="false")
     elif shown.has("dc"):
         _sub(
-            holder,
+            section,
             "current_dc",
             present="true",
-            version="" if about.dc_version == "unknown" else about.dc_version,
-            name=about.dc.name,
-            id=about.dc.id,
-            with_quorum=_bool(about.has_quorum),
-            mixed_version=_bool(about.mixed_version),
+            version="" if summary.dc_version == "unknown" else summary.dc_version,
+            name=summary.dc.name,
+            id=summary.dc.id,
+            with_quorum=_bool(summary.has_quorum),
+            mixed_version=_bool(summary.mixed_version),
         )
     if shown.has("times"):
-        _sub(holder, "last_update", time=calendar(status.now))
+        _sub(section, "last_update", time=format_ctime(status.now))
         _sub(
-            holder,
+            section,
             "last_change",
-            time=about.last_change,
-            user=about.change_user,
-            client=about.change_client,
-            origin=about.change_origin,
+            time=summary.last_change,
+            user=summary.change_user,
+            client=summary.change_client,
+            origin=summary.change_origin,
         )
     if shown.has("counts"):
-        _sub(holder, "nodes_configured", number=str(about.nodes))
+        _sub(section, "nodes_configured", number=str(summary.nodes))
         _sub(
-            holder,
+            section,
             "resources_configured",
-            number=str(about.instances),
-            disabled=str(about.disabled),
-            blocked=str(about.blocked),
+            number=str(summary.instances),
+            disabled=str(summary.disabled),
+            blocked=str(summary.blocked),
         )
     if shown.has("options"):
         policy = ws.quorum_policy.value
@@ -127,25 +129,25 @@ def _summary(root: Element, status: ClusterStatus) -> None:
             "stonith-timeout-ms": str(ws.fencing_timeout_ms),
             "priority-fencing-delay-ms": str(ws.priority_fencing_delay_ms),
         }
-        if knows(FENCING):
+        if has_feature(FENCING):
             options |= {
                 "fencing-enabled": options["stonith-enabled"],
                 "fencing-timeout-ms": options["stonith-timeout-ms"],
             }
-        etree.SubElement(holder, "cluster_options", options)
+        etree.SubElement(section, "cluster_options", options)
 
 
-def _nodes(root: Element, status: ClusterStatus) -> None:
-    holder = _sub(root, "nodes")
+def _add_nodes(root: Element, status: ClusterStatus) -> None:
+    section = _sub(root, "nodes")
     for node in shown_nodes(status):
-        element = node_element(holder, status.ws, node)
+        element = add_node_element(section, status.ws, node)
         if status.shown.by_node:
             for rsc in node.running:
                 if status.shows_any_of(rsc.top_with_bundle):
-                    _primitive(element, rsc, described=True)
+                    _add_primitive(element, rsc, described=True)
 
 
-def node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
+def add_node_element(parent: Element, ws: WorkingSet, node: Node) -> Element:
     element = _sub(
         parent,
         "node",
@@ -177,7 +179,7 @@ def fill_resources(root: Element, status: ClusterStatus) -> Element | None:
     shown, ws = status.shown, status.ws
     if shown.by_node and not shown.inactive:
         return None
-    holder = etree.Element("resources")
+    section = etree.Element("resources")
     any_listed = False
     for rsc in ws.resources:
         wholly, partly = is_active(rsc, wholly=True), is_active(rsc, wholly=False)
@@ -190,19 +192,19 @@ def fill_resources(root: Element, status: ClusterStatus) -> Element | None:
         if not shown.by_node and partly and not runs_on_any(rsc, status.node_names):
             continue
         any_listed = True
-        resource_element(holder, rsc, status.resource_names, status.node_names, described=shown.description)
+        add_resource_element(section, rsc, status.resource_names, status.node_names, described=shown.description)
     if any_listed:  # even if the resource filter has left the list empty
-        root.append(holder)
-    return holder
+        root.append(section)
+    return section
 
 
-def _passes(rsc: Resource, only: frozenset[str] | None) -> bool:
+def _matches_filter(rsc: Resource, only: frozenset[str] | None) -> bool:
     if only is None or {rsc.id, rsc.history_id, display_id(rsc)} & only:
         return True
-    return any(_passes(child, only) for child in rsc.children)
+    return any(_matches_filter(child, only) for child in rsc.children)
 
 
-def resource_element(
+def add_resource_element(
     parent: Element,
     rsc: Resource,
     only: frozenset[str] | None,
@@ -219,14 +221,14 @@ def resource_element(
 
     `described` adds the description from the configuration.
     """
-    if not _passes(rsc, only):
+    if not _matches_filter(rsc, only):
         return
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        _primitive(parent, rsc, described=described)
+        _add_primitive(parent, rsc, described=described)
         return
     inner = None if only is not None and {rsc.id, display_id(rsc)} & only else only
     if rsc.kind is ResourceVariant.BUNDLE:
-        _bundle(parent, rsc, inner, nodes, described=described)
+        _add_bundle(parent, rsc, inner, nodes, described=described)
         return
     if rsc.kind is ResourceVariant.GROUP:
         element = _sub(parent, "group", id=rsc.id, number_resources=str(len(rsc.children)))
@@ -247,13 +249,13 @@ def resource_element(
         target = target_role_text(rsc)
         if target is not None:
             element.set("target_role", target)
-    _describe(element, rsc, described)
+    _set_description(element, rsc, described)
     for child in rsc.children:
         if rsc.kind is ResourceVariant.GROUP:
-            resource_element(element, child, inner, nodes, described=described)
-        elif _passes(child, inner) and (not is_active(child, wholly=False) or runs_on_any(child, nodes)):
+            add_resource_element(element, child, inner, nodes, described=described)
+        elif _matches_filter(child, inner) and (not is_active(child, wholly=False) or runs_on_any(child, nodes)):
             # an instance is shown with all its parts
-            resource_element(element, child, None, nodes, described=described)
+            add_resource_element(element, child, None, nodes, described=described)
 
 
 def _set_managed(element: Element, rsc: Resource) -> None:
@@ -262,18 +264,18 @@ def _set_managed(element: Element, rsc: Resource) -> None:
     Schema 2.28 added `maintenance` as optional. It is left out when possible, so that older programs get a document
     that they know.
     """
-    if rsc.maintenance and knows(MAINTENANCE, by_default=True):
+    if rsc.maintenance and has_feature(MAINTENANCE, by_default=True):
         element.set("maintenance", "true")
     element.set("managed", _bool(rsc.managed))
 
 
-def _describe(element: Element, rsc: Resource, described: bool) -> None:
+def _set_description(element: Element, rsc: Resource, described: bool) -> None:
     description = rsc.xml.get("description")
     if described and description is not None:
         element.set("description", description)
 
 
-def _bundle(
+def _add_bundle(
     parent: Element, rsc: Resource, only: frozenset[str] | None, nodes: frozenset[str] | None, *, described: bool
 ) -> None:
     assert rsc.bundle is not None
@@ -287,28 +289,28 @@ def _bundle(
     )
     _set_managed(element, rsc)
     element.set("failed", _bool(rsc.failed))
-    _describe(element, rsc, described)
+    _set_description(element, rsc, described)
     for replica in rsc.bundle.replicas:
         if not is_active(replica.container, wholly=False) or runs_on_any(replica.container, nodes):
-            _replica(element, replica, only, described)
+            _add_replica(element, replica, only, described)
 
 
-def _replica(parent: Element, replica: BundleReplica, only: frozenset[str] | None, described: bool) -> None:
-    parts = [part for part in replica_parts(replica) if _passes(part, only)]
+def _add_replica(parent: Element, replica: BundleReplica, only: frozenset[str] | None, described: bool) -> None:
+    parts = [part for part in replica_parts(replica) if _matches_filter(part, only)]
     if parts:
         element = _sub(parent, "replica", id=str(replica.offset))
         for part in parts:
-            resource_element(element, part, only, described=described)
+            add_resource_element(element, part, only, described=described)
 
 
-def _primitive(parent: Element, rsc: Resource, *, described: bool) -> None:
+def _add_primitive(parent: Element, rsc: Resource, *, described: bool) -> None:
     element = _sub(parent, "resource", id=display_id(rsc), resource_agent=rsc.agent, role=shown_state(rsc))
     target = target_role_text(rsc)
     if target is not None:
         element.set("target_role", target)
     element.set("active", _bool(is_active(rsc, wholly=True)))
     element.set("orphaned", _bool(rsc.removed))
-    if knows(REMOVED):
+    if has_feature(REMOVED):
         element.set("removed", _bool(rsc.removed))
     element.set("blocked", _bool(rsc.blocked))
     _set_managed(element, rsc)
@@ -318,46 +320,46 @@ def _primitive(parent: Element, rsc: Resource, *, described: bool) -> None:
     pending = pending_text(rsc)
     if pending is not None:
         element.set("pending", pending)
-    _describe(element, rsc, described)
+    _set_description(element, rsc, described)
     for node in rsc.running_on:
         _sub(element, "node", name=node.name, id=node.id, cached=_bool(node.online))
 
 
-def _attributes(root: Element, status: ClusterStatus) -> None:
-    holder = etree.Element("node_attributes")
+def _add_attributes(root: Element, status: ClusterStatus) -> None:
+    section = etree.Element("node_attributes")
     for node in shown_nodes(status):
         attributes = attributes_of(node)
         if not node.online or not attributes:
             continue
-        element = _sub(holder, "node", name=node.name)
+        element = _sub(section, "node", name=node.name)
         for name, value in attributes:
             attribute = _sub(element, "attribute", name=name, value=value)
             expected = expected_pingd(status, node, name)
             if expected is not None:
                 attribute.set("expected", str(expected))
-    if len(holder):
-        root.append(holder)
+    if len(section):
+        root.append(section)
 
 
-def _histories(root: Element, status: ClusterStatus) -> None:
-    holder = etree.Element("node_history")
+def _add_histories(root: Element, status: ClusterStatus) -> None:
+    section = etree.Element("node_history")
     entries_seen = False
     for node, entries in histories(status, operations=status.shown.has("operations")):
         entries_seen = True
         if not entries:
             continue
-        element = _sub(holder, "node", name=node.name)
+        element = _sub(section, "node", name=node.name)
         for entry in entries:
             history = _sub(element, "resource_history", id=entry.id)
             history.set("orphan", _bool(entry.resource is None))
-            if knows(REMOVED):
+            if has_feature(REMOVED):
                 history.set("removed", _bool(entry.resource is None))
             if entry.resource is not None:
                 history.set("migration-threshold", str(entry.threshold))
                 if entry.fail_count > 0:
                     history.set("fail-count", str(entry.fail_count))
                 if entry.last_failure > 0:
-                    history.set("last-failure", calendar(entry.last_failure))
+                    history.set("last-failure", format_ctime(entry.last_failure))
             for operation in entry.operations:
                 line = _sub(
                     history,
@@ -370,23 +372,23 @@ def _histories(root: Element, status: ClusterStatus) -> None:
                 if operation.interval_ms:
                     line.set("interval", f"{operation.interval_ms}ms")
                 if operation.last_change:
-                    line.set("last-rc-change", calendar(operation.last_change))
+                    line.set("last-rc-change", format_ctime(operation.last_change))
                 if operation.exec_ms is not None:
                     line.set("exec-time", f"{operation.exec_ms}ms")
                 if operation.queue_ms is not None:
                     line.set("queue-time", f"{operation.queue_ms}ms")
-    if len(holder) or entries_seen:
-        root.append(holder)
+    if len(section) or entries_seen:
+        root.append(section)
 
 
-def _failures(root: Element, status: ClusterStatus) -> None:
-    found = failures(status)
-    if not found:
+def _add_failures(root: Element, status: ClusterStatus) -> None:
+    shown_failures = failures(status)
+    if not shown_failures:
         return
-    holder = _sub(root, "failures")
-    for failure in found:
+    section = _sub(root, "failures")
+    for failure in shown_failures:
         element = _sub(
-            holder,
+            section,
             "failure",
             **{"op_key" if failure.has_key else "id": failure.key},
             node=failure.node,
@@ -397,7 +399,7 @@ def _failures(root: Element, status: ClusterStatus) -> None:
             status=status_text(failure.status),
         )
         if failure.last_change:
-            element.set("last-rc-change", iso(failure.last_change))
+            element.set("last-rc-change", format_iso_time(failure.last_change))
             if failure.queue_text is not None:
                 element.set("queued", failure.queue_text)
             if failure.exec_text is not None:
@@ -406,15 +408,15 @@ def _failures(root: Element, status: ClusterStatus) -> None:
             element.set("task", failure.task)
 
 
-def _fences(root: Element, status: ClusterStatus) -> None:
+def _add_fence_history(root: Element, status: ClusterStatus) -> None:
     if not (records := all_fences(status)):
         return
-    holder = _sub(root, "fence_history")
+    section = _sub(root, "fence_history")
     for record in records:
-        fence_element(holder, record)
+        add_fence_element(section, record)
 
 
-def fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
+def add_fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
     element = _sub(
         parent,
         "fence_event",
@@ -434,32 +436,32 @@ def fence_element(parent: Element, record: protocol.FenceRecord) -> Element:
     if record.state == "pending":
         element.set("extended-status", "pending")  # the DLM resource agent looks for this
     else:
-        element.set("completed", iso(record.ended_at))
+        element.set("completed", format_iso_time(record.ended_at))
     return element
 
 
-def _tickets(root: Element, status: ClusterStatus) -> None:
+def _add_tickets(root: Element, status: ClusterStatus) -> None:
     if not tickets(status.ws):
         return
-    holder = _sub(root, "tickets")
+    section = _sub(root, "tickets")
     for ticket in tickets(status.ws):
         element = _sub(
-            holder,
+            section,
             "ticket",
             id=ticket.id,
             status="granted" if ticket.granted else "revoked",
             standby=_bool(ticket.standby),
         )
         if ticket.last_granted is not None and ticket.last_granted >= 0:
-            element.set("last-granted", calendar(ticket.last_granted))
+            element.set("last-granted", format_ctime(ticket.last_granted))
 
 
-def _bans(root: Element, status: ClusterStatus) -> None:
-    found = bans(status)
-    if not found:
+def _add_bans(root: Element, status: ClusterStatus) -> None:
+    shown_bans = bans(status)
+    if not shown_bans:
         return
-    holder = _sub(root, "bans")
-    for ban in found:
-        element = _sub(holder, "ban", id=ban.id, resource=ban.resource, node=ban.node, weight=str(ban.weight))
+    section = _sub(root, "bans")
+    for ban in shown_bans:
+        element = _sub(section, "ban", id=ban.id, resource=ban.resource, node=ban.node, weight=str(ban.weight))
         element.set("promoted-only", _bool(ban.promoted_only))
         element.set("master_only", _bool(ban.promoted_only))

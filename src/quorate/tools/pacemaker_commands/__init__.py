@@ -13,7 +13,7 @@ import importlib
 import os
 from types import ModuleType
 
-from quorate.model.harmless import in_arguments
+from quorate.model.harmless import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
 from ..invocation import COMMANDS, DAEMONS, Invocation
@@ -31,13 +31,13 @@ LONG_RUNNING = (
 
 
 # crm_simulate options that use files
-_WITH_FILES = ("profile", "save-input", "save-output", "save-graph", "save-dotfile", "in-place")
+_SIMULATE_FILE_OPTIONS = ("profile", "save-input", "save-output", "save-graph", "save-dotfile", "in-place")
 
 # With these short options, the Corosync commands keep printing changes until they are interrupted.
-WATCHING = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
+WATCH_OPTIONS = {"corosync-quorumtool": "m", "corosync-cmapctl": "tT"}
 
 
-def module_of(name: str) -> ModuleType:
+def command_module(name: str) -> ModuleType:
     """Import and return the module that implements one of the COMMANDS or DAEMONS."""
     return importlib.import_module(f"{__name__}.{'pacemaker_daemon' if name in DAEMONS else name.replace('-', '_')}")
 
@@ -48,9 +48,9 @@ def execute(call: Invocation) -> int:
     """
     code = _execute(call)
     if (
-        call.name != "crm" and (code or call.stdin_is_tty) and (told := in_arguments(call.args))
+        call.name != "crm" and (code or call.stdin_is_tty) and (hint := format_invisible_warning(call.args))
     ):  # the crm shell treats such invisible characters as spaces
-        call.error(f"{call.name}: {told}")
+        call.error(f"{call.name}: {hint}")
     return code
 
 
@@ -60,7 +60,7 @@ def _execute(call: Invocation) -> int:
         call.error(f"{call.name}: unknown command; known are {', '.join(sorted(COMMANDS))}")
         return Exit.USAGE
     try:
-        return int(module_of(name).main(call))
+        return int(command_module(name).main(call))
     except CommandFailed as failure:
         if failure.output:
             call.out.write(failure.output)
@@ -68,8 +68,8 @@ def _execute(call: Invocation) -> int:
             call.error(f"{call.name}: {failure.message}")
         return failure.code
     except OSError as error:
-        place = f"{error.filename}: " if error.filename else ""
-        call.error(f"{call.name}: {place}{error.strerror or error}")
+        prefix = f"{error.filename}: " if error.filename else ""
+        call.error(f"{call.name}: {prefix}{error.strerror or error}")
         return Exit.NOINPUT if isinstance(error, FileNotFoundError) else Exit.OSERR
     except UnicodeEncodeError as error:
         call.error(f"{call.name}: {ascii(error.object[error.start : error.end])} is not UTF-8 text")
@@ -87,18 +87,18 @@ def is_local(name: str, args: list[str], stdout_tty: bool) -> bool:
         return True
     if name == "crm":
         # at a terminal, standby asks for confirmation if it would stop a service
-        asks = stdout_tty and "standby" in args
-        return asks or bool(module_of(name).needs_caller(args))
+        may_prompt = stdout_tty and "standby" in args
+        return may_prompt or bool(command_module(name).needs_caller(args))
     if name == "crm_standby":
-        return stdout_tty and _any_option(args, ("update", "attr-value"), "v")
+        return stdout_tty and _has_any_option(args, ("update", "attr-value"), "v")
     if name == "crm_simulate":  # everything except a query of the live cluster uses the caller's files
         return not is_long(name, args)
-    if WATCHING.get(name) and _any_option(args, (), WATCHING[name]):
+    if WATCH_OPTIONS.get(name) and _has_any_option(args, (), WATCH_OPTIONS[name]):
         return True
     if name == "crm_mon":
-        return not _ends_by_itself(args) or _any_option(args, ("daemonize",), "d")
+        return not _is_one_shot(args) or _has_any_option(args, ("daemonize",), "d")
     if name == "crm_resource":  # a long-running operation must stop when its caller does
-        return _any_option(args, LONG_RUNNING, "")
+        return _has_any_option(args, LONG_RUNNING, "")
     return False
 
 
@@ -106,29 +106,31 @@ def writes_file(name: str, args: list[str]) -> bool:
     """Return whether a call may write a file, whose permissions depend on the caller's umask."""
     if name == "crm":
         return "save" in args
-    return _any_option(args, ("output-to", "as-html", "save-xml"), {"crm_mon": "h", "crm_verify": "S"}.get(name, ""))
+    return _has_any_option(
+        args, ("output-to", "as-html", "save-xml"), {"crm_mon": "h", "crm_verify": "S"}.get(name, "")
+    )
 
 
 def is_long(name: str, args: list[str]) -> bool:
     """Return whether a call may compute for seconds. Such a call gets its own process, so that it does not block
     others.
     """
-    if name == "cibadmin" and _any_option(args, ("xpath",), "A"):
-        return bool(module_of(name).searches_long(args))
+    if name == "cibadmin" and _has_any_option(args, ("xpath",), "A"):
+        return bool(command_module(name).searches_long(args))
     return (
         name == "crm_simulate"
-        and _any_option(args, ("live-check",), "L")
-        and not _any_option(args, _WITH_FILES, "PIOGDX")
+        and _has_any_option(args, ("live-check",), "L")
+        and not _has_any_option(args, _SIMULATE_FILE_OPTIONS, "PIOGDX")
     )
 
 
-def _ends_by_itself(args: list[str]) -> bool:
-    return _any_option(
+def _is_one_shot(args: list[str]) -> bool:
+    return _has_any_option(
         args, ("one-shot", "output-as", "as-xml", "web-cgi", "help", "version", "simple-status", "help-all"), "1Xsw?$"
     )
 
 
-def _any_option(args: list[str], longs: tuple[str, ...], shorts: str) -> bool:
+def _has_any_option(args: list[str], longs: tuple[str, ...], shorts: str) -> bool:
     for arg in args:
         if arg.startswith("--"):
             if arg[2:].partition("=")[0] in longs:

@@ -6,12 +6,12 @@ import os
 import signal
 import sys
 
-from quorate.model.harmless import speak
+from quorate.model.harmless import set_output_encoding
 
 from ..invocation import from_process
 from . import execute
 
-ENDING = (signal.SIGTERM, signal.SIGHUP)
+TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
 
 
 def main() -> int:
@@ -20,24 +20,24 @@ def main() -> int:
         return 64
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     os.umask(os.umask(0o077) | 0o022)  # only the owner may write to the files that are created
-    for number in ENDING:
+    for number in TERMINATION_SIGNALS:
         if signal.getsignal(number) is signal.SIG_DFL:  # keep ignoring SIGHUP under nohup
-            signal.signal(number, _end)
-    speak(sys.stdout, sys.stderr)
+            signal.signal(number, _on_termination_signal)
+    set_output_encoding(sys.stdout, sys.stderr)
     try:
         code = execute(from_process(sys.argv[1], sys.argv[2:]))
         sys.stdout.flush()
     except KeyboardInterrupt:
         return 130
-    except SystemExit as ended:
-        return int(ended.code or 0)
+    except SystemExit as exit_request:
+        return int(exit_request.code or 0)
     return code
 
 
-def _end(number: int, _frame: object) -> None:
+def _on_termination_signal(number: int, _frame: object) -> None:
     """Exit by raising SystemExit, so that the command can undo the temporary changes it has made in the cluster."""
-    for each in ENDING:
-        signal.signal(each, signal.SIG_IGN)
+    for signum in TERMINATION_SIGNALS:
+        signal.signal(signum, signal.SIG_IGN)
     raise SystemExit(128 + number)
 
 

@@ -9,9 +9,9 @@ from ..commands import attributes
 from ..commands.attributes import Selection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
-from .times import given_ms
+from .times import option_ms
 
 _COMMAND, _MORE = "Command", "Additional Options"
 TABLE = OptionTable(
@@ -64,7 +64,7 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     command = parsed.last_of("update", "v", "update-both", "update-delay", "query", "delete", "refresh")
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a command: one of -U, -B, -Y, -Q, -D or -R")
@@ -72,7 +72,7 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     kind, value = command
     if not name and not pattern and kind != "refresh":
         raise CommandFailed(Exit.USAGE, "Command requires --name or --pattern argument")
-    delay_ms = _delay(parsed)
+    delay_ms = _delay_ms(parsed)
     if kind in ("update-both", "update-delay") and delay_ms is None:
         raise CommandFailed(Exit.USAGE, f"--{kind} requires --delay")
     node = parsed.get("node") or call.node_of_attributes
@@ -101,11 +101,11 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         return 0
 
 
-def _delay(parsed: Parsed) -> int | None:
-    return given_ms(parsed, "delay") if "delay" in parsed else None
+def _delay_ms(parsed: ParsedArgs) -> int | None:
+    return option_ms(parsed, "delay") if "delay" in parsed else None
 
 
-def _query(parsed: Parsed, output: Output, name: str, node: str | None, backend: Backend) -> int:
+def _query(parsed: ParsedArgs, output: Output, name: str, node: str | None, backend: Backend) -> int:
     values = backend.attributes(name, node=node)
     if not values:
         raise CommandFailed(Exit.CONFIG, f"Could not query value of {name}: attribute does not exist")

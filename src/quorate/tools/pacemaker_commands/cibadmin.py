@@ -15,13 +15,13 @@ from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
 from quorate.model.cib.patchset import for_any_version
 from quorate.model.cib.paths import is_quick
-from quorate.model.harmless import unseen
+from quorate.model.harmless import invisible_names
 
 from ..backends import Backend, groups_of, open_backend
 from ..commands import cib
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import Output, run_with_output
 from .times import check_times
 
@@ -33,19 +33,21 @@ FORMS = ("auto", "color", "text", "namespace")
 _NAMES = {Access.READ: "readable", Access.WRITE: "writable"}
 _HEADINGS = {"readable": "READABLE", "writable": "WRITABLE", "denied": "~DENIED~"}
 _COLORS = {"readable": "\033[34m", "writable": "\033[32m", "denied": "\033[31m"}
-_PLAIN = "\033[0m"
-_SPACE = "http://clusterlabs.org/ns/pacemaker/access/"
+_RESET_COLOR = "\033[0m"
+_NAMESPACE_PREFIX = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
-def _access_text(top: etree._Element, permissions: Permissions, form: str) -> str:
+def _format_access(top: etree._Element, permissions: Permissions, form: str) -> str:
     """Format the subtree `top` with annotations that show a user's access to each part. `form` is color, text or
     namespace.
     """
     if form == "namespace":
-        marked = _in_namespaces(top, permissions, "")
+        marked = _copy_with_namespaces(top, permissions, "")
         text: str = etree.tostring(marked, encoding="unicode", pretty_print=True)
         return text
-    lines = _colored(top, permissions, "") if form == "color" else _headed(top, permissions, "", "")
+    lines = (
+        _lines_with_colors(top, permissions, "") if form == "color" else _lines_with_headings(top, permissions, "", "")
+    )
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -59,42 +61,44 @@ def _tags(element: etree._Element) -> tuple[str, str]:
     """
     if not isinstance(element.tag, str):
         return etree.tostring(element, encoding="unicode", with_tail=False), ""
-    alone = etree.Element(element.tag, dict(attributes_of(element)))
-    text = etree.tostring(alone, encoding="unicode")
+    childless = etree.Element(element.tag, dict(attributes_of(element)))
+    text = etree.tostring(childless, encoding="unicode")
     return (text.removesuffix("/>") + ">", f"</{element.tag}>") if len(element) else (text, "")
 
 
-def _headed(element: etree._Element, permissions: Permissions, indent: str, above: str) -> Iterator[str]:
+def _lines_with_headings(
+    element: etree._Element, permissions: Permissions, indent: str, parent_access: str
+) -> Iterator[str]:
     first, last = _tags(element)
-    access = _access(element, permissions) if isinstance(element.tag, str) else above
-    if access != above:
+    access = _access(element, permissions) if isinstance(element.tag, str) else parent_access
+    if access != parent_access:
         yield f"{indent}vvv---[ {_HEADINGS[access]} ]---vvv"
     yield indent + first
     for child in element:
-        yield from _headed(child, permissions, indent + "  ", access)
+        yield from _lines_with_headings(child, permissions, indent + "  ", access)
     if last:
         yield indent + last
 
 
-def _colored(element: etree._Element, permissions: Permissions, indent: str) -> Iterator[str]:
+def _lines_with_colors(element: etree._Element, permissions: Permissions, indent: str) -> Iterator[str]:
     first, last = _tags(element)
     color = _COLORS[_access(element, permissions)]
-    yield f"{indent}{color}{first}" + ("" if last else _PLAIN)
+    yield f"{indent}{color}{first}" + ("" if last else _RESET_COLOR)
     for child in element:
-        yield from _colored(child, permissions, indent + "  ")
+        yield from _lines_with_colors(child, permissions, indent + "  ")
     if last:
-        yield f"{indent}{color}{last}{_PLAIN}"
+        yield f"{indent}{color}{last}{_RESET_COLOR}"
 
 
-def _in_namespaces(element: etree._Element, permissions: Permissions, above: str) -> etree._Element:
+def _copy_with_namespaces(element: etree._Element, permissions: Permissions, parent_access: str) -> etree._Element:
     if not isinstance(element.tag, str):
         return etree.Comment(element.text or "")
     access = _access(element, permissions)
-    tag = element.tag if access == above else f"{{{_SPACE}{access}}}{element.tag}"
-    spaces = {f"pcmk-access-{name}": _SPACE + name for name in _HEADINGS}
-    made = etree.Element(tag, dict(attributes_of(element)), nsmap=spaces)
-    made.extend(_in_namespaces(child, permissions, access) for child in element)
-    return made
+    tag = element.tag if access == parent_access else f"{{{_NAMESPACE_PREFIX}{access}}}{element.tag}"
+    namespaces = {f"pcmk-access-{name}": _NAMESPACE_PREFIX + name for name in _HEADINGS}
+    annotated = etree.Element(tag, dict(attributes_of(element)), nsmap=namespaces)
+    annotated.extend(_copy_with_namespaces(child, permissions, access) for child in element)
+    return annotated
 
 
 _COMMAND, _DATA, _MORE = "Commands", "Data", "Additional Options"
@@ -189,14 +193,14 @@ _KINDS = (
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.words:
         call.err.write(TABLE.help())
         return Exit.USAGE
     kind, _ = parsed.last_of(*_KINDS) or ("query", "")
     try:
         check_times(parsed, "timeout")
-        return run_with_output(call, parsed, lambda output: _told(output, parsed, kind))
+        return run_with_output(call, parsed, lambda output: _run_and_wrap_output(output, parsed, kind))
     except CommandFailed as failure:
         if failure.output:
             call.out.write(failure.output)
@@ -204,7 +208,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
         return failure.code
 
 
-def searches_long(args: list[str]) -> bool:
+def has_slow_xpath(args: list[str]) -> bool:
     """Return whether these arguments contain an XPath that may be slow to evaluate."""
     try:
         xpath = TABLE.parse(args).get("xpath")
@@ -213,26 +217,26 @@ def searches_long(args: list[str]) -> bool:
     return xpath is not None and not is_quick(xpath)
 
 
-def _told(output: Output, parsed: Parsed, kind: str) -> int:
+def _run_and_wrap_output(output: Output, parsed: ParsedArgs, kind: str) -> int:
     """Run the command. With `--output-as=xml`, wrap everything it prints in a single <output> element."""
     if not output.xml:
         return _run(output.call, parsed, kind)
     text = io.StringIO()
-    code = _run(output.call.derived(output.call.name, output.call.args, out=text), parsed, kind)
+    code = _run(output.call.for_command(output.call.name, output.call.args, out=text), parsed, kind)
     if text.getvalue():
         output.element("output").text = etree.CDATA(text.getvalue())
     return code
 
 
-def _run(call: Invocation, parsed: Parsed, kind: str) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, kind: str) -> int:
     if kind == "empty":
         call.out.write(cib.empty(parsed.get("empty")))
         return 0
     if "show-access" in parsed and "user" not in parsed:
         raise CommandFailed(Exit.USAGE, "The supplied command requires -U user specified.")
-    xml = _input(call, parsed)
+    xml = _read_input(call, parsed)
     if kind in ("md5-sum", "md5-sum-versioned"):
-        return _digest(call, kind, xml)
+        return _print_digest(call, kind, xml)
     if "user" in parsed and "show-access" not in parsed:
         call.environ = {**call.environ, "CIB_user": parsed.text("user")}
     with closing(open_backend(call)) as backend:
@@ -240,16 +244,16 @@ def _run(call: Invocation, parsed: Parsed, kind: str) -> int:
             return _query(call, parsed, backend)
         if xml is None and kind not in ("upgrade", "erase", "bump") and parsed.get("xpath") is None:
             raise CommandFailed(
-                Exit.SOFTWARE, f"{_prefix(backend, kind)}: Invalid argument (give XML with -x, -X or -p)"
+                Exit.SOFTWARE, f"{_error_prefix(backend, kind)}: Invalid argument (give XML with -x, -X or -p)"
             )
         return _change(parsed, backend, kind, xml)
 
 
-def _prefix(backend: Backend, kind: str) -> str:
+def _error_prefix(backend: Backend, kind: str) -> str:
     return f"Call cib_{kind.replace('-all', '')} failed" if backend.live else "Call failed"
 
 
-def _input(call: Invocation, parsed: Parsed) -> bytes | None:
+def _read_input(call: Invocation, parsed: ParsedArgs) -> bytes | None:
     """Return the input XML after checking that it is well-formed, or None if there is none.
 
     --xml-file takes precedence over --xml-text, and --xml-text over --xml-pipe. Bad input causes CommandFailed(78),
@@ -270,13 +274,13 @@ def _input(call: Invocation, parsed: Parsed) -> bytes | None:
     try:
         parse_fragment(data)
     except CibError as error:
-        names = unseen(data.decode(errors="replace"))
+        names = invisible_names(data.decode(errors="replace"))
         hidden = f"; nobody can see {', '.join(names)} in it" if names else ""
         raise CommandFailed(Exit.CONFIG, f"Couldn't parse input from {source}. ({error}{hidden})") from None
     return data
 
 
-def _digest(call: Invocation, kind: str, xml: bytes | None) -> int:
+def _print_digest(call: Invocation, kind: str, xml: bytes | None) -> int:
     if xml is None:
         raise CommandFailed(Exit.USAGE, "Please supply XML to process with -X, -x or -p")
     if kind == "md5-sum":
@@ -289,7 +293,7 @@ def _digest(call: Invocation, kind: str, xml: bytes | None) -> int:
     return 0
 
 
-def _query(call: Invocation, parsed: Parsed, backend: Backend) -> int:
+def _query(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     xpath = parsed.get("xpath")
     try:
         if "show-access" in parsed:
@@ -301,22 +305,22 @@ def _query(call: Invocation, parsed: Parsed, backend: Backend) -> int:
         call.out.write(cib.read(backend, section=parsed.get("scope"), xpath=xpath, no_children="no-children" in parsed))
     except CommandFailed as failure:
         if failure.code in (Exit.NOSUCH, Exit.INSUFFICIENT_PRIV):
-            raise CommandFailed(failure.code, _explained(backend, "query", failure)) from None
+            raise CommandFailed(failure.code, _format_failure(backend, "query", failure)) from None
         raise
     return 0
 
 
-def _explained(backend: Backend, kind: str, failure: CommandFailed) -> str:
+def _format_failure(backend: Backend, kind: str, failure: CommandFailed) -> str:
     """Format a failure as the C library's error text, which scripts expect, followed by any details."""
-    word = errno_text(failure.code)
+    error_text = errno_text(failure.code)
     detail = failure.message
-    for known in (word, "File exists", "No such device or address"):
+    for known in (error_text, "File exists", "No such device or address"):
         detail = detail.removeprefix(known).removeprefix(": ").strip()
-    message = f"{_prefix(backend, kind)}: {word}"
+    message = f"{_error_prefix(backend, kind)}: {error_text}"
     return f"{message} ({detail})" if detail else message
 
 
-def _show_access(call: Invocation, parsed: Parsed, backend: Backend) -> int:
+def _show_access(call: Invocation, parsed: ParsedArgs, backend: Backend) -> int:
     """Print the configuration, annotated with the access that the user named by --user has."""
     user, form = parsed.text("user"), parsed.text("show-access") or "auto"
     if form not in FORMS:
@@ -334,7 +338,7 @@ def _show_access(call: Invocation, parsed: Parsed, backend: Backend) -> int:
     except ValueError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
     permissions = Permissions(document, permissions_of(document, user, groups_of(user)))
-    texts = [_access_text(top, permissions, form) for top in tops if top is not None]
+    texts = [_format_access(top, permissions, form) for top in tops if top is not None]
     if not texts:
         raise CommandFailed(Exit.NOSUCH, errno_text(Exit.NOSUCH))
     call.print(f"<!-- ACLs as evaluated for user {re.sub('-(?=-)', '- ', user)} -->")
@@ -342,7 +346,7 @@ def _show_access(call: Invocation, parsed: Parsed, backend: Backend) -> int:
     return 0
 
 
-def _change(parsed: Parsed, backend: Backend, kind: str, xml: bytes | None) -> int:
+def _change(parsed: ParsedArgs, backend: Backend, kind: str, xml: bytes | None) -> int:
     xpath = parsed.get("xpath")
     if kind == "delete" and xpath is not None and "delete-all" in parsed:
         kind = "delete-all"
@@ -367,5 +371,5 @@ def _change(parsed: Parsed, backend: Backend, kind: str, xml: bytes | None) -> i
         if failure.code in (Exit.UNSAFE, Exit.DISCONNECT):
             raise
         output = cib.failed_document(kind, xml) if failure.code == Exit.EXISTS and xml is not None else ""
-        raise CommandFailed(failure.code, _explained(backend, kind, failure), output=output) from None
+        raise CommandFailed(failure.code, _format_failure(backend, kind, failure), output=output) from None
     return 0

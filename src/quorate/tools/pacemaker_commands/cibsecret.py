@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from quorate.model.files.saved_text import NotText, secret_in
 from quorate.model.messages import courier
-from quorate.model.secrets import ALTERED, MARK, Secret, problem_of
+from quorate.model.secrets import ALTERED, MARK, Secret, validate_secret
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
 
@@ -19,7 +19,7 @@ from ..backends import Backend, open_backend
 from ..commands import parameters, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..peer_requests import ask_peers, keep_secrets
 
 TABLE = OptionTable(
@@ -33,16 +33,20 @@ TABLE = OptionTable(
     "delete RESOURCE PARAMETER: out of both. sync: what this node has, to all others.\n\n"
     "A node that is not up gets the values when it comes back, before it can start anything. A changed value restarts nothing.",
 )
-_WORDS = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
+_ARGUMENT_COUNTS = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
-    verb, *words = parsed.words or [""]
-    if _WORDS.get(verb) != len(words):
+def main(call: Invocation, parsed: ParsedArgs) -> int:
+    verb, *args = parsed.words or [""]
+    if _ARGUMENT_COUNTS.get(verb) != len(args):
         known = "set, get, check, stash, unstash, delete, sync"
-        what = f"{verb} takes {_WORDS[verb]} words" if verb in _WORDS else f"{verb or 'nothing'} is none of {known}"
-        raise CommandFailed(Exit.USAGE, f"{what}; see cibsecret --help")
+        problem = (
+            f"{verb} takes {_ARGUMENT_COUNTS[verb]} words"
+            if verb in _ARGUMENT_COUNTS
+            else f"{verb or 'nothing'} is none of {known}"
+        )
+        raise CommandFailed(Exit.USAGE, f"{problem}; see cibsecret --help")
     without_cib = "C" in parsed
     if without_cib and verb in ("stash", "unstash"):
         raise CommandFailed(
@@ -50,16 +54,16 @@ def main(call: Invocation, parsed: Parsed) -> int:
         )
     if verb == "sync":
         return _sync(call)
-    session = _Session(call, words[0], words[1], without_cib)
+    session = _Session(call, args[0], args[1], without_cib)
     try:
         match verb:
             case "set":
-                return session.set(_typed(call.read_input()) if words[2] == "-" else words[2])
+                return session.set(_decode_secret(call.read_input()) if args[2] == "-" else args[2])
             case "get":
-                call.print(session.local())
+                call.print(session.read_local())
                 return 0
             case "check":
-                session.local()
+                session.read_local()
                 return 0
             case "stash":
                 return session.stash()
@@ -71,7 +75,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
         session.close()
 
 
-def _typed(data: bytes) -> str:
+def _decode_secret(data: bytes) -> str:
     try:
         return secret_in(data)
     except NotText as error:
@@ -87,7 +91,7 @@ class _Session:
         self.parameter = parameter
         self.backend: Backend | None = None if without_cib else open_backend(call)
         if (
-            problem := problem_of(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
+            problem := validate_secret(Secret(resource=resource, parameter=parameter, value=None, changed_at=0))
         ) is not None:
             raise CommandFailed(Exit.USAGE, in_words(problem))
 
@@ -95,24 +99,24 @@ class _Session:
         if self.backend is not None:
             self.backend.close()
 
-    def _in_cib(self) -> str | None:
+    def _cib_value(self) -> str | None:
         """Return the parameter's current value in the CIB, or None if it is unset. An unknown resource causes
         CommandFailed(105).
         """
         assert self.backend is not None
-        found = self.backend.cib().configuration.xpath(
+        matches = self.backend.cib().configuration.xpath(
             "resources//*[self::primitive or self::template][@id=$id]", id=self.resource
         )
-        if not isinstance(found, list) or not found:
+        if not isinstance(matches, list) or not matches:
             raise resources.not_found(self.resource)
-        pairs = found[0].xpath("instance_attributes/nvpair[@name=$name]/@value", name=self.parameter)  # type: ignore[union-attr]
+        pairs = matches[0].xpath("instance_attributes/nvpair[@name=$name]/@value", name=self.parameter)  # type: ignore[union-attr]
         return str(pairs[0]) if isinstance(pairs, list) and pairs else None
 
-    def _write(self, value: str) -> None:
+    def _write_to_cib(self, value: str) -> None:
         assert self.backend is not None
         parameters.set_parameter(self.backend, self.resource, self.parameter, value, kind=resources.INSTANCE)
 
-    def local(self) -> str:
+    def read_local(self) -> str:
         """Return the verified value stored on this node. A missing value causes CommandFailed(105), a corrupt one
         CommandFailed(104).
         """
@@ -124,52 +128,52 @@ class _Session:
             raise CommandFailed(Exit.DIGEST if answer.reason == ALTERED else Exit.NOSUCH, answer.problem)
         return decode_msgpack(answer.data, str)
 
-    def spread(self, value: str | None) -> int:
+    def distribute(self, value: str | None) -> int:
         """Store the value on all online nodes, or delete it there if it is None."""
         secret = Secret(resource=self.resource, parameter=self.parameter, value=value, changed_at=0)
-        if (problem := problem_of(secret)) is not None:
+        if (problem := validate_secret(secret)) is not None:
             raise CommandFailed(Exit.DATAERR, in_words(problem))
-        return _spread(self.call, [secret])
+        return _replicate(self.call, [secret])
 
     def set(self, value: str) -> int:
-        now = self._in_cib() if self.backend is not None else MARK
-        if now not in (None, MARK, value):
+        current = self._cib_value() if self.backend is not None else MARK
+        if current not in (None, MARK, value):
             raise CommandFailed(
                 Exit.EXISTS,
                 f"{self.parameter} of {self.resource} has another value in the CIB; "
                 f"take it out first (crm_resource -r {self.resource} -d {self.parameter}), or use stash to keep it",
             )
-        code = self.spread(value)
-        if now != MARK:
-            self._write(MARK)
+        code = self.distribute(value)
+        if current != MARK:
+            self._write_to_cib(MARK)
         return code
 
     def stash(self) -> int:
-        now = self._in_cib()
-        if now is None:
+        current = self._cib_value()
+        if current is None:
             raise CommandFailed(
                 Exit.NOSUCH, f"{self.resource} has no parameter {self.parameter} in the CIB: nothing to stash"
             )
-        if now == MARK:
+        if current == MARK:
             raise CommandFailed(
                 Exit.EXISTS, f"{self.parameter} of {self.resource} is a secret already: nothing to stash"
             )
-        code = self.spread(now)
-        self._write(MARK)
+        code = self.distribute(current)
+        self._write_to_cib(MARK)
         return code
 
     def unstash(self) -> int:
-        if self._in_cib() != MARK:
+        if self._cib_value() != MARK:
             raise CommandFailed(
                 Exit.NOSUCH, f"{self.parameter} of {self.resource} is no secret in the CIB: nothing to unstash"
             )
-        self._write(self.local())
-        return self.spread(None)
+        self._write_to_cib(self.read_local())
+        return self.distribute(None)
 
     def delete(self) -> int:
-        if self.backend is not None and self._in_cib() == MARK:
+        if self.backend is not None and self._cib_value() == MARK:
             parameters.delete_parameter(self.backend, self.resource, self.parameter, kind=resources.INSTANCE)
-        return self.spread(None)
+        return self.distribute(None)
 
 
 def _sync(call: Invocation) -> int:
@@ -177,17 +181,17 @@ def _sync(call: Invocation) -> int:
     answer = _ask(call, courier.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
-    mine = decode_msgpack(answer.data, list[Secret])
-    of_resources = [
-        secret for secret in mine if ":" not in secret.resource
+    local_secrets = decode_msgpack(answer.data, list[Secret])
+    resource_secrets = [
+        secret for secret in local_secrets if ":" not in secret.resource
     ]  # the cluster's own secrets follow a separate rule
-    return _spread(call, of_resources)
+    return _replicate(call, resource_secrets)
 
 
-def _ask(call: Invocation, work: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
+def _ask(call: Invocation, request: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
     """Send a request to `nodes`. If no cluster is running, fail with the exit code that Pacemaker's cibsecret uses."""
     try:
-        return ask_peers(call.environ, work, nodes)
+        return ask_peers(call.environ, request, nodes)
     except CommandFailed as failure:
         if failure.code == Exit.DISCONNECT:
             raise CommandFailed(Exit.UNAVAILABLE, failure.message) from None
@@ -199,19 +203,19 @@ def _this_node(call: Invocation) -> str:
     return _ask(call, courier.AllSecrets(), ()).node
 
 
-def _spread(call: Invocation, secrets: list[Secret]) -> int:
+def _replicate(call: Invocation, secrets: list[Secret]) -> int:
     """Send secrets to all online nodes, and print a notice for each offline node, which receives them later."""
-    away: set[str] = set()
+    offline: set[str] = set()
     failed: dict[str, str] = {}
-    for outcome in keep_secrets(call.environ, secrets, lambda _, work, nodes: _ask(call, work, nodes)):
+    for outcome in keep_secrets(call.environ, secrets, lambda _, request, nodes: _ask(call, request, nodes)):
         if outcome.problem:
             raise CommandFailed(Exit.ERROR, outcome.problem)
         for node, answer in outcome.answers.items():
             if answer.reason == courier.NOT_UP.code:
-                away.add(node)
+                offline.add(node)
             elif answer.problem:
                 failed[node] = answer.problem
-    for node in sorted(away - failed.keys()):
+    for node in sorted(offline - failed.keys()):
         call.error(f"cibsecret: {node} is not up: it gets the value when it comes back")
     if failed:
         raise CommandFailed(Exit.ERROR, "; ".join(f"{node}: {problem}" for node, problem in sorted(failed.items())))

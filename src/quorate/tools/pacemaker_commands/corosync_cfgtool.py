@@ -23,21 +23,21 @@ options:
 	-a	Display the IP address(es) of a node
 	-h	Print basic usage.
 """
-_NOT_OURS = "RLkH"
+_UNSUPPORTED_OPTIONS = "RLkH"
 
 
 def main(call: Invocation) -> int:
-    settings = group_facts.own_settings(call.environ)
+    settings = group_facts.embedded_engine_settings(call.environ)
     if settings is None:
-        return group_facts.hand_over(call)
+        return group_facts.run_real_command(call)
     try:
-        given, _ = getopt.gnu_getopt(call.args, "i:snbRLk:a:hH", ["force"])
+        option_pairs, _ = getopt.gnu_getopt(call.args, "i:snbRLk:a:hH", ["force"])
     except getopt.GetoptError as error:
         call.error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
-    options = dict(given)
+    options = dict(option_pairs)
     if not {"-s", "-n", "-a"} & set(options) or "-h" in options:
-        refused = [name for name in options if name[1:] in _NOT_OURS]
+        refused = [name for name in options if name[1:] in _UNSUPPORTED_OPTIONS]
         if refused:
             call.error(f"{call.name}: {refused[0]} is not for the embedded engine: see -h")
             return 1
@@ -46,7 +46,7 @@ def main(call: Invocation) -> int:
     if "-a" in options and (not options["-a"].isdecimal() or options["-a"] == "0"):
         call.error("The nodeid was not valid, try a positive number")
         return 1
-    facts = group_facts.ask(call.environ, settings)
+    facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
         call.error("Could not initialize corosync configuration API error 2")
         return 1
@@ -57,16 +57,16 @@ def main(call: Invocation) -> int:
             return 1
         call.print(" ".join(facts.addresses(name)))
         return 0
-    call.out.write(links(facts, "-b" in options) if "-s" in options else nodes(facts))
+    call.out.write(format_links(facts, "-b" in options) if "-s" in options else format_nodes(facts))
     return 0
 
 
-def _head(facts: GroupFacts) -> str:
+def _format_header(facts: GroupFacts) -> str:
     return f"Local node ID {facts.status.node_id}, transport {facts.settings.engine}"
 
 
-def links(facts: GroupFacts, brief: bool) -> str:
-    lines = [_head(facts)]
+def format_links(facts: GroupFacts, brief: bool) -> str:
+    lines = [_format_header(facts)]
     for number, link in enumerate(facts.settings.my_links):
         lines += [f"LINK ID {number} {link.kind}", f"\taddr\t= {group_facts.address(link, facts.settings.node)}"]
         marks, rows = "", []
@@ -83,21 +83,21 @@ def links(facts: GroupFacts, brief: bool) -> str:
     return "\n".join(lines) + "\n"
 
 
-def nodes(facts: GroupFacts) -> str:
-    text = _head(facts) + "\n"
-    me = facts.settings.node
+def format_nodes(facts: GroupFacts) -> str:
+    text = _format_header(facts) + "\n"
+    local_node = facts.settings.node
     for node in facts.settings.nodes:
         rows = []
-        is_heard = False
+        is_reachable = False
         for number, link in enumerate(facts.settings.my_links):
-            there = group_facts.address(link, node.name)
-            if there is None or node.name == me:
+            peer_address = group_facts.address(link, node.name)
+            if peer_address is None or node.name == local_node:
                 continue
             up = facts.is_connected(node.name, link.name)
-            is_heard |= up
+            is_reachable |= up
             mtu = group_facts.MTU.get(link.kind, group_facts.MTU_DEFAULT)
-            path = f"({group_facts.address(link, me)}->{there})"
+            path = f"({group_facts.address(link, local_node)}->{peer_address})"
             rows.append(f"   LINK: {number} {link.kind} {path} enabled{' connected' if up else ''} mtu: {mtu}\n")
-        if is_heard:
+        if is_reachable:
             text += f"nodeid: {node.id} reachable\n" + "".join(rows) + "\n"
     return text

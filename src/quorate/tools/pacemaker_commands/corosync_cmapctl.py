@@ -30,65 +30,69 @@ Display keys with prefix key_name:
 
     -m select map to use: icmap (default) or stats (the state of the links)
 """
-_NOT_OURS = "DdsTtCp"
+_UNSUPPORTED_OPTIONS = "DdsTtCp"
 
 
 def main(call: Invocation) -> int:
-    settings = group_facts.own_settings(call.environ)
+    settings = group_facts.embedded_engine_settings(call.environ)
     if settings is None:
-        return group_facts.hand_over(
+        return group_facts.run_real_command(
             call, watches=any(arg[:1] == "-" and {"t", "T"} & set(arg[1:]) for arg in call.args)
         )
     try:
-        given, words = getopt.gnu_getopt(call.args, "hgsdDtTbqm:p:C:")
+        option_pairs, key_names = getopt.gnu_getopt(call.args, "hgsdDtTbqm:p:C:")
     except getopt.GetoptError as error:
         call.error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
-    options = dict(given)
+    options = dict(option_pairs)
     if "-h" in options:
         call.out.write(USAGE)
         return 0
-    refused = [name for name in options if name[1] in _NOT_OURS]
+    refused = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS]
     if refused:
         call.error(f"{call.name}: {refused[0]}: the embedded engine's facts are to read only. Error CS_ERR_ACCESS")
         return 1
-    if "-g" in options and not words:
+    if "-g" in options and not key_names:
         call.error("Expected key after options")
         return 1
-    which = options.get("-m", "icmap")
-    if which not in ("icmap", "stats"):
-        call.error(f"invalid map name '{which}'")
+    map_name = options.get("-m", "icmap")
+    if map_name not in ("icmap", "stats"):
+        call.error(f"invalid map name '{map_name}'")
         return 1
-    facts = group_facts.ask(call.environ, settings)
+    facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
         call.error("Failed to initialize the cmap API. Error CS_ERR_LIBRARY")
         return 1
-    found = group_facts.keys(facts) if which == "icmap" else group_facts.statistics(facts)
-    return _get(call, found, words, "-q" in options) if "-g" in options else _list(call, found, words)
+    entries = group_facts.cmap_keys(facts) if map_name == "icmap" else group_facts.statistics(facts)
+    return (
+        _print_keys(call, entries, key_names, "-q" in options)
+        if "-g" in options
+        else _print_by_prefix(call, entries, key_names)
+    )
 
 
-def _get(call: Invocation, found: dict[str, tuple[str, str]], names: list[str], quiet: bool) -> int:
+def _print_keys(call: Invocation, entries: dict[str, tuple[str, str]], names: list[str], quiet: bool) -> int:
     for name in names:
-        if name not in found:
+        if name not in entries:
             call.error(f"Can't get key {name}. Error CS_ERR_NOT_EXIST")
             return 1
         if quiet:
-            call.print(found[name][1])
+            call.print(entries[name][1])
         else:
-            _show(call, name, found[name])
+            _print_entry(call, name, entries[name])
     return 0
 
 
-def _list(call: Invocation, found: dict[str, tuple[str, str]], prefixes: list[str]) -> int:
+def _print_by_prefix(call: Invocation, entries: dict[str, tuple[str, str]], prefixes: list[str]) -> int:
     """Print the keys that start with each prefix. Return 1 if a prefix matches no key, as the real command does."""
     code = 0
     for prefix in prefixes or [""]:
-        names = sorted(name for name in found if name.startswith(prefix))
+        names = sorted(name for name in entries if name.startswith(prefix))
         code = code if names else 1
         for name in names:
-            _show(call, name, found[name])
+            _print_entry(call, name, entries[name])
     return code
 
 
-def _show(call: Invocation, name: str, value: tuple[str, str]) -> None:
+def _print_entry(call: Invocation, name: str, value: tuple[str, str]) -> None:
     call.print(f"{name} ({value[0]}) = {value[1]}")

@@ -31,51 +31,53 @@ corosync-quorumtool <options>
   Votes and expected votes stand in quorate.toml and are not changed here (-v, -n, -e, -f), nor watched (-m: crm_mon).
 
 """  # noqa: W291 - as the real one
-_UNKNOWN = "-vnefm"
+_UNSUPPORTED_OPTIONS = "-vnefm"
 
 
 def main(call: Invocation) -> int:
-    settings = group_facts.own_settings(call.environ)
+    settings = group_facts.embedded_engine_settings(call.environ)
     if settings is None:
-        return group_facts.hand_over(call, watches=any(arg[:1] == "-" and "m" in arg[1:] for arg in call.args))
+        return group_facts.run_real_command(call, watches=any(arg[:1] == "-" and "m" in arg[1:] for arg in call.args))
     try:
-        given, _ = getopt.gnu_getopt(call.args, "slapHio:hVmfv:n:e:")
+        option_pairs, _ = getopt.gnu_getopt(call.args, "slapHio:hVmfv:n:e:")
     except getopt.GetoptError as error:
         call.out.write(USAGE)
         call.error(f"{call.name}: invalid option -- '{error.opt}'")
         return 1
-    options = dict(given)
+    options = dict(option_pairs)
     if "-h" in options or "-V" in options:
         call.out.write(
             USAGE if "-h" in options else "corosync-quorumtool version: 3.1.7 (in the shape of; by quorate)\n"
         )
         return 0
-    refused = [name for name in options if name[1] in _UNKNOWN[1:]]
+    refused = [name for name in options if name[1] in _UNSUPPORTED_OPTIONS[1:]]
     if refused:
         call.error(f"{call.name}: {refused[0]} is not for the embedded engine: see -h")
         return 1
     if options.get("-o", "a") not in ("a", "n", "i"):
         call.error("Invalid ordering option. valid orders are a(address), i(node ID) or n(name)")
         return 1
-    facts = group_facts.ask(call.environ, settings)
+    facts = group_facts.query_facts(call.environ, settings)
     if facts is None:
         call.error("Cannot initialize CMAP service")
         return 1
     if "-l" in options:
-        call.out.write("\n" + members(facts, options))
+        call.out.write("\n" + format_members(facts, options))
         return 0
-    call.out.write(status(facts, time.ctime(call.wall()), "-H" in options) + "\n" + members(facts, options))
+    call.out.write(
+        format_status(facts, time.ctime(call.wall()), "-H" in options) + "\n" + format_members(facts, options)
+    )
     return 0 if facts.status.quorate else 2
 
 
-def status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
-    told = facts.status
-    counter, coordinator, _ = told.view
+def format_status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
+    reply = facts.status
+    counter, coordinator, _ = reply.view
     flags = [
         name
         for name, is_set in (
             ("2Node", facts.settings.quorum.two_node),
-            ("Quorate", told.quorate),
+            ("Quorate", reply.quorate),
             ("WaitForAll", facts.settings.quorum.wait_for_all),
         )
         if is_set
@@ -87,22 +89,22 @@ def status(facts: GroupFacts, date: str, hexadecimal: bool) -> str:
         f"Date:             {date}",
         f"Quorum provider:  {group_facts.PROVIDER}",
         f"Nodes:            {len(present)}",
-        f"Node ID:          {_id(told.node_id, hexadecimal)}",
+        f"Node ID:          {_format_node_id(reply.node_id, hexadecimal)}",
         f"Ring ID:          {coordinator:x}.{counter:x}",
-        f"Quorate:          {'Yes' if told.quorate else 'No'}",
+        f"Quorate:          {'Yes' if reply.quorate else 'No'}",
         "",
         "Votequorum information",
         "----------------------",
-        f"Expected votes:   {told.expected_votes}",
-        f"Highest expected: {told.expected_votes}",
+        f"Expected votes:   {reply.expected_votes}",
+        f"Highest expected: {reply.expected_votes}",
         f"Total votes:      {sum(node.votes for node in present)}",
-        f"Quorum:           {facts.quorum} {' ' if told.quorate else 'Activity blocked'}",
+        f"Quorum:           {facts.quorum} {' ' if reply.quorate else 'Activity blocked'}",
         "Flags:            " + "".join(f"{flag} " for flag in flags),
     ]
     return "\n".join(lines) + "\n"
 
 
-def members(facts: GroupFacts, options: dict[str, str]) -> str:
+def format_members(facts: GroupFacts, options: dict[str, str]) -> str:
     present = facts.present
     if options.get("-o") == "n":
         present = sorted(present, key=lambda node: node.name)
@@ -110,12 +112,12 @@ def members(facts: GroupFacts, options: dict[str, str]) -> str:
     lines = ["Membership information", "----------------------", f"    Nodeid      Votes{device} Name"]
     for node in present:
         names = facts.addresses(node.name) if "-i" in options else [node.name]
-        shown = ", ".join(names) if "-a" in options else names[0]
+        label = ", ".join(names) if "-a" in options else names[0]
         local = " (local)" if node.id == facts.status.node_id else ""
         device = f"{'NR':>11}" if "-p" in options else ""
-        lines.append(f"{_id(node.id, '-H' in options):>10} {node.votes:>10}{device} {shown}{local}")
+        lines.append(f"{_format_node_id(node.id, '-H' in options):>10} {node.votes:>10}{device} {label}{local}")
     return "\n".join(lines) + "\n"
 
 
-def _id(node: int, hexadecimal: bool) -> str:
+def _format_node_id(node: int, hexadecimal: bool) -> str:
     return f"0x{node:08x}" if hexadecimal else str(node)

@@ -8,8 +8,8 @@ from ..shell.levels import full_name, is_level, top_levels
 from . import execute
 
 # These commands prompt or start an editor, so they need the terminal, which only the caller's own process has.
-_ASKING = ("edit", "erase", "fence", "clearstate", "restart")
-_ASKING_LEVELS = ("cluster", "corosync", "report", "history")
+_INTERACTIVE_COMMANDS = ("edit", "erase", "fence", "clearstate", "restart")
+_INTERACTIVE_LEVELS = ("cluster", "corosync", "report", "history")
 
 
 def main(call: Invocation) -> int:
@@ -19,7 +19,7 @@ def main(call: Invocation) -> int:
 def needs_caller(args: list[str]) -> bool:
     """Return whether a call must run in the caller's own process, because it is interactive, prompts or waits."""
     try:
-        line = shell.parse_line(args)
+        line = shell.parse_command_line(args)
     except shell.UsageError:
         return False
     if line.help or line.version:
@@ -27,4 +27,4 @@ def needs_caller(args: list[str]) -> bool:
     words = [full_name(word, top_levels()) or word for word in line.words[:1]] + line.words[1:]
     if line.options.wait or all(is_level(word) for word in words):
         return line.file is None or line.options.wait
-    return words[0] in _ASKING_LEVELS or any(word in _ASKING for word in words[:2])
+    return words[0] in _INTERACTIVE_LEVELS or any(word in _INTERACTIVE_COMMANDS for word in words[:2])

@@ -9,7 +9,7 @@ from ..commands import attributes
 from ..commands.attributes import FoundAttribute, Selection
 from ..failure import CommandFailed, Exit, NoSuchNode, errno_text
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
 _SELECT, _COMMAND, _MORE = "Selecting attributes", "Commands", "Additional options"
@@ -87,13 +87,13 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
-    if (listed := parsed.get("list-options")) is not None:
-        if listed != "cluster":
-            raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{listed}'. Allowed values: cluster")
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+    if (option_type := parsed.get("list-options")) is not None:
+        if option_type != "cluster":
+            raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{option_type}'. Allowed values: cluster")
         from . import option_lists  # imported late, so that calls from agents do not load the option tables
 
-        return option_lists.show(output, listed, everything="all" in parsed)
+        return option_lists.show(output, option_type, everything="all" in parsed)
     selection = _selection(call, parsed)
     command = parsed.last_of("query", "update", "delete")
     if (
@@ -113,13 +113,13 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         if command[0] == "update":
             return _update(call, backend, selection, command[1])
         kind = "option" if selection.section in attributes.OPTION_SECTIONS else "attribute"
-        for found in attributes.delete(backend, selection):
+        for attribute in attributes.delete(backend, selection):
             if "quiet" not in parsed and "Q" not in parsed and not output.xml:
-                output.line(f"Deleted {selection.section} {kind}: id={found.id} name={found.name}")
+                output.line(f"Deleted {selection.section} {kind}: id={attribute.id} name={attribute.name}")
         return 0
 
 
-def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
+def _warn_about_option(call: Invocation, backend: Backend, name: str, value: str, set_id: str | None) -> None:
     """Warn about a suspicious name or value of a cluster option.
 
     As with Pacemaker, a script may set any value; the warning says immediately how it will be interpreted. Unknown
@@ -129,7 +129,7 @@ def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, 
 
     # imported late: calls from agents do not need it
     from quorate.model.options import CLUSTER, check_cluster_option
-    from quorate.model.options.lookup import half_read_value, overruled_options
+    from quorate.model.options.lookup import overruled_options, truncation_warning
     from quorate.model.reports import Severity
     from quorate.model.words import in_words
 
@@ -140,21 +140,21 @@ def _tell_odd_option(call: Invocation, backend: Backend, name: str, value: str, 
         call.error(
             f"warning: {report.message}" + (f"; {in_words(report.remedy)}" if report.severity is Severity.ERROR else "")
         )
-    if (half := half_read_value(CLUSTER, name, value)) is not None:
-        call.error(f"warning: {in_words(half)}")
+    if (partial_value_warning := truncation_warning(CLUSTER, name, value)) is not None:
+        call.error(f"warning: {in_words(partial_value_warning)}")
     if name in CLUSTER and len(CLUSTER[name].names) > 1:
         for overruled in overruled_options(backend.cib().root):
             call.error(f"warning: {overruled.message}")
 
 
-def _tell_odd_default(call: Invocation, name: str, value: str) -> None:
+def _warn_about_default(call: Invocation, name: str, value: str) -> None:
     from quorate.model.options import OPERATION, RESOURCE
-    from quorate.model.options.lookup import half_read_value, misspelt
+    from quorate.model.options.lookup import misspelling_hint, truncation_warning
     from quorate.model.words import in_words
 
     known = RESOURCE | OPERATION
-    for each in filter(None, (misspelt(name, known), half_read_value(known, name, value))):
-        call.error(f"warning: {in_words(each)}")
+    for warning in filter(None, (misspelling_hint(name, known), truncation_warning(known, name, value))):
+        call.error(f"warning: {in_words(warning)}")
 
 
 def _update(call: Invocation, backend: Backend, selection: Selection, value: str) -> int:
@@ -166,13 +166,13 @@ def _update(call: Invocation, backend: Backend, selection: Selection, value: str
             raise CommandFailed(failure.code, f"Error performing operation: {errno_text(failure.code)}") from None
         raise
     if selection.section == "crm_config" and selection.name:
-        _tell_odd_option(call, backend, selection.name, value, selection.set_id)
+        _warn_about_option(call, backend, selection.name, value, selection.set_id)
     if selection.section in ("rsc_defaults", "op_defaults") and selection.name:
-        _tell_odd_default(call, selection.name, value)
+        _warn_about_default(call, selection.name, value)
     return 0
 
 
-def _selection(call: Invocation, parsed: Parsed) -> Selection:
+def _selection(call: Invocation, parsed: ParsedArgs) -> Selection:
     name = parsed.get("name")
     lifetime = parsed.get("lifetime")
     if "promotion" in parsed:
@@ -198,7 +198,7 @@ def _selection(call: Invocation, parsed: Parsed) -> Selection:
     )
 
 
-def _section(parsed: Parsed, node: str | None, lifetime: str | None, promotion: bool) -> str:
+def _section(parsed: ParsedArgs, node: str | None, lifetime: str | None, promotion: bool) -> str:
     section = parsed.get("type")
     if lifetime in ("reboot", "status"):
         return "status"
@@ -213,31 +213,39 @@ def _section(parsed: Parsed, node: str | None, lifetime: str | None, promotion: 
     return section
 
 
-def _query(parsed: Parsed, output: Output, backend: Backend, selection: Selection) -> int:
+def _query(parsed: ParsedArgs, output: Output, backend: Backend, selection: Selection) -> int:
     try:
-        found = attributes.find(backend, selection)
+        matches = attributes.find(backend, selection)
     except CommandFailed as failure:
         if failure.code != Exit.NOSUCH or parsed.get("default") is None or isinstance(failure, NoSuchNode):
             raise
-        found = []
+        matches = []
     default = parsed.get("default")
-    asked = selection.name or selection.pattern
-    if not found and default is not None and asked is not None:
-        _show(parsed, output, selection, FoundAttribute(name=asked, value=default, host=selection.node), host=True)
+    requested_name = selection.name or selection.pattern
+    if not matches and default is not None and requested_name is not None:
+        _print_attribute(
+            parsed,
+            output,
+            selection,
+            FoundAttribute(name=requested_name, value=default, host=selection.node),
+            host=True,
+        )
         return 0
-    if not found:
+    if not matches:
         raise CommandFailed(Exit.NOSUCH, f"Error performing operation: {errno_text(Exit.NOSUCH)}")
-    for entry in found:
-        _show(parsed, output, selection, entry)
+    for entry in matches:
+        _print_attribute(parsed, output, selection, entry)
     return 0
 
 
-def _show(parsed: Parsed, output: Output, selection: Selection, found: FoundAttribute, *, host: bool = False) -> None:
+def _print_attribute(
+    parsed: ParsedArgs, output: Output, selection: Selection, attribute: FoundAttribute, *, host: bool = False
+) -> None:
     if output.xml:
-        element = output.element("attribute", name=found.name, value=found.value, scope=selection.section)
-        if host and found.host:
-            element.set("host", found.host)
+        element = output.element("attribute", name=attribute.name, value=attribute.value, scope=selection.section)
+        if host and attribute.host:
+            element.set("host", attribute.host)
     elif "quiet" in parsed or "Q" in parsed:
-        output.value(found.value)
+        output.value(attribute.value)
     else:
-        output.line(f"scope={selection.section}  name={found.name} value={found.value}")
+        output.line(f"scope={selection.section}  name={attribute.name} value={attribute.value}")

@@ -6,7 +6,7 @@ from quorate.model.cib import Cib, CibError, diff, parse_fragment, patch
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import serialize
 
 TABLE = OptionTable(
@@ -42,34 +42,34 @@ TABLE = OptionTable(
 )
 
 
-_WHICH = {"original": "first XML fragment", "new": "second XML fragment", "patch": "second XML fragment"}
+_INPUT_LABELS = {"original": "first XML fragment", "new": "second XML fragment", "patch": "second XML fragment"}
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     if "cib" in parsed and "no-version" in parsed:
         raise CommandFailed(Exit.USAGE, "-u/--no-version incompatible with -c/--cib")
-    original = _read(call, parsed, "original", "Could not parse the first XML fragment")
+    original = _read_cib(call, parsed, "original", "Could not parse the first XML fragment")
     if "patch" in parsed:
         if "no-version" in parsed:
             call.error("warning: -u/--no-version ignored with -p/--patch")
-        return _patch(call, original, _bytes(call, parsed, "patch"), versioned="cib" in parsed)
-    new = _read(call, parsed, "new", "Could not parse the second XML fragment")
-    bare = "no-version" in parsed
-    if bare:  # make the versions equal, so that they do not count as a difference
+        return _patch(call, original, _read_input(call, parsed, "patch"), versioned="cib" in parsed)
+    new = _read_cib(call, parsed, "new", "Could not parse the second XML fragment")
+    omit_version = "no-version" in parsed
+    if omit_version:  # make the versions equal, so that they do not count as a difference
         for name in ("admin_epoch", "epoch", "num_updates"):
             if (value := original.root.get(name)) is not None:
                 new.root.set(name, value)
-    found = parse_fragment(diff(original, new, with_digest="cib" in parsed, every_place=True))
-    if found.find("change") is None:
+    patchset = parse_fragment(diff(original, new, with_digest="cib" in parsed, all_moves=True))
+    if patchset.find("change") is None:
         return 0
-    if bare and (version := found.find("version")) is not None:
-        found.remove(version)
-    call.out.write(serialize(found))
+    if omit_version and (version := patchset.find("version")) is not None:
+        patchset.remove(version)
+    call.out.write(serialize(patchset))
     return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 
 
-def _bytes(call: Invocation, parsed: Parsed, option: str) -> bytes:
+def _read_input(call: Invocation, parsed: ParsedArgs, option: str) -> bytes:
     text = parsed.get(f"{option}-string")
     if text is not None:
         return text.encode(errors="surrogateescape")
@@ -78,19 +78,19 @@ def _bytes(call: Invocation, parsed: Parsed, option: str) -> bytes:
         if "stdin" in parsed:
             return call.read_input()
         raise CommandFailed(
-            Exit.DATAERR, f"Could not parse the {_WHICH[option]}: give it with --{option} or --{option}-string"
+            Exit.DATAERR, f"Could not parse the {_INPUT_LABELS[option]}: give it with --{option} or --{option}-string"
         )
     try:
         return call.read_file(name)
     except OSError as error:
         raise CommandFailed(
-            Exit.DATAERR, f"Could not parse the {_WHICH[option]}: {name}: {error.strerror or error}"
+            Exit.DATAERR, f"Could not parse the {_INPUT_LABELS[option]}: {name}: {error.strerror or error}"
         ) from None
 
 
-def _read(call: Invocation, parsed: Parsed, option: str, problem: str) -> Cib:
+def _read_cib(call: Invocation, parsed: ParsedArgs, option: str, problem: str) -> Cib:
     try:
-        return Cib(parse_fragment(_bytes(call, parsed, option)))
+        return Cib(parse_fragment(_read_input(call, parsed, option)))
     except CibError as error:
         raise CommandFailed(Exit.DATAERR, f"{problem} ({error})") from None
 

@@ -15,7 +15,7 @@ from quorate.model.reports import EXIT_DESCRIPTIONS, exit_name
 
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
 TABLE = OptionTable(
@@ -34,12 +34,12 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     kind = parsed.last_of("exit", "rc")
-    meanings, otherwise = _KINDS["" if kind is None else kind[0]]
+    meanings, fallback = _KINDS["" if kind is None else kind[0]]
     listing = "list" in parsed or not parsed.words
-    for code in sorted(meanings) if listing else _codes(parsed.words):
-        name, text = meanings.get(code) or otherwise(code)
+    for code in sorted(meanings) if listing else _parse_codes(parsed.words):
+        name, text = meanings.get(code) or fallback(code)
         if output.xml:
             element = output.element("result-code", code=str(code), description=text)
             if "name" in parsed:
@@ -51,20 +51,20 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     return 0
 
 
-def _codes(words: list[str]) -> list[int]:
-    found = []
-    for word in words:
-        digits = word.removeprefix("-")
+def _parse_codes(args: list[str]) -> list[int]:
+    codes = []
+    for arg in args:
+        digits = arg.removeprefix("-")
         if not (digits.isascii() and digits.isdecimal() and len(digits) < 10):
             raise CommandFailed(
-                Exit.USAGE, f"'{word}' is not an error code: it must be a whole number of up to 9 digits"
+                Exit.USAGE, f"'{arg}' is not an error code: it must be a whole number of up to 9 digits"
             )
-        found.append(int(word))
-    return found
+        codes.append(int(arg))
+    return codes
 
 
 # The name (without its prefix) and description of the return codes -1001, -1002, and so on.
-_OWN = (
+_PACEMAKER_CODES = (
     ("error", "Error"),
     ("unknown_format", "Unknown output format"),
     ("bad_nvpair", "Bad name/value pair given"),
@@ -110,7 +110,7 @@ _OWN = (
     ("digest_mismatch", "Digest does not match expected value"),
 )
 # The legacy codes, mapped to the names above. There is no code 211.
-_OLDER = {
+_LEGACY_CODES = {
     202: "no_quorum",
     203: "schema_validation",
     204: "transform_failed",
@@ -150,30 +150,35 @@ _NAMELESS = frozenset(
 _Meanings = dict[int, tuple[str, str]]
 
 
-def _system() -> _Meanings:
+def _errno_meanings() -> _Meanings:
     names = {**errno.errorcode, errno.EOPNOTSUPP: "EOPNOTSUPP"}
     return {0: ("pcmk_rc_ok", "OK")} | {
         code: (name, os.strerror(code)) for code, name in names.items() if name not in _NAMELESS
     }
 
 
-def _older() -> _Meanings:
-    texts = dict(_OWN)
+def _legacy_meanings() -> _Meanings:
+    texts = dict(_PACEMAKER_CODES)
     return {201: ("pcmk_err_generic", texts["error"])} | {
-        code: (f"pcmk_err_{name}", texts[name]) for code, name in _OLDER.items()
+        code: (f"pcmk_err_{name}", texts[name]) for code, name in _LEGACY_CODES.items()
     }
 
 
 _EXIT: _Meanings = {code: (exit_name(code), text) for code, text in EXIT_DESCRIPTIONS.items()}
-_RETURN: _Meanings = _system() | {-1001 - at: (f"pcmk_rc_{name}", text) for at, (name, text) in enumerate(_OWN)}
+_RETURN: _Meanings = _errno_meanings() | {
+    -1001 - index: (f"pcmk_rc_{name}", text) for index, (name, text) in enumerate(_PACEMAKER_CODES)
+}
 _KINDS: dict[str, tuple[_Meanings, Callable[[int], tuple[str, str]]]] = {
     "exit": (_EXIT, lambda code: (exit_name(code), exit_description(code))),
     "rc": (_RETURN, lambda code: ("Unknown", os.strerror(code) if code > 0 else "Error")),
-    "": (_system() | _older(), lambda code: _older_meaning(-code) if code < 0 else ("Unknown", os.strerror(code))),
+    "": (
+        _errno_meanings() | _legacy_meanings(),
+        lambda code: _legacy_meaning(-code) if code < 0 else ("Unknown", os.strerror(code)),
+    ),
 }
 
 
-def _older_meaning(code: int) -> tuple[str, str]:
+def _legacy_meaning(code: int) -> tuple[str, str]:
     """Return the name and description of a legacy code, given as a positive number. The legacy functions return it
     negated.
     """

@@ -12,7 +12,7 @@ from ..commands import attributes
 from ..commands.attributes import Selection
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from . import crm_resource
 
 INFINITY = 1_000_000
@@ -39,7 +39,7 @@ TABLE = OptionTable(
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     command = parsed.last_of("query", "delete", "attr-value")
     if command is None or (command[0] == "attr-value" and command[1] != "0"):
         raise CommandFailed(Exit.USAGE, "must specify a command: --query or --delete")
@@ -56,22 +56,24 @@ def main(call: Invocation, parsed: Parsed) -> int:
     args = ["--cleanup", "-N", node, "-r", resource]
     if (operation := parsed.get("operation")) is not None:
         args += ["-n", operation, "-I", f"{interval}ms"]
-    return crm_resource.main(call.derived("crm_resource", args))
+    return crm_resource.main(call.for_command("crm_resource", args))
 
 
-def _query(call: Invocation, parsed: Parsed, backend: Backend, node: str, resource: str, interval: int) -> int:
+def _query(call: Invocation, parsed: ParsedArgs, backend: Backend, node: str, resource: str, interval: int) -> int:
     base = f"fail-count-{resource}"
     operation = parsed.get("operation")
-    shown = f"{base}#{operation}_{interval}" if operation is not None else base
+    attribute_name = f"{base}#{operation}_{interval}" if operation is not None else base
     total = 0
-    for found in attributes.find(backend, Selection(section="status", node=node)):
-        wanted = (
-            found.name == shown if operation is not None else found.name.startswith(f"{base}#") or found.name == base
+    for attribute in attributes.find(backend, Selection(section="status", node=node)):
+        is_match = (
+            attribute.name == attribute_name
+            if operation is not None
+            else attribute.name.startswith(f"{base}#") or attribute.name == base
         )
-        if wanted:
-            total += INFINITY if found.value in ("INFINITY", "+INFINITY") else _number(found.value)
+        if is_match:
+            total += INFINITY if attribute.value in ("INFINITY", "+INFINITY") else _number(attribute.value)
     text = "INFINITY" if total >= INFINITY else str(total)
-    call.print(text if "quiet" in parsed or "Q" in parsed else f"scope=status  name={shown} value={text}")
+    call.print(text if "quiet" in parsed or "Q" in parsed else f"scope=status  name={attribute_name} value={text}")
     return 0
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from . import crm_attribute
 
 TABLE = OptionTable(
@@ -32,7 +32,7 @@ TABLE = OptionTable(
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     resource = parsed.get("resource") or call.environ.get("OCF_RESOURCE_INSTANCE")
     if not resource:
         raise CommandFailed(Exit.USAGE, "No resource specified: use --resource or set OCF_RESOURCE_INSTANCE")
@@ -44,4 +44,4 @@ def main(call: Invocation, parsed: Parsed) -> int:
             args += [f"--{key}", value]
         elif key in ("node", "U"):
             args += ["--node", value]
-    return crm_attribute.main(call.derived("crm_attribute", args))
+    return crm_attribute.main(call.for_command("crm_attribute", args))

@@ -19,9 +19,9 @@ from ..backends import is_offline, open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..monitor import html, json, options, text, xml
-from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, ShownParts, choose
+from ..monitor.options import TEXT_DEFAULT, XML_DEFAULT, ShownParts, apply_section_option
 from ..monitor.status import ClusterStatus, build
-from ..options import APPLICATION_OPTIONS, VERSION, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, VERSION, OptionTable, ParsedArgs, opt, with_options
 from ..terminal import ALARM, BOLD, GREEN, RED, YELLOW, paint, rule
 from .output import Redirected, finish_result, new_result, serialize
 from .times import check_times
@@ -30,7 +30,7 @@ from .times import check_times
 
 
 _STATE = r"\t\(\S+\):\t "  # precedes the state of a single resource, after its agent
-_PLACES = r"(?: \([^)]*\))?: \[.*"  # the nodes that follow a state of a clone
+_NODE_LIST = r"(?: \([^)]*\))?: \[.*"  # the nodes that follow a state of a clone
 
 _COLOUR_RULES = (
     rule(r"^!! .*", ALARM),
@@ -49,8 +49,8 @@ _COLOUR_RULES = (
     rule(rf"{_STATE}(Stopped.*|\w+ing\b.*|.*\b(?:unmanaged|maintenance)\b.*)", YELLOW),
     rule(rf"{_STATE}(.*)", GREEN),
     rule(r"^ *\* (Stopped \([^)]*disabled[^)]*\): \[.*)", YELLOW),
-    rule(rf"^ *\* (Stopped{_PLACES})", RED),
-    rule(rf"^ *\* ((?:Started|Promoted|Unpromoted){_PLACES})", GREEN),
+    rule(rf"^ *\* (Stopped{_NODE_LIST})", RED),
+    rule(rf"^ *\* ((?:Started|Promoted|Unpromoted){_NODE_LIST})", GREEN),
 )
 
 
@@ -139,7 +139,7 @@ TABLE = OptionTable(
     "order given.",
 )
 
-_ONCE = ("one-shot", "web-cgi", "html-cgi")
+_ONE_SHOT_OPTIONS = ("one-shot", "web-cgi", "html-cgi")
 _CLEAR = "\033[2J\033[H"
 _KEY_TEXTS = {option.names[0]: option.text for option in TABLE.options}
 REFRESH_MS = 5_000
@@ -152,29 +152,33 @@ def main(call: Invocation) -> int:
 
 
 @with_options(TABLE)
-def _run(call: Invocation, parsed: Parsed) -> int:
+def _run(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.words:
         raise CommandFailed(Exit.USAGE, f"'{parsed.words[0]}' is not an option; see --help")
     check_times(parsed, "interval")
-    shape = _format(parsed)
+    output_format = _output_format(parsed)
     try:
-        shown = _shown(parsed, shape)
+        parts = _selected_parts(parsed, output_format)
     except CommandFailed as failure:
-        if shape != "xml":
+        if output_format != "xml":
             raise
-        return _unreachable(call, shape, failure)
-    changes = call.interactive and not is_offline(call)
-    once = not changes or shape in ("xml", "old-xml", "json", "simple") or any(word in parsed for word in _ONCE)
+        return _report_unreachable(call, output_format, failure)
+    can_refresh = call.interactive and not is_offline(call)
+    once = (
+        not can_refresh
+        or output_format in ("xml", "old-xml", "json", "simple")
+        or any(option in parsed for option in _ONE_SHOT_OPTIONS)
+    )
     if "external-agent" in parsed:
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, "--external-agent is not available: configure an <alert> instead")
     if once:
-        return _once(call, parsed, shape, shown)
+        return _show_once(call, parsed, output_format, parts)
     if "daemonize" in parsed:
-        _go_to_background(call, parsed)
-    return _again(call, parsed, shape, shown)
+        _daemonize(call, parsed)
+    return _refresh_forever(call, parsed, output_format, parts)
 
 
-def _format(parsed: Parsed) -> str:
+def _output_format(parsed: ParsedArgs) -> str:
     """Return the output format: console, text, xml (root <pacemaker-result>), old-xml (root <crm_mon>), json, html or
     simple.
     """
@@ -184,20 +188,22 @@ def _format(parsed: Parsed) -> str:
         return "old-xml"
     if "as-html" in parsed or "web-cgi" in parsed:
         return "html"
-    wanted = parsed.text("output-as", "console")
-    if wanted not in ("console", "text", "xml", "json", "html", "none"):
+    requested = parsed.text("output-as", "console")
+    if requested not in ("console", "text", "xml", "json", "html", "none"):
         raise CommandFailed(
-            Exit.CANTCREAT, f"Error creating output format {wanted}: choose console, html, json, text or xml"
+            Exit.CANTCREAT, f"Error creating output format {requested}: choose console, html, json, text or xml"
         )
-    return wanted
+    return requested
 
 
-def _shown(parsed: Parsed, shape: str) -> ShownParts:
+def _selected_parts(parsed: ParsedArgs, output_format: str) -> ShownParts:
     """Return the parts of the status that the options select for display."""
-    rich = shape in ("xml", "old-xml", "json")
-    default = XML_DEFAULT if rich else TEXT_DEFAULT
-    shown = ShownParts(sections=set(default), inactive=rich, timing=rich, fence_level=3 if rich else 1)
-    simple = {
+    is_structured = output_format in ("xml", "old-xml", "json")
+    default = XML_DEFAULT if is_structured else TEXT_DEFAULT
+    parts = ShownParts(
+        sections=set(default), inactive=is_structured, timing=is_structured, fence_level=3 if is_structured else 1
+    )
+    section_by_option = {
         "failcounts": "failcounts",
         "operations": "operations",
         "tickets": "tickets",
@@ -207,30 +213,30 @@ def _shown(parsed: Parsed, shape: str) -> ShownParts:
         if key in ("include", "exclude"):
             if value == "list":
                 raise CommandFailed(Exit.USAGE, "sections: " + ", ".join(sorted(XML_DEFAULT)))
-            choose(shown.sections, value, include=key == "include", default=default)
-        elif key in simple:
-            shown.sections.add(simple[key])
+            apply_section_option(parts.sections, value, include=key == "include", default=default)
+        elif key in section_by_option:
+            parts.sections.add(section_by_option[key])
         elif key == "timing-details":
-            shown.timing = True
-            shown.sections.add("operations")
+            parts.timing = True
+            parts.sections.add("operations")
         elif key == "neg-locations":
-            shown.sections.add("bans")
-            shown.ban_prefix = value
+            parts.sections.add("bans")
+            parts.ban_prefix = value
         elif key == "hide-headers":
-            choose(shown.sections, "summary", include=False, default=default)
+            apply_section_option(parts.sections, "summary", include=False, default=default)
         elif key == "quiet":
-            choose(shown.sections, "times", include=False, default=default)
+            apply_section_option(parts.sections, "times", include=False, default=default)
         elif key == "fence-history":
-            shown.fence_level = _fence_level(value)
-            shown.sections |= {"fencing-failed", "fencing-pending", "fencing-succeeded"}
-    shown.by_node = "group-by-node" in parsed
-    shown.inactive = shown.inactive or "inactive" in parsed
-    shown.detail = "show-detail" in parsed
-    shown.brief = "brief" in parsed
-    shown.description = "show-description" in parsed
-    shown.only_node = parsed.get("node")
-    shown.only_resource = parsed.get("resource")
-    return shown
+            parts.fence_level = _fence_level(value)
+            parts.sections |= {"fencing-failed", "fencing-pending", "fencing-succeeded"}
+    parts.by_node = "group-by-node" in parsed
+    parts.inactive = parts.inactive or "inactive" in parsed
+    parts.detail = "show-detail" in parsed
+    parts.brief = "brief" in parsed
+    parts.description = "show-description" in parsed
+    parts.only_node = parsed.get("node")
+    parts.only_resource = parsed.get("resource")
+    return parts
 
 
 def _fence_level(value: str) -> int:
@@ -241,31 +247,31 @@ def _fence_level(value: str) -> int:
     return int(value)
 
 
-def _look(call: Invocation, shown: ShownParts) -> ClusterStatus:
+def _fetch_status(call: Invocation, parts: ShownParts) -> ClusterStatus:
     """Return a consistent snapshot of the status of the cluster or the offline CIB."""
     with closing(open_backend(call)) as backend:
         if not backend.live:
-            return build(backend.cib().root, call.now(), shown=shown)
+            return build(backend.cib().root, call.now(), shown=parts)
         reply = backend.status()
         try:
             root = parse_fragment(reply.cib or b"")
         except CibError as error:
             raise CommandFailed(Exit.PROTOCOL, f"The manager has no usable configuration: {error}") from None
-        return build(root, call.now(), reply=reply, shown=shown)
+        return build(root, call.now(), reply=reply, shown=parts)
 
 
-def _render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus) -> str:
-    if shape == "xml":
+def _render(call: Invocation, parsed: ParsedArgs, output_format: str, status: ClusterStatus) -> str:
+    if output_format == "xml":
         root = new_result(call)
         xml.fill(root, status)
         return finish_result(root, 0)
-    if shape == "old-xml":
+    if output_format == "old-xml":
         root = etree.Element("crm_mon", version=VERSION)
         xml.fill(root, status)
         return serialize(root)
-    if shape == "json":
+    if output_format == "json":
         return json.render(status)
-    if shape == "html":
+    if output_format == "html":
         refresh = 0 if "one-shot" in parsed else _interval_ms(parsed) // 1000
         return html.render(
             status,
@@ -274,58 +280,58 @@ def _render(call: Invocation, parsed: Parsed, shape: str, status: ClusterStatus)
             cgi="html-cgi" in parsed or "web-cgi" in parsed,
             refresh_s=refresh,
         )
-    if shape == "simple":
-        return text.simple(status)
+    if output_format == "simple":
+        return text.format_simple_status(status)
     return text.render(status)
 
 
-def _once(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> int:
+def _show_once(call: Invocation, parsed: ParsedArgs, output_format: str, parts: ShownParts) -> int:
     try:
-        status = _look(call, shown)
+        status = _fetch_status(call, parts)
     except CommandFailed as failure:
-        return _unreachable(call, shape, failure)
-    output = _render(call, parsed, shape, status)
+        return _report_unreachable(call, output_format, failure)
+    output = _render(call, parsed, output_format, status)
     destination = parsed.get("output-to") or parsed.get("as-html")
     if destination and destination != "-":
         sink = Redirected(call.path(destination))
         sink.write(output)
         sink.close()
     else:
-        call.out.write(_painted(call, output, shape))
-    if shape == "simple" and output.startswith("CLUSTER WARN"):
+        call.out.write(_colorize(call, output, output_format))
+    if output_format == "simple" and output.startswith("CLUSTER WARN"):
         call.error("Error outputting status info from the fencer or CIB")
     return 0
 
 
-def _unreachable(call: Invocation, shape: str, failure: CommandFailed) -> int:
+def _report_unreachable(call: Invocation, output_format: str, failure: CommandFailed) -> int:
     """Report that the cluster cannot be reached.
 
     The xml format still gets a result document, and the simple format the status line that monitoring systems expect.
     """
-    if shape == "xml":
+    if output_format == "xml":
         root = new_result(call)
         call.out.write(finish_result(root, failure.code, (f"{call.name}: {failure.message}",)))
-    elif shape == "simple":
+    elif output_format == "simple":
         call.print(f"CLUSTER CRIT: {failure.message}")
     else:
         call.error(f"{call.name}: {failure.message}")
     return failure.code
 
 
-def _interval_ms(parsed: Parsed) -> int:
-    wanted = parsed.get("interval")
-    milliseconds = parse_interval_ms(wanted, None) if wanted is not None else REFRESH_MS
+def _interval_ms(parsed: ParsedArgs) -> int:
+    requested = parsed.get("interval")
+    milliseconds = parse_interval_ms(requested, None) if requested is not None else REFRESH_MS
     if milliseconds is None or milliseconds < 100:
-        raise CommandFailed(Exit.USAGE, f"Invalid value for -i: {wanted}; give a time such as 5 or 2s")
+        raise CommandFailed(Exit.USAGE, f"Invalid value for -i: {requested}; give a time such as 5 or 2s")
     return milliseconds
 
 
-def _replace(path: str, text: str) -> None:
+def _replace_file(path: str, text: str) -> None:
     """Replace a file atomically, so that a reader never sees a partial page."""
     atomic_file.write(Path(path), text.encode(errors="surrogateescape"), 0o666, durable=False, is_masked=True)
 
 
-def _go_to_background(call: Invocation, parsed: Parsed) -> None:
+def _daemonize(call: Invocation, parsed: ParsedArgs) -> None:
     """Fork into the background. The parent exits; the child returns in a new session, with its standard streams on
     /dev/null.
     """
@@ -334,53 +340,53 @@ def _go_to_background(call: Invocation, parsed: Parsed) -> None:
     if os.fork():
         os._exit(0)
     os.setsid()
-    nothing = os.open(os.devnull, os.O_RDWR)
+    null_fd = os.open(os.devnull, os.O_RDWR)
     for descriptor in (0, 1, 2):
-        os.dup2(nothing, descriptor)
+        os.dup2(null_fd, descriptor)
     if (pid_file := parsed.get("pid-file")) is not None:
         with open(call.path(pid_file), "w", encoding="ascii") as file:
             file.write(f"{os.getpid()}\n")
 
 
-def _painted(call: Invocation, output: str, shape: str) -> str:
-    return paint(output, _COLOUR_RULES) if call.wants_colours and shape in ("console", "text") else output
+def _colorize(call: Invocation, output: str, output_format: str) -> str:
+    return paint(output, _COLOUR_RULES) if call.wants_colours and output_format in ("console", "text") else output
 
 
-def _again(call: Invocation, parsed: Parsed, shape: str, shown: ShownParts) -> int:
+def _refresh_forever(call: Invocation, parsed: ParsedArgs, output_format: str, parts: ShownParts) -> int:
     """Refresh the status until the command is interrupted or the user presses q."""
     seconds = _interval_ms(parsed) / 1000
     to_file = parsed.get("output-to") or parsed.get("as-html")
 
     def page() -> str:
         try:
-            return _render(call, parsed, shape, _look(call, shown))
+            return _render(call, parsed, output_format, _fetch_status(call, parts))
         except CommandFailed as failure:
             if failure.code != Exit.DISCONNECT:
                 raise
             return f"{call.name}: {failure.message}\nRetrying every {seconds:g} s\n"
 
     if call.out_is_tty and call.stdin_is_tty and to_file in (None, "-") and call.environ.get("TERM", "dumb") != "dumb":
-        return _at_terminal(lambda: _painted(call, page(), shape), shown, seconds)
+        return _run_interactive(lambda: _colorize(call, page(), output_format), parts, seconds)
     while True:
         if to_file and to_file != "-":
-            _replace(call.path(to_file), page())
+            _replace_file(call.path(to_file), page())
         else:
             sys.stdout.write(_CLEAR if call.wants_colours else "")
-            call.out.write(_painted(call, page(), shape))
+            call.out.write(_colorize(call, page(), output_format))
             sys.stdout.flush()
         time.sleep(seconds)
 
 
-def _at_terminal(page: Callable[[], str], shown: ShownParts, seconds: float) -> int:
-    from ..monitor.screen import GONE, Screen  # imported late: no other command needs the terminal modules
+def _run_interactive(page: Callable[[], str], parts: ShownParts, seconds: float) -> int:
+    from ..monitor.screen import TERMINAL_CLOSED, Screen  # imported late: no other command needs the terminal modules
 
-    is_helping = False
+    is_help_shown = False
     with Screen() as screen:
         while True:
-            screen.show(options.help_page(shown, _KEY_TEXTS) if is_helping else page())
-            pressed = screen.key(None if is_helping else seconds)
-            if pressed in (options.END, GONE):
+            screen.show(options.help_page(parts, _KEY_TEXTS) if is_help_shown else page())
+            pressed = screen.read_key(None if is_help_shown else seconds)
+            if pressed in (options.END, TERMINAL_CLOSED):
                 return 0
             if pressed is not None:
-                has_switched = options.press(shown, pressed)
-                is_helping = pressed == options.HELP or (is_helping and has_switched)
+                has_switched = options.on_key(parts, pressed)
+                is_help_shown = pressed == options.HELP or (is_help_shown and has_switched)

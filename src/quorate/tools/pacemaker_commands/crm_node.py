@@ -10,7 +10,7 @@ from ..backends import Backend, open_backend
 from ..commands import nodes
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import Output, run_with_output
 
 API_VERSION = "2.32"  # the first version of the XML output schema that covers this command
@@ -46,29 +46,29 @@ TABLE = OptionTable(
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     command = parsed.last_of("cluster-id", "list", "name", "partition", "quorum", "name-for-id", "remove")
     if command is None:
         call.err.write(TABLE.help())
         return Exit.USAGE
     kind, value = command
-    return run_with_output(call, parsed, lambda output: _answer(call, parsed, output, kind, value))
+    return run_with_output(call, parsed, lambda output: _dispatch(call, parsed, output, kind, value))
 
 
-def _answer(call: Invocation, parsed: Parsed, output: Output, kind: str, value: str) -> int:
+def _dispatch(call: Invocation, parsed: ParsedArgs, output: Output, kind: str, value: str) -> int:
     if output.root is not None:
         output.root.set("api-version", API_VERSION)
-    if kind == "name" and (name := _name_for_agents(call)):
-        return _name(output, name)
+    if kind == "name" and (name := _node_name_from_environment(call)):
+        return _print_name(output, name)
     if kind == "name-for-id" and (not value.isdecimal() or int(value) == 0):
         raise CommandFailed(Exit.USAGE, f"Invalid node ID '{value}'")
     with closing(open_backend(call)) as backend:
         if not backend.live and kind != "name":
-            return _refused(output, "error: Could not connect to controller: Connection refused", Exit.DISCONNECT)
+            return _report_error(output, "error: Could not connect to controller: Connection refused", Exit.DISCONNECT)
         return _run(call, parsed, output, backend, kind, value)
 
 
-def _refused(output: Output, text: str, code: int) -> int:
+def _report_error(output: Output, text: str, code: int) -> int:
     if output.xml:
         output.note_error(text)
     else:
@@ -76,16 +76,16 @@ def _refused(output: Output, text: str, code: int) -> int:
     return code
 
 
-def _name_for_agents(call: Invocation) -> str | None:
+def _node_name_from_environment(call: Invocation) -> str | None:
     """Return the node name from a resource agent's environment, if it is set. This avoids a query to the cluster."""
     return call.environ.get("OCF_RESKEY_CRM_meta_on_node") or call.environ.get("OCF_RESKEY_CRM_meta_physical_host")
 
 
-def _run(call: Invocation, parsed: Parsed, output: Output, backend: Backend, kind: str, value: str) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, output: Output, backend: Backend, kind: str, value: str) -> int:
     if kind == "name":
-        return _name(output, backend.local_node())
+        return _print_name(output, backend.local_node())
     if kind in ("list", "partition"):
-        return _members(output, nodes.members(backend), partition=kind == "partition")
+        return _print_members(output, nodes.members(backend), partition=kind == "partition")
     if kind == "quorum":
         quorate = backend.status(cib=False).quorate
         if output.xml:
@@ -100,9 +100,9 @@ def _run(call: Invocation, parsed: Parsed, output: Output, backend: Backend, kin
             output.line(number)
     elif kind == "name-for-id":
         try:
-            return _name(output, nodes.name_for_id(backend, value))
+            return _print_name(output, nodes.name_for_id(backend, value))
         except CommandFailed as failure:
-            return _refused(output, failure.message, failure.code)
+            return _report_error(output, failure.message, failure.code)
     else:
         nodes.remove(backend, value, forced="force" in parsed)
         if any(member.name == value for member in nodes.members(backend)):  # a remote node is never a member
@@ -110,7 +110,7 @@ def _run(call: Invocation, parsed: Parsed, output: Output, backend: Backend, kin
     return 0
 
 
-def _name(output: Output, name: str) -> int:
+def _print_name(output: Output, name: str) -> int:
     if output.xml:
         output.element("node-info", nodeid="0", uname=name)  # Pacemaker never fills in the id here
     else:
@@ -118,16 +118,16 @@ def _name(output: Output, name: str) -> int:
     return 0
 
 
-def _members(output: Output, members: list[nodes.MemberEntry], *, partition: bool) -> int:
+def _print_members(output: Output, members: list[nodes.MemberEntry], *, partition: bool) -> int:
     """Print all known nodes or, if `partition` is set, only the members of this partition."""
-    chosen = [each for each in members if each.state == "member" or not partition]
+    selected = [member for member in members if member.state == "member" or not partition]
     if output.xml:
-        holder = output.element("nodes")
-        for each in chosen:
-            etree.SubElement(holder, "node", id=str(each.id), name=each.name, state=each.state)
+        parent = output.element("nodes")
+        for member in selected:
+            etree.SubElement(parent, "node", id=str(member.id), name=member.name, state=member.state)
     elif partition:
-        output.call.out.write("".join(f"{each.name} " for each in chosen) + "\n")
+        output.call.out.write("".join(f"{member.name} " for member in selected) + "\n")
     else:
-        for each in chosen:
-            output.line(f"{each.id} {each.name} {each.state}")
+        for member in selected:
+            output.line(f"{member.id} {member.name} {member.state}")
     return 0

@@ -24,7 +24,7 @@ from quorate.model.untrusted import decode_msgpack
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import MaskError
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..peer_requests import ask_peers
 from ..report import material
 from ..report.material import MASKED_NAMES, masked_names, timeline
@@ -60,39 +60,39 @@ def assemble(
     logs = {node: parts.get("log.txt", b"").decode(errors="replace") for node, parts in nodes.items()}
     lines = timeline(logs)
     files["log.txt"] = "".join(f"{line}\n" for _, _, line in lines).encode()
-    wanted = re.compile("|".join((*ANALYSIS_DEFAULT, *patterns)))
-    found = [line for _, _, line in lines if wanted.search(line)]
-    files["analysis.txt"] = _analysis(nodes, problems, found).encode()
+    notable_pattern = re.compile("|".join((*ANALYSIS_DEFAULT, *patterns)))
+    findings = [line for _, _, line in lines if notable_pattern.search(line)]
+    files["analysis.txt"] = _format_analysis(nodes, problems, findings).encode()
     files["report.txt"] = (
-        f"Report of {_when(since)} to {_when(until)}, made on {made_on}.\n"
+        f"Report of {_format_time(since)} to {_format_time(until)}, made on {made_on}.\n"
         f"Nodes: {', '.join(sorted(nodes)) or 'none'}\n"
         + "".join(f"Missing: {node} ({problem})\n" for node, problem in sorted(problems.items()))
         + "\nlog.txt       the logs of all nodes in one time line\nanalysis.txt  what stands out in it, and differences between nodes\n"
         "NODE/         what each node knew: its log, CIB, crm_mon, settings, the scheduler's inputs (pengine/)\n"
         "              and its recording: `quorate replay REPORT --at TIME` shows what it knew at a moment\n\n"
-        f"{masked(nodes)}\nValues whose names speak of a password, a pass phrase, a key or a token are replaced by ******. "
+        f"{format_masked_summary(nodes)}\nValues whose names speak of a password, a pass phrase, a key or a token are replaced by ******. "
         "Look through it before you send it anyway.\n"
     ).encode()
     return files
 
 
-def masked(nodes: Mapping[str, Mapping[str, bytes]]) -> str:
+def format_masked_summary(nodes: Mapping[str, Mapping[str, bytes]]) -> str:
     """Summarize in one line which names were masked on all nodes, and how often. The values are never included."""
-    found: Counter[str] = Counter()
-    silent = []
+    counts: Counter[str] = Counter()
+    unreported = []
     for node, parts in sorted(nodes.items()):
         names = masked_names(parts)
         if names is None:
-            silent.append(node)
+            unreported.append(node)
         else:
-            found.update(names)
-    text = ", ".join(f"{name} ({number})" for name, number in sorted(found.most_common(NAMES_SHOWN)))
-    if len(found) > NAMES_SHOWN:
-        text += f", and {len(found) - NAMES_SHOWN} more names (NODE/{MASKED_NAMES})"
-    return f"Masked values: {text or 'none'}" + (f"; unknown of {', '.join(silent)}" if silent else "")
+            counts.update(names)
+    text = ", ".join(f"{name} ({number})" for name, number in sorted(counts.most_common(NAMES_SHOWN)))
+    if len(counts) > NAMES_SHOWN:
+        text += f", and {len(counts) - NAMES_SHOWN} more names (NODE/{MASKED_NAMES})"
+    return f"Masked values: {text or 'none'}" + (f"; unknown of {', '.join(unreported)}" if unreported else "")
 
 
-def _analysis(nodes: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], found: list[str]) -> str:
+def _format_analysis(nodes: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, str], findings: list[str]) -> str:
     text = [f"{node} sent nothing: {problem}" for node, problem in sorted(problems.items())]
     for part in ("cib.xml", "members.txt", "crm_verify.txt"):
         versions: dict[bytes, list[str]] = {}
@@ -103,13 +103,13 @@ def _analysis(nodes: Mapping[str, Mapping[str, bytes]], problems: Mapping[str, s
         elif nodes:
             text.append(f"{part} is the same on all nodes")
     text.append(
-        f"\n{len(found)} lines of the logs stand out"
-        + (f"; the first {FINDINGS_MAX}:" if len(found) > FINDINGS_MAX else ":")
+        f"\n{len(findings)} lines of the logs stand out"
+        + (f"; the first {FINDINGS_MAX}:" if len(findings) > FINDINGS_MAX else ":")
     )
-    return "\n".join([*text, *found[:FINDINGS_MAX]]) + "\n"
+    return "\n".join([*text, *findings[:FINDINGS_MAX]]) + "\n"
 
 
-def _when(at: int) -> str:
+def _format_time(at: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(at))
 
 
@@ -117,9 +117,9 @@ def _write_directory(path: str, files: Files) -> None:
     """Write the files into a new directory. Raises OSError (FileExistsError if the directory exists)."""
     os.mkdir(path, 0o700)
     for name, data in sorted(files.items()):
-        place = os.path.join(path, name)
-        os.makedirs(os.path.dirname(place), mode=0o700, exist_ok=True)
-        with open(place, "xb") as file:
+        file_path = os.path.join(path, name)
+        os.makedirs(os.path.dirname(file_path), mode=0o700, exist_ok=True)
+        with open(file_path, "xb") as file:
             file.write(data)
 
 
@@ -134,7 +134,7 @@ def write_archive(path: str, files: Files, at: int) -> None:
             archive.addfile(entry, io.BytesIO(data))
 
 
-SECONDS = 120.0
+COLLECT_TIMEOUT_SECONDS = 120.0
 TABLE = OptionTable(
     "crm_report",
     "Create archive of everything needed when reporting cluster problems",
@@ -168,13 +168,13 @@ TABLE = OptionTable(
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     now = call.wall()
-    given = parsed.get("from")
-    if given is None:
+    from_text = parsed.get("from")
+    if from_text is None:
         raise CommandFailed(Exit.USAGE, "say from when on (--from '2026-11-21 13:05:00', or 2h for the last two hours)")
     try:
-        since, until = parse_time(given, now), parse_time(parsed.text("to", "now"), now)
+        since, until = parse_time(from_text, now), parse_time(parsed.text("to", "now"), now)
         for pattern in parsed.all("L"):
             re.compile(pattern)
     except ValueError as error:
@@ -184,14 +184,14 @@ def main(call: Invocation, parsed: Parsed) -> int:
     if since > until:
         raise CommandFailed(Exit.USAGE, "the end lies before the beginning")
     path = _destination(call, parsed, now)
-    asked = courier.Collect(
+    request = courier.Collect(
         since=since,
         until=until,
         masks=tuple(parsed.all("p")),
         logs=tuple(parsed.all("logfile")),
         parts=_WITHOUT_LOGS if "M" in parsed else (),
     )
-    nodes, problems, made_on = _gather(call, parsed, asked)
+    nodes, problems, made_on = _gather(call, parsed, request)
     files = assemble(nodes, problems, since=since, until=until, made_on=made_on, patterns=parsed.all("L"))
     if path.endswith(".tar.bz2"):
         write_archive(path, files, int(now))
@@ -200,7 +200,7 @@ def main(call: Invocation, parsed: Parsed) -> int:
     for node, problem in sorted(problems.items()):
         call.error(f"crm_report: {node} is missing: {problem}")
     if "quiet" not in parsed:
-        call.error(f"crm_report: {masked(nodes)}")
+        call.error(f"crm_report: {format_masked_summary(nodes)}")
     call.print(path if "quiet" in parsed else f"The report of {', '.join(sorted(nodes))} is {path}")
     return 0
 
@@ -223,7 +223,7 @@ _WITHOUT_LOGS = (
 )
 
 
-def _destination(call: Invocation, parsed: Parsed, now: float) -> str:
+def _destination(call: Invocation, parsed: ParsedArgs, now: float) -> str:
     """Return the path of the report, which must not exist yet. This is checked before anything is collected. Raises
     CommandFailed(73).
     """
@@ -241,22 +241,22 @@ def _destination(call: Invocation, parsed: Parsed, now: float) -> str:
 
 
 def _gather(
-    call: Invocation, parsed: Parsed, asked: courier.Collect
+    call: Invocation, parsed: ParsedArgs, request: courier.Collect
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str], str]:
     """Collect the data of the selected nodes.
 
     Return the files of each node, the reason for each missing node, and the name of the local node.
     """
-    wanted = tuple(name for text in parsed.all("nodes") for name in text.split()) or None
+    selected_nodes = tuple(name for text in parsed.all("nodes") for name in text.split()) or None
     if "single-node" in parsed or "sos-mode" in parsed:
-        return *_alone(call, asked), _own_name(call)
+        return *_collect_locally(call, request), _own_name(call)
     try:
-        outcome = ask_peers(call.environ, asked, wanted, seconds=SECONDS)
+        outcome = ask_peers(call.environ, request, selected_nodes, seconds=COLLECT_TIMEOUT_SECONDS)
     except CommandFailed as failure:
-        if failure.code not in (Exit.DISCONNECT, Exit.UNAVAILABLE) or wanted is not None:
+        if failure.code not in (Exit.DISCONNECT, Exit.UNAVAILABLE) or selected_nodes is not None:
             raise
         call.error(f"crm_report: {failure.message}; this is what this node has by itself")
-        return *_alone(call, asked), _own_name(call)
+        return *_collect_locally(call, request), _own_name(call)
     nodes: dict[str, dict[str, bytes]] = {}
     problems: dict[str, str] = {}
     for node, answer in outcome.answers.items():
@@ -264,16 +264,16 @@ def _gather(
             problems[node] = answer.problem
             continue
         parts = decode_msgpack(answer.data, dict[str, bytes])
-        if (astray := next((name for name in parts if not is_below(name)), None)) is not None:
-            problems[node] = f"it sent {astray!r}, which would not lie in the report"
+        if (unsafe_name := next((name for name in parts if not is_below(name)), None)) is not None:
+            problems[node] = f"it sent {unsafe_name!r}, which would not lie in the report"
         else:
             nodes[node] = parts
     return nodes, problems, outcome.node
 
 
-def _alone(call: Invocation, asked: courier.Collect) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
+def _collect_locally(call: Invocation, request: courier.Collect) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
     try:
-        return {_own_name(call): material.collect(config_file(call.environ), asked, execute)}, {}
+        return {_own_name(call): material.collect(config_file(call.environ), request, execute)}, {}
     except MaskError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
 

@@ -19,12 +19,12 @@ from ..commands.resources import META
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
 from ..monitor.resources import bundle_parts, nodes_of
-from ..options import Parsed, with_options
+from ..options import ParsedArgs, with_options
 from . import resource_agents, resource_changes, resource_lists
 from .output import Output, run_with_output
 from .resource_changes import forget_all, forget_failures
 from .resource_request import TABLE, Context
-from .times import check_times, given_ms
+from .times import check_times, option_ms
 
 _OPERATIONS = (
     "list", "list-raw", "list-cts", "list-operations", "list-all-operations", "list-options", "list-standards", "list-ocf-providers",
@@ -53,12 +53,12 @@ _NO_RESOURCE = frozenset(
         "validate",
     }
 )
-_TAKES_WORDS = frozenset({"digests", *TASKS})  # operations that accept NAME=VALUE arguments
+_TAKES_OVERRIDES = frozenset({"digests", *TASKS})  # operations that accept NAME=VALUE arguments
 _AGENT = ("class", "provider", "agent")  # options that describe a resource on the command line
 WAIT_MS = 3_600_000
 # Option spellings from old articles, which current Pacemaker rejects. They work here, with a note that gives the
 # current spelling.
-_OLD = {
+_OLD_SPELLINGS = {
     "--un-move": "--clear",
     "--unmove": "--clear",
     "--un-migrate": "--clear",
@@ -68,26 +68,30 @@ _OLD = {
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     check_times(parsed, "timeout")
-    for word in call.args:
-        old = word.partition("=")[0]
-        if old in _OLD:
-            call.error(f"NOTE: {old} is an old word for {_OLD[old]}")
+    for arg in call.args:
+        old = arg.partition("=")[0]
+        if old in _OLD_SPELLINGS:
+            call.error(f"NOTE: {old} is an old word for {_OLD_SPELLINGS[old]}")
     if parsed.get("list-options") not in (None, "primitive", "fencing"):
-        asked = parsed.get("list-options")
-        raise CommandFailed(Exit.USAGE, f"Invalid --list-options value '{asked}'. Allowed values: primitive, fencing")
+        option_type = parsed.get("list-options")
+        raise CommandFailed(
+            Exit.USAGE, f"Invalid --list-options value '{option_type}'. Allowed values: primitive, fencing"
+        )
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
 
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
-    chosen = parsed.last_of(*_OPERATIONS) or ("list", "")
-    kind, value = chosen
+def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+    command = parsed.last_of(*_OPERATIONS) or ("list", "")
+    kind, value = command
     name = parsed.text("resource")
-    if parsed.words and kind not in _TAKES_WORDS:
-        told = "".join(f"\n[{at} of {len(parsed.words)}] {word}" for at, word in enumerate(parsed.words, 1))
-        raise CommandFailed(Exit.USAGE, f"non-option ARGV-elements:{told}")
-    if any(each in parsed for each in _AGENT):
+    if parsed.words and kind not in _TAKES_OVERRIDES:
+        listing = "".join(
+            f"\n[{position} of {len(parsed.words)}] {arg}" for position, arg in enumerate(parsed.words, 1)
+        )
+        raise CommandFailed(Exit.USAGE, f"non-option ARGV-elements:{listing}")
+    if any(option in parsed for option in _AGENT):
         if name:
             raise CommandFailed(Exit.USAGE, "--resource cannot be used with --class, --agent, and --provider")
         if kind not in ("validate", *TASKS):
@@ -131,7 +135,7 @@ def _interval_ms(context: Context) -> int | None:
 
 
 def _clear_history(context: Context) -> int:
-    ws = context.look()
+    ws = context.load_working_set()
     name, node = context.name or None, context.node
     if name is not None:
         rsc = resources.require(ws, name)
@@ -151,11 +155,11 @@ def _clear_history(context: Context) -> int:
     if operation is not None and name is None:
         raise CommandFailed(Exit.USAGE, "--operation needs --resource")
     for target in targets:
-        which = (target, node, operation, _interval_ms(context))
+        selector = (target, node, operation, _interval_ms(context))
         if "refresh" in context.parsed:
-            forget_all(context.backend, *which)
+            forget_all(context.backend, *selector)
         else:
-            forget_failures(context.backend, ws, *which)
+            forget_failures(context.backend, ws, *selector)
     _report_cleanup(context, ws, targets, node)
     return 0
 
@@ -175,8 +179,8 @@ def _report_cleanup(context: Context, ws: WorkingSet, targets: list[str | None],
         return
     nodes = [node] if node else [n.name for n in ws.nodes if n.online]
     for target in targets:
-        for where in nodes:
-            context.output.line(f"Cleaned up {target} on {where}")
+        for node_name in nodes:
+            context.output.line(f"Cleaned up {target} on {node_name}")
     count = len(targets) * len(nodes)
     if "refresh" in context.parsed and count:
         context.output.line(f"Waiting for {count} {'reply' if count == 1 else 'replies'} from the controller")
@@ -187,21 +191,23 @@ def _report_cleanup(context: Context, ws: WorkingSet, targets: list[str | None],
 def _fail(context: Context) -> int:
     if context.node is None and not context.backend.live:
         raise CommandFailed(Exit.USAGE, "Must supply a node name with -N")
-    ws = context.look_where()
+    ws = context.load_with_state()
     rsc = resources.require(ws, context.name)
     node = context.node
     if node is None:
-        where = nodes_of(rsc)
-        if len(where) != 1:
-            raise CommandFailed(Exit.USAGE, f"{context.name} is active on {len(where)} nodes: name one with --node")
-        node = where[0].name
+        active_nodes = nodes_of(rsc)
+        if len(active_nodes) != 1:
+            raise CommandFailed(
+                Exit.USAGE, f"{context.name} is active on {len(active_nodes)} nodes: name one with --node"
+            )
+        node = active_nodes[0].name
     node = constraints.require_node(ws, node)
     resources.fail(context.backend, context.name, node)
     return 0
 
 
 def _timeout_ms(context: Context) -> int:
-    return given_ms(context.parsed, "timeout", WAIT_MS)
+    return option_ms(context.parsed, "timeout", WAIT_MS)
 
 
 def _wait(context: Context) -> int:
@@ -215,56 +221,60 @@ def _restart(context: Context) -> int:
 
     The instance of a clone on one node is restarted with a temporary ban instead.
     """
-    ws = context.look_where()
+    ws = context.load_with_state()
     rsc = resources.require_whole(ws, context.name)
-    where = [node.name for node in nodes_of(rsc)]
-    if not where or (context.node is not None and context.node not in where):
-        place = f"on {context.node}" if context.node is not None else "anywhere"
-        raise CommandFailed(Exit.NOSUCH, f"{context.name} is not running {place} and so cannot be restarted")
+    active_nodes = [node.name for node in nodes_of(rsc)]
+    if not active_nodes or (context.node is not None and context.node not in active_nodes):
+        location = f"on {context.node}" if context.node is not None else "anywhere"
+        raise CommandFailed(Exit.NOSUCH, f"{context.name} is not running {location} and so cannot be restarted")
     if not context.backend.live:  # refuse now, before making a change that would have to be undone
         raise CommandFailed(Exit.DISCONNECT, "A restart needs a running cluster; CIB_file or CIB_shadow is set")
     if context.node is not None and rsc.top.kind is ResourceVariant.CLONE:
         return _restart_on_node(context, ws, rsc.top, context.node)
     name = rsc.id if rsc.parent is None or not rsc.history_id else rsc.history_id
-    changes = parameters.set_for_a_while(context.backend, name, "target-role", "Stopped")
+    changes = parameters.set_meta_temporarily(context.backend, name, "target-role", "Stopped")
     if not changes:  # perhaps another restart set it; restoring it after that restart would leave it Stopped
-        told = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
-        raise CommandFailed(Exit.UNSAFE, told)
+        message = f"{name} is being stopped by somebody else (target-role=Stopped); nothing was changed, try again when that is done"
+        raise CommandFailed(Exit.UNSAFE, message)
     if "quiet" not in context.parsed and not context.output.xml:
         context.output.line(f"Set '{rsc.id}' option: target-role=Stopped until everything is stopped")
     try:
-        _await(context, lambda now, _: not resources.where(now, name), "stopped")
+        _wait_until(context, lambda now, _: not resources.running_nodes(now, name), "stopped")
     finally:
-        parameters.put_back(context.backend, changes, META)
-    _await(context, lambda now, is_idle: resources.is_back(now, ws, name, is_idle=is_idle), "started again")
+        parameters.revert_changes(context.backend, changes, META)
+    _wait_until(
+        context, lambda now, is_idle: resources.is_running_again(now, ws, name, is_idle=is_idle), "started again"
+    )
     return 0
 
 
 def _restart_on_node(context: Context, ws: WorkingSet, clone: Resource, node: str) -> int:
-    made = constraints.ban(context.backend, ws, clone, node)
+    ban = constraints.ban(context.backend, ws, clone, node)
     try:
-        _await(
+        _wait_until(
             context,
-            lambda now, _: all(here.name != node for here in resources.where(now, clone.id)),
+            lambda now, _: all(active_node.name != node for active_node in resources.running_nodes(now, clone.id)),
             f"stopped on {node}",
         )
     finally:
-        constraints.clear(context.backend, ws, made.resource, node=node)
-    _await(context, lambda now, is_idle: resources.is_back(now, ws, clone.id, is_idle=is_idle), "started again")
+        constraints.clear(context.backend, ws, ban.resource, node=node)
+    _wait_until(
+        context, lambda now, is_idle: resources.is_running_again(now, ws, clone.id, is_idle=is_idle), "started again"
+    )
     return 0
 
 
-def _await(context: Context, reached: Callable[[WorkingSet, bool], bool], wanted: str) -> None:
+def _wait_until(context: Context, reached: Callable[[WorkingSet, bool], bool], goal: str) -> None:
     if not resources.wait_for(context.backend, reached, _timeout_ms(context), context.call.now):
-        told = f"{context.name} has not {wanted}; `quorate explain {context.name}` and crm_mon say more"
-        raise CommandFailed(Exit.TIMEOUT, told)
+        message = f"{context.name} has not {goal}; `quorate explain {context.name}` and crm_mon say more"
+        raise CommandFailed(Exit.TIMEOUT, message)
 
 
-def _agent(kind: str) -> Callable[[Context], int]:
+def _agent_handler(kind: str) -> Callable[[Context], int]:
     def handle(context: Context) -> int:
         node = context.node or context.backend.local_node()
         return resource_agents.run_for_resource(
-            context.call, context.parsed, context.output, context.look(), kind, context.value, node
+            context.call, context.parsed, context.output, context.load_working_set(), kind, context.value, node
         )
 
     return handle
@@ -273,34 +283,38 @@ def _agent(kind: str) -> Callable[[Context], int]:
 def _digests(context: Context) -> int:
     if context.node is None:
         raise CommandFailed(Exit.USAGE, "Must supply a node name with -N for --digests")
-    given = resource_agents.overrides(context.parsed.words)
-    return resource_agents.digests(context.output, context.look(), context.name, context.node, given)
+    overrides = resource_agents.parse_overrides(context.parsed.words)
+    return resource_agents.show_digests(
+        context.output, context.load_working_set(), context.name, context.node, overrides
+    )
 
 
 _HANDLERS: dict[str, Callable[[Context], int]] = {
-    **{kind: _agent(kind) for kind in TASKS},
+    **{kind: _agent_handler(kind) for kind in TASKS},
     "digests": _digests,
-    "list": lambda c: resource_lists.show_all(c.output, c.look_where()),
-    "list-raw": lambda c: resource_lists.show_raw(c.output, c.look()),
-    "list-cts": lambda c: resource_lists.show_cts(c.output, c.look_where()),
-    "list-operations": lambda c: resource_lists.show_operations(c.output, c.look_where(), c.name, c.node, active=True),
-    "list-all-operations": lambda c: resource_lists.show_operations(
-        c.output, c.look_where(), c.name, c.node, active=False
+    "list": lambda c: resource_lists.show_all(c.output, c.load_with_state()),
+    "list-raw": lambda c: resource_lists.show_raw(c.output, c.load_working_set()),
+    "list-cts": lambda c: resource_lists.show_cts(c.output, c.load_with_state()),
+    "list-operations": lambda c: resource_lists.show_operations(
+        c.output, c.load_with_state(), c.name, c.node, active=True
     ),
-    "query-xml": lambda c: resource_lists.show_xml(c.output, c.look(), c.backend, c.name, raw=False),
-    "query-xml-raw": lambda c: resource_lists.show_xml(c.output, c.look(), c.backend, c.name, raw=True),
-    "get-parameter": lambda c: resource_lists.show_parameter(c.output, c.look_at(), c.name, c.value, c.kind),
-    "get-property": lambda c: resource_lists.show_property(c.output, c.look_at(), c.name, c.value),
+    "list-all-operations": lambda c: resource_lists.show_operations(
+        c.output, c.load_with_state(), c.name, c.node, active=False
+    ),
+    "query-xml": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.name, raw=False),
+    "query-xml-raw": lambda c: resource_lists.show_xml(c.output, c.load_working_set(), c.backend, c.name, raw=True),
+    "get-parameter": lambda c: resource_lists.show_parameter(c.output, c.load_narrowed(), c.name, c.value, c.kind),
+    "get-property": lambda c: resource_lists.show_property(c.output, c.load_narrowed(), c.name, c.value),
     "locate": lambda c: resource_lists.show_locations(
-        c.output, c.look_where_it_is(), c.name, quiet="quiet" in c.parsed
+        c.output, c.load_narrowed_with_state(), c.name, quiet="quiet" in c.parsed
     ),
     "constraints": lambda c: resource_lists.show_constraints(
-        c.output, c.look(), c.name, recursive="recursive" in c.parsed, force="force" in c.parsed
+        c.output, c.load_working_set(), c.name, recursive="recursive" in c.parsed, force="force" in c.parsed
     ),
     "stack": lambda c: resource_lists.show_constraints(
-        c.output, c.look(), c.name, recursive=True, force="force" in c.parsed
+        c.output, c.load_working_set(), c.name, recursive=True, force="force" in c.parsed
     ),
-    "why": lambda c: resource_lists.show_why(c.output, c.look_where(), c.name, c.node),
+    "why": lambda c: resource_lists.show_why(c.output, c.load_with_state(), c.name, c.node),
     "cleanup": _clear_history,
     "refresh": _clear_history,
     "set-parameter": resource_changes.set_parameter,

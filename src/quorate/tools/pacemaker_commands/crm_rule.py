@@ -8,14 +8,14 @@ from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.rules import RuleInput, date_limits, evaluate_rule
-from quorate.model.rules.date_spec import side_of
-from quorate.model.time import given_time
+from quorate.model.rules.date_spec import compare_to_spec
+from quorate.model.time import parse_rule_time
 from quorate.model.zones import LocalTime
 
 from ..backends import open_backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
 TABLE = OptionTable(
@@ -35,14 +35,14 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     if "check" not in parsed:
         raise CommandFailed(Exit.USAGE, "No mode operation given: use --check")
     ids = parsed.all("rule")
     if not ids:
         raise CommandFailed(Exit.USAGE, "--check requires use of --rule=")
-    root = _document(call, parsed, output)
-    now = _moment(call, parsed)
+    root = _load_cib(call, parsed, output)
+    now = _evaluation_time(call, parsed)
     last = 0  # the exit code of the last rule that is not in effect
     for id in ids:
         code, text = check(root, id, now)
@@ -59,7 +59,7 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
     return last
 
 
-def _document(call: Invocation, parsed: Parsed, output: Output) -> etree._Element:
+def _load_cib(call: Invocation, parsed: ParsedArgs, output: Output) -> etree._Element:
     text = parsed.get("xml-text")
     if text is None:
         with closing(open_backend(call)) as backend:
@@ -71,18 +71,18 @@ def _document(call: Invocation, parsed: Parsed, output: Output) -> etree._Elemen
         source = "from STDIN" if text == "-" else "string"
         if output.xml:  # the XML has the message that scripts expect; the error's position goes to stderr
             call.error(f"{call.name}: {error}")
-            given = "" if text == "-" else f": {text}"
-            raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}{given}") from None
+            input_suffix = "" if text == "-" else f": {text}"
+            raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}{input_suffix}") from None
         raise CommandFailed(Exit.DATAERR, f"Couldn't parse input {source}: {error}") from None
 
 
-def _moment(call: Invocation, parsed: Parsed) -> LocalTime:
+def _evaluation_time(call: Invocation, parsed: ParsedArgs) -> LocalTime:
     text = parsed.get("date")
     now = call.now()
     if text is None:
         return now
     try:
-        return given_time(text, now)
+        return parse_rule_time(text, now)
     except ValueError as error:
         raise CommandFailed(Exit.DATAERR, f"Invalid date {text!r}: {error}") from None
 
@@ -91,37 +91,37 @@ def check(root: etree._Element, id: str, now: LocalTime) -> tuple[int, str]:
     """Evaluate one rule and return its exit code and message. Only a rule that consists of exactly one date expression
     is supported.
     """
-    found = [e for e in root.iter("rule") if e.get("id") == id]
-    if not found:
+    matches = [e for e in root.iter("rule") if e.get("id") == id]
+    if not matches:
         return Exit.NOSUCH, f"Could not determine whether rule {id} is in effect: Rule not found"
-    rule = found[0]
+    rule = matches[0]
     dates = rule.findall("date_expression")
     if len(dates) != 1 or len(rule) != 1:
-        why = "does not have a date expression" if not dates else "has more than one date expression"
+        reason = "does not have a date expression" if not dates else "has more than one date expression"
         if len(dates) == 1:
-            why = "has other expressions beside the date expression"
-        return Exit.UNIMPLEMENT_FEATURE, f"Could not determine whether rule {id} is in effect: Rule {why}"
+            reason = "has other expressions beside the date expression"
+        return Exit.UNIMPLEMENT_FEATURE, f"Could not determine whether rule {id} is in effect: Rule {reason}"
     date = dates[0]
     operation = date.get("operation") or "in_range"
     holds = evaluate_rule(rule, RuleInput(now=now))
     try:
-        side = (
-            _side_of_spec(date, now)
+        position = (
+            _position_in_spec(date, now)
             if operation == "date_spec"
-            else _side(operation, date_limits(date, now, now.zone), now)
+            else _position_in_range(operation, date_limits(date, now, now.zone), now)
         )
     except ValueError:  # a rule with an invalid date is never in effect
-        side = 0
+        position = 0
     if holds:
         return 0, f"Rule {id} satisfies conditions" if operation == "date_spec" else f"Rule {id} is still in effect"
-    if side < 0:
+    if position < 0:
         return Exit.NOT_YET_IN_EFFECT, f"Rule {id} has not yet taken effect"
-    if side > 0:
+    if position > 0:
         return Exit.EXPIRED, f"Rule {id} is expired"
     return Exit.UNSATISFIED, f"Rule {id} is not in effect"
 
 
-def _side(operation: str, limits: tuple[int | None, int | None], now: int) -> int:
+def _position_in_range(operation: str, limits: tuple[int | None, int | None], now: int) -> int:
     """Return -1 if `now` is before the range of a date expression, 1 if it is after it, and 0 otherwise."""
     start, end = limits
     if operation in ("in_range", "gt") and start is not None and now < start + (operation == "gt"):
@@ -129,9 +129,9 @@ def _side(operation: str, limits: tuple[int | None, int | None], now: int) -> in
     return 1 if operation in ("in_range", "lt") and end is not None and now >= end else 0
 
 
-def _side_of_spec(date: etree._Element, now: LocalTime) -> int:
+def _position_in_spec(date: etree._Element, now: LocalTime) -> int:
     """Like `_position_in_range`, for a date_spec. One without `years` recurs forever, so the result is 0."""
     spec = date.find("date_spec")
     if spec is None or spec.get("years") is None:
         return 0
-    return side_of(((str(name), str(text)) for name, text in spec.attrib.items()), now, now.clock)
+    return compare_to_spec(((str(name), str(text)) for name, text in spec.attrib.items()), now, now.clock)

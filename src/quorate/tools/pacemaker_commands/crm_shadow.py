@@ -15,13 +15,13 @@ from typing import NoReturn
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, diff, parse_fragment
-from quorate.model.harmless import in_xml, one_line
+from quorate.model.harmless import escape_xml, one_line
 
 from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands
 from ..failure import CommandFailed, Exit, errno_text
-from ..invocation import Invocation, bounded, write_private
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..invocation import Invocation, read_bounded, write_private
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, serialize, with_output
 
 _QUERY, _COMMAND, _MORE = "Queries", "Commands", "Additional Options"
@@ -69,7 +69,7 @@ _COMMANDS = (
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
         raise CommandFailed(Exit.USAGE, "Must specify a query or command option: see --help")
@@ -77,31 +77,31 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         raise CommandFailed(Exit.USAGE, f"These words are no options: {' '.join(parsed.words)}")
     kind, value = command
     if kind in ("which", "display", "diff", "file", "edit"):
-        return _active(call, kind, output)
+        return _run_on_active(call, kind, output)
     path = shadow_path(call, value)
     if kind in ("create", "create-empty", "reset"):
         return _create(call, parsed, output, path)
     if kind == "switch":
         _check_exists(path, value)
-        return _shell(call, parsed, output, value, "To switch to the named shadow instance")
+        return _enter_shadow(call, parsed, output, value, "To switch to the named shadow instance")
     if kind == "delete":
         return _delete(call, parsed, output, value, path)
     return _commit(call, parsed, output, value, path)
 
 
-def _active(call: Invocation, kind: str, output: Output) -> int:
+def _run_on_active(call: Invocation, kind: str, output: Output) -> int:
     """Run a query, or --edit, on the active shadow copy, which CIB_shadow names."""
     name = call.environ.get("CIB_shadow")
     if not name:
         raise CommandFailed(Exit.NOSUCH, "No active shadow configuration defined")
     path = shadow_path(call, name)
     if kind == "which":
-        _tell(output, name, name)
+        _print_result(output, name, name)
     elif kind == "file":
-        _tell(output, path, name, file=path)
+        _print_result(output, path, name, file=path)
     elif kind == "display":
         text = _load(path, name).serialize(pretty=True).decode()
-        _tell(output, text.rstrip("\n"), name, inner=("content", text))
+        _print_result(output, text.rstrip("\n"), name, inner=("content", text))
     elif kind == "diff":
         return _diff(call, output, name, path)
     else:
@@ -114,15 +114,17 @@ def _active(call: Invocation, kind: str, output: Output) -> int:
 
 def _diff(call: Invocation, output: Output, name: str, path: str) -> int:
     shadow = _load(path, name)
-    found = parse_fragment(diff(Cib.parse(_live_cib(call, output).encode()), shadow))
-    if found.find("change") is None:
-        _tell(output, "", name)
+    patchset = parse_fragment(diff(Cib.parse(_live_cib(call, output).encode()), shadow))
+    if patchset.find("change") is None:
+        _print_result(output, "", name)
         return 0
-    _tell(output, "\n".join(_patch_lines(found)), name, inner=("xml-patchset", serialize(found)))
+    _print_result(output, "\n".join(_patch_lines(patchset)), name, inner=("xml-patchset", serialize(patchset)))
     return Exit.ERROR  # like diff(1), exit with 1 if there is a difference
 
 
-def _tell(output: Output, text: str, name: str, *, inner: tuple[str, str] | None = None, **attributes: str) -> None:
+def _print_result(
+    output: Output, text: str, name: str, *, inner: tuple[str, str] | None = None, **attributes: str
+) -> None:
     """Print `text` or, for XML output, add a <shadow> element. `inner` is the tag of an optional child and the XML to
     embed in it as text.
     """
@@ -133,8 +135,8 @@ def _tell(output: Output, text: str, name: str, *, inner: tuple[str, str] | None
     shadow = output.element("shadow", instance=name, **attributes)
     if inner is not None:
         tag, xml = inner
-        holder = etree.SubElement(shadow, tag)
-        holder.text = etree.CDATA(xml) if "]]>" not in xml else xml
+        child = etree.SubElement(shadow, tag)
+        child.text = etree.CDATA(xml) if "]]>" not in xml else xml
 
 
 def _instruct(output: Output, text: str) -> None:
@@ -153,31 +155,31 @@ def _load(path: str, name: str) -> Cib:
     _check_exists(path, name)
     try:
         with open(path, "rb") as file:
-            return Cib.parse(bounded(file, path))
+            return Cib.parse(read_bounded(file, path))
     except CibError as error:
         raise CommandFailed(Exit.CONFIG, f"{path}: {error}") from None
 
 
-def _live(call: Invocation, output: Output) -> Backend:
+def _open_live_backend(call: Invocation, output: Output) -> Backend:
     """Open the backend for the cluster itself (or CIB_file), ignoring any active shadow copy."""
     file = call.environ.get("CIB_file")
     if file and file != "-" and not os.path.exists(call.path(file)):
         detail = "" if output.xml else f" (there is no file {file}, which CIB_file names)"
         raise CommandFailed(Exit.NOSUCH, f"Could not connect to CIB: {errno_text(Exit.NOSUCH)}{detail}")
-    plain = call.derived(call.name, call.args)
+    plain = call.for_command(call.name, call.args)
     plain.environ = {k: v for k, v in call.environ.items() if k != "CIB_shadow"}
     return open_backend(plain)
 
 
 def _live_cib(call: Invocation, output: Output) -> str:
-    backend = _live(call, output)
+    backend = _open_live_backend(call, output)
     try:
         return cib_commands.read(backend)
     finally:
         backend.close()
 
 
-def _create(call: Invocation, parsed: Parsed, output: Output, path: str) -> int:
+def _create(call: Invocation, parsed: ParsedArgs, output: Output, path: str) -> int:
     kind, name = parsed.last_of(*_COMMANDS) or ("", "")
     if "force" not in parsed:
         if kind == "reset":
@@ -192,7 +194,7 @@ def _create(call: Invocation, parsed: Parsed, output: Output, path: str) -> int:
         text = _live_cib(call, output)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
     write_private(path, text)
-    return _shell(call, parsed, output, name, "A new shadow instance was created. To begin using it")
+    return _enter_shadow(call, parsed, output, name, "A new shadow instance was created. To begin using it")
 
 
 def _refuse(code: int, reason: str, endangered: str) -> NoReturn:
@@ -202,7 +204,7 @@ def _refuse(code: int, reason: str, endangered: str) -> NoReturn:
     )
 
 
-def _other_one(call: Invocation, name: str) -> str:
+def _format_mismatch_note(call: Invocation, name: str) -> str:
     active = call.environ.get("CIB_shadow")
     if not active or active == name:
         return ""
@@ -213,24 +215,24 @@ def _prompt(name: str) -> str:
     return f"shadow[{name[:40]}] # "
 
 
-def _shell(call: Invocation, parsed: Parsed, output: Output, name: str, occasion: str) -> int:
+def _enter_shadow(call: Invocation, parsed: ParsedArgs, output: Output, name: str, intro: str) -> int:
     """Start a shell in which the shadow copy is active or, in batch mode, print how to activate it."""
     if call.environ.get("CIB_shadow") == name and call.environ.get("PS1") == _prompt(name):
         return 0  # the command already runs in that shell
     if "batch" in parsed or output.xml or not call.interactive or not call.out_is_tty:
-        _instruct(output, f"{occasion}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}")
+        _instruct(output, f"{intro}, enter the following into your shell:\n\texport CIB_shadow={shlex.quote(name)}")
         return 0
     output.line(f"Setting up shadow instance '{name}'; press Ctrl+D to leave it")
     shell = call.environ.get("SHELL") or "/bin/sh"
     # keep rc files from changing the prompt
-    bare = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []
+    shell_flags = ["--norc", "--noprofile"] if os.path.basename(shell) == "bash" else []
     environ = {**call.environ, "CIB_shadow": name, "PS1": _prompt(name)}
-    return subprocess.run([shell, *bare], env=environ, check=False).returncode
+    return subprocess.run([shell, *shell_flags], env=environ, check=False).returncode
 
 
-def _delete(call: Invocation, parsed: Parsed, output: Output, name: str, path: str) -> int:
+def _delete(call: Invocation, parsed: ParsedArgs, output: Output, name: str, path: str) -> int:
     if "force" not in parsed:
-        reason = f"The delete command removes the specified shadow file{_other_one(call, name)}"
+        reason = f"The delete command removes the specified shadow file{_format_mismatch_note(call, name)}"
         _refuse(Exit.USAGE, reason, "shadow file")
     if os.path.exists(path):
         os.unlink(path)
@@ -246,12 +248,12 @@ def _delete(call: Invocation, parsed: Parsed, output: Output, name: str, path: s
     return 0
 
 
-def _commit(call: Invocation, parsed: Parsed, output: Output, name: str, path: str) -> int:
+def _commit(call: Invocation, parsed: ParsedArgs, output: Output, name: str, path: str) -> int:
     if "force" not in parsed:
-        reason = f"The commit command overwrites the active cluster configuration{_other_one(call, name)}"
+        reason = f"The commit command overwrites the active cluster configuration{_format_mismatch_note(call, name)}"
         _refuse(Exit.USAGE, reason, "cluster")
     shadow = _load(path, name)
-    backend = _live(call, output)
+    backend = _open_live_backend(call, output)
     try:
         if "all" in parsed:
             backend.change("replace", xml=shadow.serialize(), forced=True)
@@ -273,13 +275,13 @@ def _patch_lines(patch: etree._Element) -> Iterator[str]:
         path, position = change.get("path", ""), change.get("position")
         match change.get("operation"):
             case "create":
-                yield from _created(path, change)
+                yield from _create_lines(path, change)
             case "delete":
                 yield f"-- {path}" + (f" ({position})" if position is not None else "")
             case "move":
                 yield f"+~ {path} moved to offset {position}"
             case "modify":
-                yield from _modified(path, change)
+                yield from _modify_lines(path, change)
 
 
 def _version_lines(patch: etree._Element) -> Iterator[str]:
@@ -296,24 +298,26 @@ def _version(element: etree._Element | None) -> str:
     return ".".join("0" if element is None else element.get(part, "0") for part in parts)
 
 
-def _created(path: str, change: etree._Element) -> Iterator[str]:
+def _create_lines(path: str, change: etree._Element) -> Iterator[str]:
     """Yield the lines of the created XML. Only the first line is prefixed with the path."""
     head = f"++ {path}:  "
     for node in change:
-        for line in in_xml(etree.tostring(node, encoding="unicode", pretty_print=True, with_tail=False)).splitlines():
+        for line in escape_xml(
+            etree.tostring(node, encoding="unicode", pretty_print=True, with_tail=False)
+        ).splitlines():
             yield head + line
             head = "++".ljust(len(head))
 
 
-def _modified(path: str, change: etree._Element) -> Iterator[str]:
+def _modify_lines(path: str, change: etree._Element) -> Iterator[str]:
     attributes = change.findall("change-list/change-attr")
     new = [
-        f"@{each.get('name')}={one_line(each.get('value', ''))}"
-        for each in attributes
-        if each.get("operation") == "set"
+        f"@{attribute.get('name')}={one_line(attribute.get('value', ''))}"
+        for attribute in attributes
+        if attribute.get("operation") == "set"
     ]
-    gone = [f"@{each.get('name')}" for each in attributes if each.get("operation") == "unset"]
+    removed = [f"@{attribute.get('name')}" for attribute in attributes if attribute.get("operation") == "unset"]
     if new:
         yield f"+  {path}:  {', '.join(new)}"
-    if gone:
-        yield f"-- {path}:  {', '.join(gone)}"
+    if removed:
+        yield f"-- {path}:  {', '.join(removed)}"

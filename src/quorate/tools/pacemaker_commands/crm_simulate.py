@@ -16,14 +16,14 @@ from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib import Cib, validate
 from quorate.model.graph import to_pieces
 from quorate.model.reports import Severity
-from quorate.model.time import given_time, moment_text
+from quorate.model.time import format_utc_moment, parse_rule_time
 from quorate.model.words import in_words
 from quorate.model.zones import LocalTime
 
-from ..cib_text import root_of
+from ..cib_text import parse_cib_root
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..simulate import summary as simulate_summary
 from ..simulate import xml as simulate_xml
 from ..simulate.execution import Execution
@@ -95,14 +95,14 @@ TABLE = OptionTable(
 )
 SHOWN_MAX = 10
 # The options that require a scheduler run, besides --simulate and --in-place.
-_WANTS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
+_SCHEDULER_OPTIONS = ("run", "show-scores", "show-utilization", "save-graph", "save-dotfile", "save-output", "json")
 
 
 class _Session(msgspec.Struct):
     """The input and the output settings of one simulation."""
 
     call: Invocation
-    parsed: Parsed
+    parsed: ParsedArgs
     root: etree._Element
     now: int
     notice: str | None  # the line that announces the simulated time
@@ -111,32 +111,32 @@ class _Session(msgspec.Struct):
     document: etree._Element | None = None  # with --output-as=xml, all output goes here instead of to text
 
     @property
-    def shows(self) -> bool:
+    def is_verbose(self) -> bool:
         """Return whether to produce the full output. As in Pacemaker, XML output is complete even with --quiet."""
         return self.document is not None or not self.quiet
 
-    def say(self, text: str = "") -> None:
+    def print_line(self, text: str = "") -> None:
         if not self.quiet and self.document is None:
             self.call.line(text)
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.get("profile") is not None:
         return _profile(call, parsed)
     if call.interactive:
         # the process exits after this call, and cycle detection over a million objects takes a fifth of its time
         gc.disable()
-    return run_with_output(call, parsed, lambda output: _begin(call, parsed, output))
+    return run_with_output(call, parsed, lambda output: _load_and_run(call, parsed, output))
 
 
-def _begin(call: Invocation, parsed: Parsed, output: Output) -> int:
-    root = _read(call, parsed)
-    now, notice = _time(call, parsed, root)
+def _load_and_run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+    root = _read_cib(call, parsed)
+    now, notice = _simulated_time(call, parsed, root)
     return _run(_Session(call, parsed, root, now, notice, "quiet" in parsed or "json" in parsed, output.root))
 
 
-def _read(call: Invocation, parsed: Parsed) -> etree._Element:
+def _read_cib(call: Invocation, parsed: ParsedArgs) -> etree._Element:
     name = parsed.get("xml-file")
     if name is not None:
         data = call.read_file(name)
@@ -150,15 +150,15 @@ def _read(call: Invocation, parsed: Parsed) -> etree._Element:
         if answer is None:
             raise CommandFailed(Exit.NOINPUT, "the cluster has no CIB")
         data = answer
-    root = root_of(data, name or "the input")
+    root = parse_cib_root(data, name or "the input")
     if root.find("configuration") is None:
         raise CommandFailed(Exit.CONFIG, f"{name or 'the input'} has no <configuration>: give a whole CIB")
     if "live-check" not in parsed or name is not None:
-        _check(root, name or "the input")
+        _validate(root, name or "the input")
     return root
 
 
-def _check(root: etree._Element, name: str) -> None:
+def _validate(root: etree._Element, name: str) -> None:
     """Validate the input, so that the scheduler never runs on a configuration that a cluster would reject.
 
     A CIB that names no schema is not validated.
@@ -170,92 +170,96 @@ def _check(root: etree._Element, name: str) -> None:
             root.set(version, "0")
     errors = [str(report) for report in validate(Cib(root)) if report.severity is Severity.ERROR]
     if errors:
-        told = "\n".join(f"  {text}" for text in errors[:SHOWN_MAX])
+        listing = "\n".join(f"  {text}" for text in errors[:SHOWN_MAX])
         more = (
             f"\n  and {len(errors) - SHOWN_MAX} more (crm_verify -V -x {name} tells all)"
             if len(errors) > SHOWN_MAX
             else ""
         )
-        raise CommandFailed(Exit.CONFIG, f"{name} does not validate:\n{told}{more}")
+        raise CommandFailed(Exit.CONFIG, f"{name} does not validate:\n{listing}{more}")
 
 
-def _time(call: Invocation, parsed: Parsed, root: etree._Element) -> tuple[LocalTime, str | None]:
+def _simulated_time(call: Invocation, parsed: ParsedArgs, root: etree._Element) -> tuple[LocalTime, str | None]:
     """Return the time to simulate, and a notice to print unless it is the current time."""
     now = call.now()
-    given = parsed.get("set-datetime")
-    if given is not None:
+    requested = parsed.get("set-datetime")
+    if requested is not None:
         try:
-            return given_time(given, now), f"Setting effective cluster time: {given}"
+            return parse_rule_time(requested, now), f"Setting effective cluster time: {requested}"
         except ValueError as error:
             raise CommandFailed(Exit.USAGE, f"--set-datetime: {error}") from None
     recorded = root.get("execution-date")
     if recorded is not None and recorded.isdecimal():
-        return LocalTime(int(recorded), now.zone), f"Using the original execution date of: {moment_text(int(recorded))}"
+        return LocalTime(
+            int(recorded), now.zone
+        ), f"Using the original execution date of: {format_utc_moment(int(recorded))}"
     return now, None
 
 
 def _run(session: _Session) -> int:
     parsed, call, root = session.parsed, session.call, session.root
-    if root.get("validate-with") == "none" and session.shows:
+    if root.get("validate-with") == "none" and session.is_verbose:
         call.error(
             'Schema validation of configuration is disabled (support for validate-with set to "none" is deprecated '
             "and will be removed in a future release)"
         )
     if session.notice:
-        session.say(session.notice)
-    if session.shows:
-        _status(session, unpack(root, session.now), "Current cluster status")
+        session.print_line(session.notice)
+    if session.is_verbose:
+        _print_status(session, unpack(root, session.now), "Current cluster status")
     events = inject(parsed.items, root, session.now)
     if session.document is not None:
         simulate_xml.add_modifications(session.document, events)
     elif events:
-        session.say()
-        session.say("Performing Requested Modifications:")
+        session.print_line()
+        session.print_line("Performing Requested Modifications:")
         for event in events:
-            session.say(f"  * {event.text}")
+            session.print_line(f"  * {event.text}")
         if session.notice:
-            session.say(session.notice)  # repeated, because the modified CIB is evaluated again
+            session.print_line(session.notice)  # repeated, because the modified CIB is evaluated again
     simulate = "simulate" in parsed or "in-place" in parsed
-    wants = simulate or any(key in parsed for key in _WANTS)
+    needs_scheduler = simulate or any(key in parsed for key in _SCHEDULER_OPTIONS)
     if parsed.get("save-input"):
         _write(call, parsed.text("save-input"), etree.tostring(root))
-    if not wants:
+    if not needs_scheduler:
         return Exit.OK
     scores, utilization = "show-scores" in parsed, "show-utilization" in parsed
-    done = schedule(root, session.now, show_scores=scores or "json" in parsed, show_utilization=utilization)
-    ws = done.working_set
+    decisions = schedule(root, session.now, show_scores=scores or "json" in parsed, show_utilization=utilization)
+    ws = decisions.working_set
     assert ws is not None
     if scores or utilization:
-        _scores(session, done, scores, utilization)
+        _print_scores(session, decisions, scores, utilization)
     if parsed.get("save-graph"):
         with open(call.path(parsed.text("save-graph")), "wb") as file:
-            file.writelines(to_pieces(done.graph))
+            file.writelines(to_pieces(decisions.graph))
     if parsed.get("save-dotfile"):
-        text = simulate_summary.dot_of_all(ws) if "all-actions" in parsed else simulate_summary.dot(done)
+        text = (
+            simulate_summary.format_full_dot(ws) if "all-actions" in parsed else simulate_summary.format_dot(decisions)
+        )
         _write(call, parsed.text("save-dotfile"), text.encode())
     if "json" in parsed:
-        call.print(msgspec.json.format(msgspec.json.encode(as_json(done)), indent=2).decode())
+        call.print(msgspec.json.format(msgspec.json.encode(as_json(decisions)), indent=2).decode())
     if session.document is not None:
         simulate_xml.add_actions(session.document, ws)
-    elif session.shows:
-        session.say()
-        session.say("Transition Summary:")
-        for line in simulate_summary.lines(ws):
-            session.say(f"  * {line}")
+    elif session.is_verbose:
+        session.print_line()
+        session.print_line("Transition Summary:")
+        for line in simulate_summary.format_summary(ws):
+            session.print_line(f"  * {line}")
     if not simulate and not parsed.get("save-output"):
         return Exit.OK
-    return _simulate(session, done, simulate)
+    return _simulate(session, decisions, simulate)
 
 
-def _simulate(session: _Session, done: Schedule, shown: bool) -> int:
-    ws = done.working_set
+def _simulate(session: _Session, decisions: Schedule, show_status: bool) -> int:
+    ws = decisions.working_set
     assert ws is not None
     result = deepcopy(session.root)
-    session.say()
-    session.say("Executing Cluster Transition:")
+    session.print_line()
+    session.print_line("Executing Cluster Transition:")
     failures = tuple(parse_failure(text) for key, text in session.parsed.items if key == "op-fail")
-    execution = Execution(result, ws, session.say, failures, session.now)
-    complete = execution.run(done.graph)
+    execution = Execution(result, ws, session.print_line, failures, session.now)
+    complete = execution.run(decisions.graph)
     if session.document is not None:
         simulate_xml.add_transition(session.document, execution.events)
     if session.parsed.get("save-output"):
@@ -263,54 +267,54 @@ def _simulate(session: _Session, done: Schedule, shown: bool) -> int:
     if "in-place" in session.parsed and session.parsed.get("xml-file"):
         _write(session.call, session.parsed.text("xml-file"), etree.tostring(result))
     if not complete and not failures:
-        session.say("Transition failed: terminated")
-        session.say("An invalid transition was produced")
-    if shown and session.shows:
+        session.print_line("Transition failed: terminated")
+        session.print_line("An invalid transition was produced")
+    if show_status and session.is_verbose:
         if session.notice:
-            session.say(session.notice)
-        session.say()
+            session.print_line(session.notice)
+        session.print_line()
         after = unpack(result, session.now)
         for rsc in after.all_resources:
             rsc.pending_task = None  # no action is pending after the simulation
-        _status(session, after, "Revised Cluster Status")
+        _print_status(session, after, "Revised Cluster Status")
     return Exit.OK
 
 
-def _status(session: _Session, ws: WorkingSet, title: str) -> None:
+def _print_status(session: _Session, ws: WorkingSet, title: str) -> None:
     # imported late: with --quiet it would take a fifth of the run time
     from ..simulate import status as simulate_status
 
     current = title.startswith("Current")
-    wanted = {"attributes": "show-attrs", "failcounts": "show-failcounts"}
+    option_by_section = {"attributes": "show-attrs", "failcounts": "show-failcounts"}
     sections = {
         "nodes",
         "resources",
-        *(name for name, option in wanted.items() if current and option in session.parsed),
+        *(name for name, option in option_by_section.items() if current and option in session.parsed),
     }
     if session.document is not None:
         tag = "cluster_status" if current else "revised_cluster_status"
         simulate_status.add_elements(session.document, ws, session.now, sections, tag)
         return
-    for line in simulate_status.lines(ws, session.now, sections, title, with_notices=current):
-        session.say(line)
+    for line in simulate_status.format_status(ws, session.now, sections, title, with_notices=current):
+        session.print_line(line)
 
 
-def _scores(session: _Session, done: Schedule, scores: bool, utilization: bool) -> None:
+def _print_scores(session: _Session, decisions: Schedule, scores: bool, utilization: bool) -> None:
     if session.document is not None:
-        simulate_xml.add_scores(session.document, done, scores, utilization)
+        simulate_xml.add_scores(session.document, decisions, scores, utilization)
         return
     if not session.quiet:
         titles = ["Assignment Scores"] * scores + ["Utilization Information"] * utilization
         session.call.print()
         session.call.print(f"{' and '.join(titles)}:")
-    for line in simulate_xml.in_sequence(done):
+    for line in simulate_xml.scores_and_utilization(decisions):
         text = line if isinstance(line, str) else line.text
         session.call.line(text if session.quiet else f"  * {text}")
 
 
-def as_json(done: Schedule) -> dict[str, object]:
+def as_json(decisions: Schedule) -> dict[str, object]:
     """Return the scheduler's decisions as plain values for JSON."""
-    ws = done.working_set
+    ws = decisions.working_set
     assert ws is not None
     return {
         "actions": [
@@ -323,10 +327,10 @@ def as_json(done: Schedule) -> dict[str, object]:
                 "resource": action.resource,
                 "inputs": list(synapse.inputs),
             }
-            for synapse in done.graph.synapses
+            for synapse in decisions.graph.synapses
             for action in synapse.actions
         ],
-        "nodes": [in_words(each) for each in simulate_summary.node_changes(ws)],
+        "nodes": [in_words(node_change) for node_change in simulate_summary.node_changes(ws)],
         "resources": [
             {
                 "verb": change.verb,
@@ -336,8 +340,8 @@ def as_json(done: Schedule) -> dict[str, object]:
             }
             for change in simulate_summary.resource_changes(ws)
         ],
-        "scores": done.scores,
-        "messages": [{"level": m.level, "code": m.code, "text": m.text, "place": m.place} for m in done.messages],
+        "scores": decisions.scores,
+        "messages": [{"level": m.level, "code": m.code, "text": m.text, "place": m.place} for m in decisions.messages],
     }
 
 
@@ -346,7 +350,7 @@ def _write(call: Invocation, name: str, data: bytes) -> None:
         file.write(data)
 
 
-def _profile(call: Invocation, parsed: Parsed) -> int:
+def _profile(call: Invocation, parsed: ParsedArgs) -> int:
     directory = call.path(parsed.text("profile"))
     text = parsed.text("repeat", "1") or "1"
     if not text.isdecimal() or not int(text):
@@ -356,14 +360,14 @@ def _profile(call: Invocation, parsed: Parsed) -> int:
         if not name.endswith(".xml"):
             continue
         try:
-            root = root_of(call.read_file(os.path.join(directory, name)), name)
+            root = parse_cib_root(call.read_file(os.path.join(directory, name)), name)
         except CommandFailed as error:
             call.error(f"{call.name}: {error}")
             continue
-        began = time.process_time()
+        start_time = time.process_time()
         for _ in range(int(text)):
             schedule(root, call.now())
         call.print(
-            f"  * Testing {os.path.join(parsed.text('profile'), name)} ... {time.process_time() - began:.2f} secs"
+            f"  * Testing {os.path.join(parsed.text('profile'), name)} ... {time.process_time() - start_time:.2f} secs"
         )
     return Exit.OK

@@ -11,10 +11,10 @@ from contextlib import closing
 from quorate.model.values import is_true
 
 from ..backends import open_backend
-from ..commands.nodes import is_standby_wanted
+from ..commands.nodes import confirm_standby
 from ..failure import CommandFailed, Exit, NoSuchNode
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from . import crm_attribute
 
 TABLE = OptionTable(
@@ -38,7 +38,7 @@ TABLE = OptionTable(
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     if parsed.words:
         raise CommandFailed(Exit.USAGE, f"unexpected '{parsed.words[0]}'")
     node = parsed.get("node") or parsed.get("U") or _this_node(call)
@@ -50,16 +50,16 @@ def main(call: Invocation, parsed: Parsed) -> int:
     command = parsed.last_of("query", "update", "delete") or ("query", "")
     arguments = {"query": ["--query"], "update": ["--update", command[1]], "delete": ["--delete"]}[command[0]]
     lifetime = parsed.get("lifetime")
-    if command[0] == "update" and not _agreed(call, node, command[1], "force" in parsed):
+    if command[0] == "update" and not _confirm_standby(call, node, command[1], "force" in parsed):
         raise CommandFailed(Exit.UNSAFE, "nothing was changed")
     if lifetime is not None:
-        return _attribute(call, [*options, *arguments, "-l", lifetime])
+        return _run_crm_attribute(call, [*options, *arguments, "-l", lifetime])
     if command[0] == "update":
-        return _attribute(call, [*options, *arguments, "-l", "forever"])
+        return _run_crm_attribute(call, [*options, *arguments, "-l", "forever"])
     if command[0] == "delete":
-        _attribute(call, [*options, *arguments, "-l", "forever"])
+        _run_crm_attribute(call, [*options, *arguments, "-l", "forever"])
         if _may_be_set_until_reboot(call, node):
-            _attribute(call, [*options, *arguments, "-l", "reboot"])
+            _run_crm_attribute(call, [*options, *arguments, "-l", "reboot"])
         return 0
     return _query(call, options)
 
@@ -73,7 +73,7 @@ def _may_be_set_until_reboot(call: Invocation, node: str) -> bool:
         return not backend.live or bool(backend.attributes("standby", node=node))
 
 
-def _agreed(call: Invocation, node: str, value: str, forced: bool) -> bool:
+def _confirm_standby(call: Invocation, node: str, value: str, forced: bool) -> bool:
     """Return whether to go ahead with setting standby to `value`. At a terminal, ask first if that would leave a
     service stopped.
     """
@@ -81,7 +81,7 @@ def _agreed(call: Invocation, node: str, value: str, forced: bool) -> bool:
         return True
     ask = _ask if call.interactive and call.stdin_is_tty and not forced else None
     with closing(open_backend(call)) as backend:
-        return is_standby_wanted(backend, [node], int(call.wall()), call.error, ask)
+        return confirm_standby(backend, [node], int(call.wall()), call.error, ask)
 
 
 def _ask(question: str) -> bool:
@@ -92,19 +92,21 @@ def _ask(question: str) -> bool:
 
 def _query(call: Invocation, options: list[str]) -> int:
     """Print the permanent value if there is one, else the transient value, else "off"."""
-    trial = call.derived("crm_attribute", [*options, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO())
+    trial = call.for_command(
+        "crm_attribute", [*options, "--query", "-l", "forever"], out=io.StringIO(), err=io.StringIO()
+    )
     try:
-        found = crm_attribute.main(trial) == 0
+        is_permanent = crm_attribute.main(trial) == 0
     except CommandFailed as failure:
         if failure.code != Exit.NOSUCH or isinstance(failure, NoSuchNode):
             raise
-        found = False
-    lifetime = ["-l", "forever"] if found else ["-l", "reboot", "-d", "off"]
-    return _attribute(call, [*options, "--query", *lifetime])
+        is_permanent = False
+    lifetime = ["-l", "forever"] if is_permanent else ["-l", "reboot", "-d", "off"]
+    return _run_crm_attribute(call, [*options, "--query", *lifetime])
 
 
-def _attribute(call: Invocation, args: list[str]) -> int:
-    return crm_attribute.main(call.derived("crm_attribute", args))
+def _run_crm_attribute(call: Invocation, args: list[str]) -> int:
+    return crm_attribute.main(call.for_command("crm_attribute", args))
 
 
 def _this_node(call: Invocation) -> str:

@@ -17,8 +17,8 @@ from ..backends import Backend, open_backend
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import tickets as monitored_tickets
-from ..monitor.words import calendar
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..monitor.words import format_ctime
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, serialize, with_output
 
 _QUERY, _COMMAND, _ADVANCED, _MORE = "Queries", "Commands", "Advanced Options", "Additional Options"
@@ -66,13 +66,13 @@ _GRANTS = {
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     kind, value = parsed.last_of(*_ONE_OF) or ("", "")
-    order = order_of(parsed)
-    is_order = bool(order.values or order.deleted)
-    if not kind and not is_order:
+    update = parse_update(parsed)
+    has_update = bool(update.values or update.deleted)
+    if not kind and not has_update:
         raise CommandFailed(Exit.USAGE, "Must supply a command")
-    if kind and is_order:
+    if kind and has_update:
         raise CommandFailed(
             Exit.USAGE, f"--{kind} changes or shows a ticket by itself; give the other orders in a call of their own"
         )
@@ -81,82 +81,90 @@ def main(call: Invocation, parsed: Parsed, output: Output) -> int:
         if kind in ("info", "details", "raw"):
             return _show(call, output, backend, ticket, kind)
         if kind == "query-xml":
-            found = [each for each in _ticket_states(backend) if ticket in (None, each.get("id"))]
-            if not found:
+            elements = [state for state in _ticket_states(backend) if ticket in (None, state.get("id"))]
+            if not elements:
                 raise CommandFailed(Exit.NOSUCH, f"Could not query ticket XML: {errno_text(Exit.NOSUCH)}")
-            return _states(output, found, ticket)
+            return _print_states(output, elements, ticket)
         if kind == "constraints":
-            found = _ticket_constraints(backend, ticket)
-            if not found:
+            elements = _ticket_constraints(backend, ticket)
+            if not elements:
                 raise CommandFailed(Exit.NOSUCH, f"Could not show ticket constraints: {errno_text(Exit.NOSUCH)}")
-            return _write(output, "Constraints XML:", found[0] if len(found) == 1 else _held("xpath-query", found))
+            return _print_element(
+                output,
+                "Constraints XML:",
+                elements[0] if len(elements) == 1 else _wrap_elements("xpath-query", elements),
+            )
         if not ticket:
             raise CommandFailed(Exit.USAGE, "Must supply a ticket ID with -t")
         if kind:
-            return _answer(output, parsed, backend, ticket, kind, value)
-        return _change(output, parsed, backend, ticket, order)
+            return _get_attr_or_cleanup(output, parsed, backend, ticket, kind, value)
+        return _change(output, parsed, backend, ticket, update)
 
 
 def _show(call: Invocation, output: Output, backend: Backend, ticket: str | None, kind: str) -> int:
-    known = {each.id: each for each in monitored_tickets(unpack(backend.cib().root, call.now()))}
+    known = {entry.id: entry for entry in monitored_tickets(unpack(backend.cib().root, call.now()))}
     if ticket is not None and ticket not in known:
         raise NotFound(f"Ticket '{ticket}' not found")
-    chosen = [known[ticket]] if ticket is not None else list(known.values())
-    line: Callable[[Ticket], str] = {"raw": _raw, "info": _info, "details": _details}[kind]
-    holder = output.element("tickets") if output.xml else None
-    for entry in chosen:
-        if holder is None:
+    selected = [known[ticket]] if ticket is not None else list(known.values())
+    line: Callable[[Ticket], str] = {"raw": _format_raw, "info": _format_info, "details": _format_details}[kind]
+    parent = output.element("tickets") if output.xml else None
+    for entry in selected:
+        if parent is None:
             output.line(line(entry))
             continue
-        element = etree.SubElement(holder, "ticket", id=entry.id)
+        element = etree.SubElement(parent, "ticket", id=entry.id)
         element.set("status", "granted" if entry.granted else "revoked")
         element.set("standby", "true" if entry.standby else "false")
         if entry.last_granted is not None:
-            element.set("last-granted", calendar(entry.last_granted))
+            element.set("last-granted", format_ctime(entry.last_granted))
         for name, value in entry.state.items():  # `granted` and any user-defined attributes
             if name not in element.attrib:
                 element.set(name, value)
     return 0
 
 
-def _raw(entry: Ticket) -> str:
+def _format_raw(entry: Ticket) -> str:
     return entry.id
 
 
-def _info(entry: Ticket) -> str:
-    return _line(entry, f"last-granted='{calendar(entry.last_granted)}'" if entry.last_granted is not None else "")
+def _format_info(entry: Ticket) -> str:
+    return _format_line(
+        entry, f"last-granted='{format_ctime(entry.last_granted)}'" if entry.last_granted is not None else ""
+    )
 
 
-def _details(entry: Ticket) -> str:
+def _format_details(entry: Ticket) -> str:
     state = {name: value for name, value in entry.state.items() if name != "id"}
     if entry.last_granted is not None:
-        state["last-granted"] = f"'{calendar(entry.last_granted)}'"
-    told = ", ".join(f"{name}={value}" for name, value in sorted(state.items()))
-    return _line(entry, f"({told})" if told else "")
+        state["last-granted"] = f"'{format_ctime(entry.last_granted)}'"
+    attributes_text = ", ".join(f"{name}={value}" for name, value in sorted(state.items()))
+    return _format_line(entry, f"({attributes_text})" if attributes_text else "")
 
 
-def _line(entry: Ticket, told: str) -> str:
+def _format_line(entry: Ticket, details: str) -> str:
     """Format a ticket's line, with the same columns as Pacemaker."""
-    return f"{entry.id}\t{'granted' if entry.granted else 'revoked'}{' [standby]' if entry.standby else '':10} {told}".rstrip()
+    return f"{entry.id}\t{'granted' if entry.granted else 'revoked'}{' [standby]' if entry.standby else '':10} {details}".rstrip()
 
 
-def _states(output: Output, found: list[etree._Element], ticket: str | None) -> int:
+def _print_states(output: Output, states: list[etree._Element], ticket: str | None) -> int:
     """Print the stored ticket_state elements. In XML output they are named <ticket> instead."""
     if output.root is None:
-        return _write(output, "State XML:", found[0] if ticket is not None else _held("tickets", found))
-    holder = output.element("tickets")
-    for state in found:
-        etree.SubElement(holder, "ticket", {str(name): str(value) for name, value in state.attrib.items()})
+        return _print_element(
+            output, "State XML:", states[0] if ticket is not None else _wrap_elements("tickets", states)
+        )
+    parent = output.element("tickets")
+    for state in states:
+        etree.SubElement(parent, "ticket", {str(name): str(value) for name, value in state.attrib.items()})
     return 0
 
 
-def _held(tag: str, found: list[etree._Element]) -> etree._Element:
-    holder = etree.Element(tag)
-    holder.extend(found)
-    return holder
+def _wrap_elements(tag: str, elements: list[etree._Element]) -> etree._Element:
+    parent = etree.Element(tag)
+    parent.extend(elements)
+    return parent
 
 
-def _write(output: Output, title: str, element: etree._Element) -> int:
+def _print_element(output: Output, title: str, element: etree._Element) -> int:
     """Print an element below `title` or, for XML output, add it to the result document."""
     if output.root is not None:
         output.root.append(element)
@@ -166,91 +174,93 @@ def _write(output: Output, title: str, element: etree._Element) -> int:
     return 0
 
 
-def _answer(output: Output, parsed: Parsed, backend: Backend, ticket: str, kind: str, value: str) -> int:
+def _get_attr_or_cleanup(
+    output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, kind: str, value: str
+) -> int:
     if kind == "get-attr":
         state = _ticket_state(backend, ticket)
-        found = state.get(value) if state is not None else None
-        if found is None:
-            found = parsed.get("default")
-        if found is None:
+        attribute_value = state.get(value) if state is not None else None
+        if attribute_value is None:
+            attribute_value = parsed.get("default")
+        if attribute_value is None:
             raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no attribute '{value}'")
         if output.xml:
-            output.element("attribute", name=value, value=found)
+            output.element("attribute", name=value, value=attribute_value)
         else:
-            output.line(found)
+            output.line(attribute_value)
         return 0
     if ticket not in _ticket_names(backend):
         raise CommandFailed(Exit.NOSUCH, f"No such ticket '{ticket}'")
     state = _ticket_state(backend, ticket)
     if state is not None and "force" not in parsed and is_true(state.get("granted")):
-        raise CommandFailed(Exit.INSUFFICIENT_PRIV, _revoking(ticket))
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, _format_revoke_warning(ticket))
     if state is not None:
-        _forget_ticket(backend, ticket)
+        _delete_ticket_state(backend, ticket)
     if not output.xml:
         output.line(f"Cleaned up {ticket}")
     return 0
 
 
-class Order(msgspec.Struct):
+class TicketUpdate(msgspec.Struct):
     """All the changes that one call requests. booth grants a ticket and records its owner, term and expiry in a single
     call.
     """
 
     values: dict[str, str] = msgspec.field(default_factory=dict)
     deleted: list[str] = msgspec.field(default_factory=list)
-    is_word: bool = False  # --grant or --revoke was given
+    has_grant_or_revoke: bool = False  # --grant or --revoke was given
 
 
-def order_of(parsed: Parsed) -> Order:
+def parse_update(parsed: ParsedArgs) -> TicketUpdate:
     """Collect the requested changes from the options.
 
     Each -S pairs with one -v, which may come before or after it. If an attribute is set twice, the last value wins.
     """
-    order = Order()
+    update = TicketUpdate()
     name = value = None
-    for key, given in parsed.items:
+    for key, argument in parsed.items:
         if key in _GRANTS:
-            attribute, wanted = _GRANTS[key]
-            order.values[attribute] = wanted
-            order.is_word |= attribute == "granted"
+            attribute, new_value = _GRANTS[key]
+            update.values[attribute] = new_value
+            update.has_grant_or_revoke |= attribute == "granted"
         elif key == "delete-attr":
-            order.deleted.append(given)
+            update.deleted.append(argument)
         elif key == "set-attr":
             if name is not None:
                 raise CommandFailed(Exit.USAGE, f"Must supply attribute value with -v for set -S {name}")
-            name = given
+            name = argument
         elif key == "attr-value":
             if value is not None:
                 raise CommandFailed(Exit.USAGE, f"Must supply attribute name with -S for -v {value}")
-            value = given
+            value = argument
         if name and value:
-            order.values[name] = value
+            update.values[name] = value
             name = value = None
     if name is not None:
         raise CommandFailed(Exit.USAGE, f"Must supply attribute value with -v for set -S {name}")
     if value is not None:
         raise CommandFailed(Exit.USAGE, f"Must supply attribute name with -S for -v {value}")
-    return order
+    return update
 
 
-def _change(output: Output, parsed: Parsed, backend: Backend, ticket: str, order: Order) -> int:
-    if "force" not in parsed and order.is_word:
+def _change(output: Output, parsed: ParsedArgs, backend: Backend, ticket: str, update: TicketUpdate) -> int:
+    if "force" not in parsed and update.has_grant_or_revoke:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
             f"This command cannot help you verify whether '{ticket}' has been already granted elsewhere.\n"
             "If you really want to do this, know what you are doing, use --force",
         )
-    if "force" not in parsed and "granted" in order.values:
+    if "force" not in parsed and "granted" in update.values:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV, "Ticket modification not allowed: granting and revoking need --force"
         )
-    if "force" not in parsed and "granted" in order.deleted:
-        raise CommandFailed(Exit.INSUFFICIENT_PRIV, _revoking(ticket))
-    _change_ticket(backend, ticket, order.values, order.deleted, output.call.wall())
+    if "force" not in parsed and "granted" in update.deleted:
+        raise CommandFailed(Exit.INSUFFICIENT_PRIV, _format_revoke_warning(ticket))
+    _change_ticket(backend, ticket, update.values, update.deleted, output.call.wall())
     return 0
 
 
-def _revoking(ticket: str) -> str:
+def _format_revoke_warning(ticket: str) -> str:
     return (
         f"This revokes '{ticket}', and the loss-policy of its constraints takes effect (crm_ticket -t {ticket} --constraints shows "
         "them); --standby comes first where that is not wanted. If you know what you are doing, use --force"
@@ -272,9 +282,9 @@ def _ticket_state(backend: Backend, ticket: str) -> etree._Element | None:
 
 def _ticket_names(backend: Backend) -> list[str]:
     """Return the tickets that have a state, followed by those that appear only in constraints."""
-    found = [str(e.get("id")) for e in _ticket_states(backend)]
-    found += [str(e.get("ticket")) for e in _ticket_constraints(backend, None)]
-    return list(dict.fromkeys(found))
+    names = [str(e.get("id")) for e in _ticket_states(backend)]
+    names += [str(e.get("ticket")) for e in _ticket_constraints(backend, None)]
+    return list(dict.fromkeys(names))
 
 
 def _ticket_constraints(backend: Backend, ticket: str | None) -> list[etree._Element]:
@@ -293,16 +303,18 @@ def _change_ticket(
     before = _ticket_state(backend, ticket)
     if before is None and not values:
         return
-    wanted = dict(values)
+    new_values = dict(values)
     if is_true(values.get("granted")) and (before is None or not is_true(before.get("granted"))):
-        wanted["last-granted"] = str(int(now))
-    element = etree.Element("ticket_state", wanted | {"id": ticket})
+        new_values["last-granted"] = str(int(now))
+    element = etree.Element("ticket_state", new_values | {"id": ticket})
     if before is not None and deleted:
         for key, value in before.attrib.items():
-            if key not in deleted and key not in wanted:
+            if key not in deleted and key not in new_values:
                 element.set(key, value)
         backend.change(
-            "replace", xpath=f"/cib/status/tickets/ticket_state[@id={_quoted(ticket)}]", xml=etree.tostring(element)
+            "replace",
+            xpath=f"/cib/status/tickets/ticket_state[@id={_xpath_literal(ticket)}]",
+            xml=etree.tostring(element),
         )
         return
     status = etree.Element("status")
@@ -310,13 +322,13 @@ def _change_ticket(
     backend.change("modify", section="status", xml=etree.tostring(status), allow_create=True)
 
 
-def _forget_ticket(backend: Backend, ticket: str) -> None:
+def _delete_ticket_state(backend: Backend, ticket: str) -> None:
     if _ticket_state(backend, ticket) is None:
         raise CommandFailed(Exit.NOSUCH, f"Ticket '{ticket}' has no state")
-    backend.change("delete", xpath=f"/cib/status/tickets/ticket_state[@id={_quoted(ticket)}]")
+    backend.change("delete", xpath=f"/cib/status/tickets/ticket_state[@id={_xpath_literal(ticket)}]")
 
 
-def _quoted(text: str) -> str:
+def _xpath_literal(text: str) -> str:
     if "'" in text:
         raise CommandFailed(Exit.USAGE, f"{text!r} cannot be the name of a ticket")
     return f"'{text}'"

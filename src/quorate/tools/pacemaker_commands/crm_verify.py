@@ -9,22 +9,22 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
-from quorate.model.cib.acl import not_evaluated
+from quorate.model.cib.acl import unsupported_xpaths
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.harmless import one_line, unseen
-from quorate.model.options.lookup import half_read, overruled_options
+from quorate.model.harmless import invisible_names, one_line
+from quorate.model.options.lookup import overruled_options, truncation_warnings
 from quorate.model.reports import Severity
 from quorate.model.words import in_words
 
 from ..backends import open_backend
-from ..commands.retired import retired
+from ..commands.retired import find_obsolete_settings
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
 # Scheduler messages that describe the cluster's current state rather than its configuration. They are not reported.
-_OF_NOW = frozenset(
+_RUNTIME_CODES = frozenset(
     ("cannot-fence", "no-integrity", "no-quorum-fencing", "shutdown-blocked", "unplaced-action", "node-state")
 )
 _NOTICES = frozenset(("constraint-node",))  # only a notice, because the node may join later
@@ -49,33 +49,33 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
-    data = _source(call, parsed)
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+    data = _read_source(call, parsed)
     if (name := parsed.get("save-xml")) is not None:
         with open(call.path(name), "wb") as file:
             file.write(data)
     errors, warnings, notices = findings(data, call.wall())
     is_quiet, is_verbose = "quiet" in parsed, "verbose" in parsed
-    is_told = is_verbose and not is_quiet
+    show_findings = is_verbose and not is_quiet
     for level, texts in (
-        ("error", errors if is_told or output.xml else []),
-        ("warning", warnings if is_told or output.xml else []),
-        ("notice", notices if is_told else []),
+        ("error", errors if show_findings or output.xml else []),
+        ("warning", warnings if show_findings or output.xml else []),
+        ("notice", notices if show_findings else []),
     ):
         for text in texts:
             output.note_error(f"{level}: {text}") if output.xml else call.error(f"{level}: {text}")
     if not errors and not warnings:
         return 0
-    found = (
+    summary = (
         "Errors found during check: config not valid"
         if errors
         else "Warnings found during check: config may not be valid"
     )
     hint = "" if is_verbose or output.xml else " (-V may provide more detail)"
-    raise CommandFailed(Exit.CONFIG, "" if is_quiet else found + hint)
+    raise CommandFailed(Exit.CONFIG, "" if is_quiet else summary + hint)
 
 
-def _source(call: Invocation, parsed: Parsed) -> bytes:
+def _read_source(call: Invocation, parsed: ParsedArgs) -> bytes:
     if (name := parsed.get("xml-file")) is not None:
         try:
             return call.read_file(name)
@@ -108,23 +108,23 @@ def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
     notices: list[str] = []
     for report in validate(cib):
         (errors if report.severity is Severity.ERROR else warnings).append(str(report))
-    for each in retired(cib.root):
-        (errors if each.is_error else warnings).append(each.text)
+    for finding in find_obsolete_settings(cib.root):
+        (errors if finding.is_error else warnings).append(finding.text)
     warnings += map(str, overruled_options(cib.root))
-    warnings += [f"{id}: {in_words(what)}" for id, what in not_evaluated(cib.configuration)]
+    warnings += [f"{id}: {in_words(what)}" for id, what in unsupported_xpaths(cib.configuration)]
     if not errors:
-        done = schedule(cib.root, int(now))
-        ws = done.working_set
+        decisions = schedule(cib.root, int(now))
+        ws = decisions.working_set
         assert ws is not None
-        for message in done.messages:
-            if message.code in _OF_NOW or message.level == "info":
+        for message in decisions.messages:
+            if message.code in _RUNTIME_CODES or message.level == "info":
                 continue
-            place = f"{message.place}: " if message.place and message.place not in message.text else ""
-            found = errors if message.level == "error" else notices if message.code in _NOTICES else warnings
-            if (text := f"{place}{message.text}") not in found:
-                found.append(text)
-        notices += dict.fromkeys(in_words(said) for said in half_read(cib.configuration))
-        notices += _invisible(cib)
+            prefix = f"{message.place}: " if message.place and message.place not in message.text else ""
+            bucket = errors if message.level == "error" else notices if message.code in _NOTICES else warnings
+            if (text := f"{prefix}{message.text}") not in bucket:
+                bucket.append(text)
+        notices += dict.fromkeys(in_words(notice) for notice in truncation_warnings(cib.configuration))
+        notices += _invisible_character_notices(cib)
         notices += map(in_words, fencing_findings(cib, int(now)))
         # without a status section, the nodes' state is unknown
         if etree.fromstring(data).find("status") is not None:
@@ -137,10 +137,10 @@ def findings(data: bytes, now: float) -> tuple[list[str], list[str], list[str]]:
     return errors, warnings, notices
 
 
-def _invisible(cib: Cib) -> Iterator[str]:
+def _invisible_character_notices(cib: Cib) -> Iterator[str]:
     """Yield a notice for each value with invisible characters, which an agent would treat as part of an address or a
     path.
     """
     for pair in cib.configuration.iter("nvpair"):
-        if names := unseen(pair.get("value") or ""):
+        if names := invisible_names(pair.get("value") or ""):
             yield one_line(f"{pair.get('id')}: nobody can see {', '.join(names)} in the value of {pair.get('name')}")

@@ -10,12 +10,12 @@ from ..backends import Backend, open_backend
 from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..monitor.words import iso
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..monitor.words import format_iso_time
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import Output, run_with_output
 from .times import check_times
 
-LOOK_MS = 300  # an idle DC confirms that it is idle within this time
+IDLE_PROBE_MS = 300  # an idle DC confirms that it is idle within this time
 _COMMAND, _MORE = "Command Options", "Additional Options"
 TABLE = OptionTable(
     "crmadmin",
@@ -55,32 +55,32 @@ TABLE = OptionTable(
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     check_times(parsed, "timeout")
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
 
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     command = parsed.last_of("status", "pacemakerd", "dc_lookup", "nodes", "kill", "health")
     if command is None:
         raise CommandFailed(Exit.USAGE, "No command given: see --help")
     kind, value = command
     with closing(open_backend(call)) as backend:
         if kind == "nodes":
-            return _nodes(parsed, output, backend, value)
+            return _print_nodes(parsed, output, backend, value)
         if not backend.live:
             raise CommandFailed(Exit.DISCONNECT, "This needs a running cluster; CIB_file or CIB_shadow is set")
         if kind == "dc_lookup":
-            return _dc(parsed, output, backend)
+            return _print_dc(parsed, output, backend)
         if kind == "status":
-            return _state(parsed, output, backend, value)
+            return _print_controller_state(parsed, output, backend, value)
         if kind == "kill":
             backend.request("shutdown", node=value)
             return 0
-        return _daemon(call, output, backend)
+        return _print_daemon_status(call, output, backend)
 
 
-def _dc(parsed: Parsed, output: Output, backend: Backend) -> int:
+def _print_dc(parsed: ParsedArgs, output: Output, backend: Backend) -> int:
     dc = backend.status(cib=False).dc
     if output.xml:
         element = output.element("dc")
@@ -95,17 +95,17 @@ def _dc(parsed: Parsed, output: Output, backend: Backend) -> int:
     return 0
 
 
-def _state(parsed: Parsed, output: Output, backend: Backend, node: str) -> int:
+def _print_controller_state(parsed: ParsedArgs, output: Output, backend: Backend, node: str) -> int:
     status = backend.status(cib=False)
-    known = next((n for n in status.nodes if n.name == node), None)
-    if known is None:
+    member = next((n for n in status.nodes if n.name == node), None)
+    if member is None:
         raise CommandFailed(Exit.NOSUCH, f"Node '{node}' is not known to the cluster")
-    if not known.in_view or not known.manager:
+    if not member.in_view or not member.manager:
         raise CommandFailed(Exit.DISCONNECT, f"Controller on {node} does not answer: the node is not a member")
     if node == status.node:
         state = status.controller_state
     elif node == status.dc:
-        state = _of_another_dc(backend)
+        state = _remote_dc_state(backend)
     else:
         state = "S_NOT_DC"
     if output.xml:
@@ -117,13 +117,13 @@ def _state(parsed: Parsed, output: Output, backend: Backend, node: str) -> int:
     return 0
 
 
-def _of_another_dc(backend: Backend) -> str:
+def _remote_dc_state(backend: Backend) -> str:
     """Return the controller state of a DC on another node.
 
     Only whether it is idle can be learned from here. That is the state that cluster shells wait for.
     """
     try:
-        resources.wait(backend, LOOK_MS)
+        resources.wait(backend, IDLE_PROBE_MS)
     except CommandFailed as failure:
         if failure.code != Exit.TIMEOUT:
             raise
@@ -131,30 +131,30 @@ def _of_another_dc(backend: Backend) -> str:
     return "S_IDLE"
 
 
-def _daemon(call: Invocation, output: Output, backend: Backend) -> int:
+def _print_daemon_status(call: Invocation, output: Output, backend: Backend) -> int:
     backend.status(cib=False)
-    when = iso(call.wall())
+    timestamp = format_iso_time(call.wall())
     if output.xml:
-        output.element("pacemakerd", sys_from="pacemakerd", state="running", last_updated=when)
+        output.element("pacemakerd", sys_from="pacemakerd", state="running", last_updated=timestamp)
     else:
-        output.line(f"Status of pacemakerd: 'Pacemaker is running' (last updated {when})")
+        output.line(f"Status of pacemakerd: 'Pacemaker is running' (last updated {timestamp})")
     return 0
 
 
-def _nodes(parsed: Parsed, output: Output, backend: Backend, kinds: str) -> int:
-    wanted = set(kinds.split(",")) if kinds and kinds != "all" else {"cluster", "guest", "remote"}
-    unknown = wanted - {"cluster", "guest", "remote", "all"}
+def _print_nodes(parsed: ParsedArgs, output: Output, backend: Backend, kinds: str) -> int:
+    selected_kinds = set(kinds.split(",")) if kinds and kinds != "all" else {"cluster", "guest", "remote"}
+    unknown = selected_kinds - {"cluster", "guest", "remote", "all"}
     if unknown:
         raise CommandFailed(Exit.USAGE, f"'{sorted(unknown)[0]}' is not a type of node: all, cluster, guest, remote")
-    found = sorted(
-        (n for n in nodes.entries(backend) if n.kind in wanted), key=lambda n: n.kind
+    entries = sorted(
+        (n for n in nodes.list_nodes(backend) if n.kind in selected_kinds), key=lambda n: n.kind
     )  # cluster, guest, remote
-    holder = output.element("nodes") if output.xml else None
-    if not found and holder is None:
+    parent = output.element("nodes") if output.xml else None
+    if not entries and parent is None:
         output.line("No nodes configured")
-    for entry in found:
-        if holder is not None:
-            etree.SubElement(holder, "node", type=entry.kind, name=entry.name, id=entry.id)
+    for entry in entries:
+        if parent is not None:
+            etree.SubElement(parent, "node", type=entry.kind, name=entry.name, id=entry.id)
         elif "bash-export" in parsed:
             output.line(f"export {entry.name}={entry.id}")
         elif "quiet" in parsed:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from lxml import etree
 
-from quorate.model.time import Duration, add_duration, calendar_moment, moment_text, parse_duration, parse_zoned
+from quorate.model.time import Duration, add_duration, calendar_moment, format_utc_moment, parse_duration, parse_zoned
 from quorate.model.zones import UTC, Zone
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, with_output
 
 YEAR_ZERO = 62_135_596_800  # seconds from the first day of year 1 to 1970, as Pacemaker counts them
@@ -56,56 +56,56 @@ TABLE = OptionTable(
 
 
 @with_output(TABLE)
-def main(call: Invocation, parsed: Parsed, output: Output) -> int:
-    given = _moment(call, parsed)
-    shown = ""
-    if given is not None:
-        shown = show(call, given[0], parsed)
-        _tell(output, "date", "Current date/time" if "now" in parsed else "Date", shown)
+def main(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
+    start = _requested_time(call, parsed)
+    result_text = ""
+    if start is not None:
+        result_text = format_time(call, start[0], parsed)
+        _print_result(output, "date", "Current date/time" if "now" in parsed else "Date", result_text)
     if (text := parsed.get("duration")) is not None:
         span = _duration(text)
-        _tell(output, "duration", "Duration", duration_text(span))
-        if given is not None:
-            end = later(*given, span)
-            shown = show(call, end, parsed)
-            _tell(output, "duration_ends", "Duration ends at", show(call, end, parsed, given[1]))
+        _print_result(output, "duration", "Duration", duration_text(span))
+        if start is not None:
+            end = time_after(*start, span)
+            result_text = format_time(call, end, parsed)
+            _print_result(output, "duration_ends", "Duration ends at", format_time(call, end, parsed, start[1]))
     if (text := parsed.get("period")) is not None:
-        first, last = (show(call, moment, parsed) for moment in period(call, text))
+        first, last = (format_time(call, moment, parsed) for moment in parse_period(call, text))
         if output.root is None:
             output.line(f"Period: {first} to {last}")
         else:
-            holder = output.element("period")
-            etree.SubElement(holder, "start").text = first
-            etree.SubElement(holder, "end").text = last
+            period_element = output.element("period")
+            etree.SubElement(period_element, "start").text = first
+            etree.SubElement(period_element, "end").text = last
     expected = parsed.get("expected")
-    if expected is not None and given is None:
+    if expected is not None and start is None:
         raise CommandFailed(Exit.USAGE, "--expected needs --now or --date")
-    return 0 if expected is None or expected == shown else Exit.ERROR
+    return 0 if expected is None or expected == result_text else Exit.ERROR
 
 
-def _tell(output: Output, tag: str, title: str, text: str) -> None:
+def _print_result(output: Output, tag: str, title: str, text: str) -> None:
     if output.root is None:
         output.line(f"{title}: {text}")
     else:
         output.element(tag).text = text
 
 
-def _moment(call: Invocation, parsed: Parsed) -> tuple[int, Zone] | None:
+def _requested_time(call: Invocation, parsed: ParsedArgs) -> tuple[int, Zone] | None:
     """Return the timestamp and time zone that --now or --date specifies, or None if neither is given."""
     if "now" in parsed:
         return int(call.wall()), call.zone()
     text = parsed.get("date")
-    return None if text is None else date(call, text)
+    return None if text is None else parse_date(call, text)
 
 
-def date(call: Invocation, text: str) -> tuple[int, Zone]:
+def parse_date(call: Invocation, text: str) -> tuple[int, Zone]:
     try:
         return parse_zoned(text, call.now())
     except ValueError as error:
         raise CommandFailed(ERROR_INVALID, f"Invalid date/time specified: {text} ({error})") from None
 
 
-def later(moment: int, zone: Zone, span: Duration) -> int:
+def time_after(moment: int, zone: Zone, span: Duration) -> int:
     """Return the timestamp `span` after `moment`. Days and months follow the calendar in `zone`."""
     try:
         end = add_duration(moment + zone.offset(moment), span)
@@ -115,17 +115,17 @@ def later(moment: int, zone: Zone, span: Duration) -> int:
     return zone.moment(end)
 
 
-def period(call: Invocation, text: str) -> tuple[int, int]:
+def parse_period(call: Invocation, text: str) -> tuple[int, int]:
     first, slash, second = text.partition("/")
     if not slash or not first or not second or first[0] == second[0] == "P":
         raise CommandFailed(
             ERROR_INVALID, f"Invalid interval specified: {text} (it is START/END, with one duration at most)"
         )
     if first.startswith("P"):
-        end = date(call, second)
-        return later(*end, Duration(*(-part for part in _duration(first)))), end[0]
-    start = date(call, first)
-    return start[0], later(*start, _duration(second)) if second.startswith("P") else date(call, second)[0]
+        end = parse_date(call, second)
+        return time_after(*end, Duration(*(-part for part in _duration(first)))), end[0]
+    start = parse_date(call, first)
+    return start[0], time_after(*start, _duration(second)) if second.startswith("P") else parse_date(call, second)[0]
 
 
 def _duration(text: str) -> Duration:
@@ -155,17 +155,17 @@ def duration_text(span: Duration) -> str:
     return text
 
 
-def show(call: Invocation, moment: int, parsed: Parsed, written: Zone = UTC) -> str:
+def format_time(call: Invocation, moment: int, parsed: ParsedArgs, input_zone: Zone = UTC) -> str:
     """Format a timestamp according to the output options: in `input_zone` or, with --local, in the caller's zone."""
     if "seconds" in parsed:
         return str(moment + YEAR_ZERO)
     if "epoch" in parsed:
         return str(moment)
-    offset = (call.zone() if "local" in parsed else written).offset(moment)
+    offset = (call.zone() if "local" in parsed else input_zone).offset(moment)
     minutes = abs(offset) // 60
     zone = f" {'-' if offset < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}" if offset else "Z"
     if "ordinal" not in parsed and "week" not in parsed:
-        return moment_text(moment + offset).removesuffix("Z") + zone
+        return format_utc_moment(moment + offset).removesuffix("Z") + zone
     fields = calendar_moment(moment + offset)
     clock = f"{fields.hours:02}:{fields.minutes:02}:{fields.seconds:02}{zone}"
     if "ordinal" in parsed:

@@ -13,13 +13,13 @@ import msgspec
 from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, PRIMITIVE_OPTIONS, Option, ValueKind
-from quorate.model.options.cluster import idle_options
+from quorate.model.options.cluster import no_effect_options
 
 from ..options import VERSION
 from .output import Output
 
 
-class _List(msgspec.Struct, frozen=True, kw_only=True):
+class _OptionList(msgspec.Struct, frozen=True, kw_only=True):
     """One list of options, with its heading."""
 
     agent: str  # the resource-agent name in the XML, which other tools rely on
@@ -28,7 +28,7 @@ class _List(msgspec.Struct, frozen=True, kw_only=True):
     options: tuple[Option, ...]
 
 
-def by_each_name(options: Iterable[Option]) -> tuple[Option, ...]:
+def with_newer_names(options: Iterable[Option]) -> tuple[Option, ...]:
     """Return the options plus a separate entry for each newer name of an option, so that cluster shells accept that
     name.
     """
@@ -40,23 +40,23 @@ def by_each_name(options: Iterable[Option]) -> tuple[Option, ...]:
 
 
 _LISTS = {
-    "cluster": _List(
+    "cluster": _OptionList(
         agent="cluster-options",
         title="Cluster options",
         about="They hold for the whole cluster and stand in crm_config, in a cluster_property_set. They are also called properties.",
-        options=by_each_name((*CLUSTER_OPTIONS, *idle_options())),
+        options=with_newer_names((*CLUSTER_OPTIONS, *no_effect_options())),
     ),
-    "primitive": _List(
+    "primitive": _OptionList(
         agent="primitive-meta",
         title="Meta attributes of primitive resources",
         about="They say what the cluster does with a resource. The agent does not need them.",
-        options=by_each_name(PRIMITIVE_OPTIONS),
+        options=with_newer_names(PRIMITIVE_OPTIONS),
     ),
-    "fencing": _List(
+    "fencing": _OptionList(
         agent="fence-attributes",
         title="Parameters of every fence device",
         about="Fence devices take them beside the parameters of their agents.",
-        options=by_each_name(FENCING_OPTIONS),
+        options=with_newer_names(FENCING_OPTIONS),
     ),
 }
 _TYPES = {ValueKind.TIME: "duration"}
@@ -64,27 +64,27 @@ _TYPES = {ValueKind.TIME: "duration"}
 
 def show(output: Output, kind: str, *, everything: bool) -> int:
     """Print a list of options. `kind` is a key of `_LISTS`."""
-    chosen = _LISTS[kind]
+    option_list = _LISTS[kind]
     if output.xml:
-        _show_xml(output, chosen)
+        _show_xml(output, option_list)
         return 0
-    plain = [each for each in chosen.options if not each.advanced and not each.deprecated]
-    parts = [chosen.title, chosen.about, *(_text(each, "  ") for each in plain)]
+    plain = [option for option in option_list.options if not option.advanced and not option.deprecated]
+    parts = [option_list.title, option_list.about, *(_format_option(option, "  ") for option in plain)]
     if everything:
-        for heading, some in (
-            ("ADVANCED", [each for each in chosen.options if each.advanced and not each.deprecated]),
-            ("DEPRECATED", [each for each in chosen.options if each.deprecated]),
+        for heading, group in (
+            ("ADVANCED", [option for option in option_list.options if option.advanced and not option.deprecated]),
+            ("DEPRECATED", [option for option in option_list.options if option.deprecated]),
         ):
-            parts += [f"  * {heading} OPTIONS:", *(_text(each, "    ") for each in some)] if some else []
+            parts += [f"  * {heading} OPTIONS:", *(_format_option(option, "    ") for option in group)] if group else []
     output.lines("\n\n".join(parts))
     return 0
 
 
-def _type(option: Option) -> str:
-    return "string" if takes_time_or_word(option) else _TYPES.get(option.kind, option.kind.value)
+def _type_name(option: Option) -> str:
+    return "string" if takes_time_or_keyword(option) else _TYPES.get(option.kind, option.kind.value)
 
 
-def takes_time_or_word(option: Option) -> bool:
+def takes_time_or_keyword(option: Option) -> bool:
     """Return whether the option accepts keywords as well as durations.
 
     The metadata declares such an option as a string, because pcs would otherwise reject the keywords.
@@ -92,47 +92,49 @@ def takes_time_or_word(option: Option) -> bool:
     return option.kind is ValueKind.TIME and bool(option.values)
 
 
-def words(option: Option) -> list[str]:
+def allowed_values(option: Option) -> list[str]:
     """Return all keywords that the option accepts, including legacy synonyms."""
     return [*option.values, *(word for word, _ in option.synonyms)]
 
 
-def _text(option: Option, indent: str) -> str:
+def _format_option(option: Option, indent: str) -> str:
     default = "no default" if option.default is None else f'default: "{option.default}"'
     if option.kind is ValueKind.SELECT:
-        values = ", ".join(f'"{word}"' + (" (default)" if word == option.default else "") for word in words(option))
-    elif takes_time_or_word(option):
-        values = "duration, " + ", ".join(f'"{word}"' for word in words(option)) + f" ({default})"
+        values = ", ".join(
+            f'"{word}"' + (" (default)" if word == option.default else "") for word in allowed_values(option)
+        )
+    elif takes_time_or_keyword(option):
+        values = "duration, " + ", ".join(f'"{word}"' for word in allowed_values(option)) + f" ({default})"
     else:
-        values = f"{_type(option)} ({default})"
-    whose = " (written by the cluster)" if option.generated else ""
+        values = f"{_type_name(option)} ({default})"
+    generated_note = " (written by the cluster)" if option.generated else ""
     lines = [
         f"* {option.name}: {option.short}",
         *([f"  * {option.long}"] if option.long else []),
-        f"  * Possible values{whose}: {values}",
+        f"  * Possible values{generated_note}: {values}",
     ]
     return "\n".join(indent + line for line in lines)
 
 
-def _show_xml(output: Output, chosen: _List) -> None:
-    agent = output.element("resource-agent", name=chosen.agent, version=VERSION)
+def _show_xml(output: Output, option_list: _OptionList) -> None:
+    agent = output.element("resource-agent", name=option_list.agent, version=VERSION)
     etree.SubElement(agent, "version").text = "1.1"
-    describe(agent, chosen.title, chosen.about)
-    holder = etree.SubElement(agent, "parameters")
-    for option in chosen.options:
-        element = etree.SubElement(holder, "parameter", name=option.name)
+    add_descriptions(agent, option_list.title, option_list.about)
+    parameters = etree.SubElement(agent, "parameters")
+    for option in option_list.options:
+        element = etree.SubElement(parameters, "parameter", name=option.name)
         element.set("advanced", str(int(option.advanced)))
         element.set("generated", str(int(option.generated)))
         if option.deprecated:
             etree.SubElement(element, "deprecated")
-        describe(element, option.short, option.long)
-        content = etree.SubElement(element, "content", type=_type(option))
+        add_descriptions(element, option.short, option.long)
+        content = etree.SubElement(element, "content", type=_type_name(option))
         if option.default is not None:
             content.set("default", option.default)
-        for word in words(option) if option.kind is ValueKind.SELECT else ():
+        for word in allowed_values(option) if option.kind is ValueKind.SELECT else ():
             etree.SubElement(content, "option", value=word)
 
 
-def describe(element: etree._Element, short: str, long: str) -> None:
+def add_descriptions(element: etree._Element, short: str, long: str) -> None:
     etree.SubElement(element, "longdesc", lang="en").text = long or short
     etree.SubElement(element, "shortdesc", lang="en").text = short

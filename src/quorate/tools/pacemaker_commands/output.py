@@ -12,7 +12,7 @@ from lxml import etree
 
 from ..failure import CommandFailed, Exit, exit_description
 from ..invocation import Invocation
-from ..options import OptionTable, Parsed, with_options
+from ..options import OptionTable, ParsedArgs, with_options
 
 API_VERSION = "2.25"  # the version of the output schema (api-result.rng) that is printed
 
@@ -22,7 +22,7 @@ class Output:
     document.
     """
 
-    def __init__(self, call: Invocation, parsed: Parsed, *, formats: tuple[str, ...] = ("text", "xml")) -> None:
+    def __init__(self, call: Invocation, parsed: ParsedArgs, *, formats: tuple[str, ...] = ("text", "xml")) -> None:
         self.call = call
         self.format = parsed.text("output-as", "text") or "text"
         if self.format not in formats and not (self.format == "none"):
@@ -69,9 +69,9 @@ def new_result(call: Invocation) -> etree._Element:
 def finish_result(root: etree._Element, code: int, errors: tuple[str, ...] = ()) -> str:
     status = etree.SubElement(root, "status", code=str(int(code)), message=exit_description(code))
     if errors:
-        holder = etree.SubElement(status, "errors")
+        errors_element = etree.SubElement(status, "errors")
         for text in errors:
-            etree.SubElement(holder, "error").text = text
+            etree.SubElement(errors_element, "error").text = text
     return serialize(root)
 
 
@@ -94,7 +94,7 @@ class Redirected:
 
 
 def run_with_output(
-    call: Invocation, parsed: Parsed, body: Callable[[Output], int], *, formats: tuple[str, ...] = ("text", "xml")
+    call: Invocation, parsed: ParsedArgs, body: Callable[[Output], int], *, formats: tuple[str, ...] = ("text", "xml")
 ) -> int:
     """Run `body`; with XML, failures become part of the document. With --output-to, text goes to that file."""
     output = Output(call, parsed, formats=formats)
@@ -123,7 +123,7 @@ def run_with_output(
 
 def with_output(
     table: OptionTable,
-) -> Callable[[Callable[[Invocation, Parsed, Output], int]], Callable[[Invocation], int]]:
+) -> Callable[[Callable[[Invocation, ParsedArgs, Output], int]], Callable[[Invocation], int]]:
     """Like `with_options`, for a function that also takes an `Output`. The function runs under `run_with_output`."""
     return lambda run: with_options(table)(
         lambda call, parsed: run_with_output(call, parsed, lambda output: run(call, parsed, output))

@@ -17,12 +17,12 @@ import msgspec
 from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS, Option, ValueKind
-from quorate.model.options.cluster import idle_options
+from quorate.model.options.cluster import no_effect_options
 
 from ..failure import Exit
 from ..invocation import Invocation
 from ..options import VERSION
-from .option_lists import by_each_name, describe, takes_time_or_word, words
+from .option_lists import add_descriptions, allowed_values, takes_time_or_keyword, with_newer_names
 
 _ADVANCED = "*** Advanced Use Only *** "
 _BASED = frozenset({"enable-acl", "cluster-ipc-limit"})
@@ -56,30 +56,30 @@ class _Daemon(msgspec.Struct, frozen=True, kw_only=True):
     options: Callable[[], tuple[Option, ...]]
 
 
-def _cluster(names: Callable[[str], bool]) -> tuple[Option, ...]:
-    return by_each_name(each for each in (*CLUSTER_OPTIONS, *idle_options()) if names(each.name))
+def _cluster_options(is_selected: Callable[[str], bool]) -> tuple[Option, ...]:
+    return with_newer_names(option for option in (*CLUSTER_OPTIONS, *no_effect_options()) if is_selected(option.name))
 
 
 _DAEMONS = {
     "pacemaker-based": _Daemon(
         short="Options of the configuration",
         long="Cluster options for access to the configuration",
-        options=lambda: _cluster(lambda name: name in _BASED),
+        options=lambda: _cluster_options(lambda name: name in _BASED),
     ),
     "pacemaker-controld": _Daemon(
         short="Options of the controller",
         long="Cluster options for how nodes join and carry out decisions",
-        options=lambda: _cluster(lambda name: name in _CONTROLD),
+        options=lambda: _cluster_options(lambda name: name in _CONTROLD),
     ),
     "pacemaker-fenced": _Daemon(
         short="Parameters of every fence device",
         long="Fence devices take them beside the parameters of their agents.",
-        options=lambda: by_each_name(FENCING_OPTIONS),
+        options=lambda: with_newer_names(FENCING_OPTIONS),
     ),
     "pacemaker-schedulerd": _Daemon(
         short="Options of the scheduler",
         long="Cluster options for what runs where",
-        options=lambda: _cluster(lambda name: name not in _BASED | _CONTROLD),
+        options=lambda: _cluster_options(lambda name: name not in _BASED | _CONTROLD),
     ),
 }
 
@@ -88,7 +88,7 @@ def main(call: Invocation) -> int:
     name = call.name.rpartition("/")[2]
     match call.args:
         case ["metadata"]:
-            call.out.write(_metadata(name))
+            call.out.write(_format_metadata(name))
         case ["version" | "--version"]:
             call.print(f"CRM Version: {VERSION}")
         case ["-?" | "-h" | "--help"]:
@@ -103,22 +103,22 @@ def main(call: Invocation) -> int:
     return Exit.OK
 
 
-def _metadata(name: str) -> str:
+def _format_metadata(name: str) -> str:
     daemon = _DAEMONS[name]
     agent = etree.Element("resource-agent", name=name, version=VERSION)
     etree.SubElement(agent, "version").text = "1.1"
-    describe(agent, daemon.short, daemon.long)
-    holder = etree.SubElement(agent, "parameters")
+    add_descriptions(agent, daemon.short, daemon.long)
+    parameters = etree.SubElement(agent, "parameters")
     for option in daemon.options():
-        element = etree.SubElement(holder, "parameter", name=option.name)
+        element = etree.SubElement(parameters, "parameter", name=option.name)
         if option.deprecated:
             etree.SubElement(element, "deprecated")
-        mark = _ADVANCED if option.advanced else ""
-        describe(element, mark + option.short, mark + (option.long or option.short))
-        kind = "string" if takes_time_or_word(option) else _TYPES.get(option.kind, option.kind.value)
+        prefix = _ADVANCED if option.advanced else ""
+        add_descriptions(element, prefix + option.short, prefix + (option.long or option.short))
+        kind = "string" if takes_time_or_keyword(option) else _TYPES.get(option.kind, option.kind.value)
         content = etree.SubElement(element, "content", type=kind)
         if option.default is not None:
             content.set("default", option.default)
-        for word in words(option) if option.kind is ValueKind.SELECT else ():
+        for word in allowed_values(option) if option.kind is ValueKind.SELECT else ():
             etree.SubElement(content, "option", value=word)
     return '<?xml version="1.0"?>\n' + etree.tostring(agent, pretty_print=True, encoding="unicode")

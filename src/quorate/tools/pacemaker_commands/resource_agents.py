@@ -20,9 +20,9 @@ from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
 from ..monitor.resources import nodes_of
 from ..monitor.words import rc_text
-from ..options import Parsed
+from ..options import ParsedArgs
 from .output import Output
-from .times import given_ms
+from .times import option_ms
 
 TIMEOUT_MS = 20_000
 
@@ -51,58 +51,58 @@ def show(call: Invocation, output: Output, kind: str, value: str) -> int:
         code = Exit.NOSUCH if kind == "list-ocf-alternatives" else Exit.ERROR
         raise CommandFailed(code, f"{missing}\nError performing operation: {exit_description(code)}")
     if output.xml and kind == "list-standards":
-        holder = output.element("list", name=title, count=str(len(names)))
+        parent = output.element("list", name=title, count=str(len(names)))
         for name in names:
-            etree.SubElement(holder, "item").text = name
+            etree.SubElement(parent, "item").text = name
     elif output.xml:
-        about = {
+        attributes = {
             "list-agents": {"standard": standard, "provider": provider},
             "list-ocf-providers": {"standard": "ocf"},
             "list-ocf-alternatives": {"for": value},
         }[kind]
-        holder = output.element(title, **{key: text for key, text in about.items() if text})
+        parent = output.element(title, **{key: text for key, text in attributes.items() if text})
         for name in names:
-            etree.SubElement(holder, title.rstrip("s")).text = name
+            etree.SubElement(parent, title.rstrip("s")).text = name
     else:
         for name in names:
             output.line(name)
     return 0
 
 
-def overrides(words: list[str]) -> dict[str, str]:
+def parse_overrides(args: list[str]) -> dict[str, str]:
     """Parse NAME=VALUE arguments into a dictionary. A malformed argument causes CommandFailed(64)."""
-    found = {}
-    for word in words:
-        name, equals, value = word.partition("=")
+    values = {}
+    for arg in args:
+        name, equals, value = arg.partition("=")
         if not equals or not name:
-            raise CommandFailed(Exit.USAGE, f"'{word}' is not NAME=VALUE")
-        found[name] = value
-    return found
+            raise CommandFailed(Exit.USAGE, f"'{arg}' is not NAME=VALUE")
+        values[name] = value
+    return values
 
 
-def validate_agent(call: Invocation, parsed: Parsed, output: Output) -> int:
+def validate_agent(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     """Run --validate for an agent given by --class, --provider, --agent and --option, rather than for a configured
     resource.
     """
     standard, agent = parsed.get("class"), parsed.get("agent")
     if not standard or not agent:
         raise CommandFailed(Exit.USAGE, "--validate requires either -r, or --class and --agent (and --provider)")
-    wanted = AgentCall(
+    agent_call = AgentCall(
         action="validate",
         standard=standard,
         provider=parsed.get("provider"),
         agent=agent,
         resource=None,
-        parameters=overrides(parsed.all("option")),
+        parameters=parse_overrides(parsed.all("option")),
     )
-    return _run(call, parsed, output, wanted, parsed.text("validate"))
+    return _run(call, parsed, output, agent_call, parsed.text("validate"))
 
 
 def run_for_resource(
-    call: Invocation, parsed: Parsed, output: Output, ws: WorkingSet, kind: str, level: str, node: str
+    call: Invocation, parsed: ParsedArgs, output: Output, ws: WorkingSet, kind: str, level: str, node: str
 ) -> int:
     rsc = resources.require(ws, parsed.text("resource"))
-    wanted = agent_actions.call_for(ws, rsc, kind, overrides(parsed.words), node)
+    agent_call = agent_actions.call_for(ws, rsc, kind, parse_overrides(parsed.words), node)
     if (
         kind in ("force-start", "force-promote", "force-demote")
         and rsc.enclosing_clone is not None
@@ -112,40 +112,40 @@ def run_for_resource(
             raise CommandFailed(
                 Exit.UNSAFE, f"It is not safe to {kind} {rsc.id} here: the cluster claims it is already active"
             )
-    return _run(call, parsed, output, wanted, level)
+    return _run(call, parsed, output, agent_call, level)
 
 
-def _run(call: Invocation, parsed: Parsed, output: Output, wanted: AgentCall, level: str) -> int:
-    timeout_ms = given_ms(parsed, "timeout", TIMEOUT_MS)
-    result = agent_actions.run(wanted, call.environ, timeout_s=timeout_ms / 1000, level=level)
+def _run(call: Invocation, parsed: ParsedArgs, output: Output, agent_call: AgentCall, level: str) -> int:
+    timeout_ms = option_ms(parsed, "timeout", TIMEOUT_MS)
+    result = agent_actions.run(agent_call, call.environ, timeout_s=timeout_ms / 1000, level=level)
     if output.xml:
-        _xml(output, wanted, result)
+        _add_xml_result(output, agent_call, result)
     else:
-        _text(output, wanted, result)
+        _print_text_result(output, agent_call, result)
     if result.code:
         raise CommandFailed(result.code, f"Error performing operation: {exit_description(result.code)}")
     return 0
 
 
-def _text(output: Output, wanted: AgentCall, result: AgentResult) -> None:
-    target = f" for {wanted.resource} ({wanted.spec})" if wanted.resource else f" ({wanted.spec})"
+def _print_text_result(output: Output, agent_call: AgentCall, result: AgentResult) -> None:
+    target = f" for {agent_call.resource} ({agent_call.spec})" if agent_call.resource else f" ({agent_call.spec})"
     if result.timed_out:
-        output.line(f"Operation {wanted.action}{target} could not be executed (Timed Out)")
+        output.line(f"Operation {agent_call.action}{target} could not be executed (Timed Out)")
     else:
-        output.line(f"Operation {wanted.action}{target} returned {result.code} ({rc_text(result.code)})")
+        output.line(f"Operation {agent_call.action}{target} returned {result.code} ({rc_text(result.code)})")
     for part in (result.output, result.errors):
         if part:
             output.lines(part)
 
 
-def _xml(output: Output, wanted: AgentCall, result: AgentResult) -> None:
-    element = output.element("resource-agent-action", action=wanted.action)
-    element.set("class", wanted.standard)
-    element.set("type", wanted.agent)
-    if wanted.resource:
-        element.set("rsc", wanted.resource)
-    if wanted.provider:
-        element.set("provider", wanted.provider)
+def _add_xml_result(output: Output, agent_call: AgentCall, result: AgentResult) -> None:
+    element = output.element("resource-agent-action", action=agent_call.action)
+    element.set("class", agent_call.standard)
+    element.set("type", agent_call.agent)
+    if agent_call.resource:
+        element.set("rsc", agent_call.resource)
+    if agent_call.provider:
+        element.set("provider", agent_call.provider)
     etree.SubElement(element, "overrides")
     status = etree.SubElement(element, "agent-status", code=str(result.code), message=rc_text(result.code))
     status.set("execution_code", "2" if result.timed_out else "0")
@@ -157,7 +157,7 @@ def _xml(output: Output, wanted: AgentCall, result: AgentResult) -> None:
                 etree.SubElement(command, "output", source=source).text = part
 
 
-def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[str, str]) -> int:
+def show_digests(output: Output, ws: WorkingSet, name: str, node: str, overridden: dict[str, str]) -> int:
     """Print the digests by which the cluster detects parameter changes, for a start of the resource on `node`.
 
     `overridden` replaces parameter values. If it sets CRM_meta_interval (in milliseconds), the digests are those of a
@@ -168,12 +168,12 @@ def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[st
         raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, f"Digests exist for primitive resources only, not for {name}")
     if node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    interval_ms = parse_interval_ms(given.get("CRM_meta_interval", "0") + "ms") or 0
-    values = dict(parameters(ws, rsc, ws.node_by_name[node])) | given
-    private, restart = _recorded(ws, rsc.history_id, node)
+    interval_ms = parse_interval_ms(overridden.get("CRM_meta_interval", "0") + "ms") or 0
+    values = dict(parameters(ws, rsc, ws.node_by_name[node])) | overridden
+    private, restart = _recorded_parameter_sets(ws, rsc.history_id, node)
     if rsc.agent_class == "stonith":
         private |= {name for name in values if names_a_secret(name)}
-    shown = [
+    rows = [
         ("all", "all parameters", operation_digest(values, interval_ms=interval_ms), values),
         (
             "nonprivate",
@@ -184,25 +184,27 @@ def digests(output: Output, ws: WorkingSet, name: str, node: str, given: dict[st
     ]
     if restart is not None:
         kept = {k: v for k, v in values.items() if k in restart}
-        shown.append(("nonreloadable", "non-reloadable parameters", restart_digest(values, restart), kept))
-    holder = (
+        rows.append(("nonreloadable", "non-reloadable parameters", restart_digest(values, restart), kept))
+    parent = (
         output.element("digests", resource=rsc.id, node=node, task="start", interval=f"{interval_ms}ms")
         if output.xml
         else None
     )
-    for kind, text, digest, kept in shown:
-        if holder is None:
+    for kind, text, digest, kept in rows:
+        if parent is None:
             output.line(f"{digest} ({text})")
             continue
-        element = etree.SubElement(holder, "digest", type=kind, hash=digest)
-        counting = {META_TIMEOUT} if kind == "all" and interval_ms else set()
+        element = etree.SubElement(parent, "digest", type=kind, hash=digest)
+        included_meta = {META_TIMEOUT} if kind == "all" and interval_ms else set()
         etree.SubElement(
-            element, "parameters", {k: kept[k] for k in sorted(kept) if k in counting or not k.startswith(META_PREFIX)}
+            element,
+            "parameters",
+            {k: kept[k] for k in sorted(kept) if k in included_meta or not k.startswith(META_PREFIX)},
         )
     return 0
 
 
-def _recorded(ws: WorkingSet, name: str, node: str) -> tuple[set[str], set[str] | None]:
+def _recorded_parameter_sets(ws: WorkingSet, name: str, node: str) -> tuple[set[str], set[str] | None]:
     """Return the private parameters and the parameters whose change requires a restart, according to the node's
     operation history.
 

@@ -8,9 +8,9 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet
 from quorate.model.cib.status import has_failed
-from quorate.model.entries import is_of
+from quorate.model.entries import matches_resource
 from quorate.model.options import RESOURCE, check_resource_option
-from quorate.model.options.lookup import half_read_value, misspelt
+from quorate.model.options.lookup import misspelling_hint, truncation_warning
 from quorate.model.sentences import Said
 from quorate.model.values import parse_integer
 from quorate.model.words import in_words
@@ -20,7 +20,7 @@ from ..commands import constraints, parameters, resources
 from ..commands.resources import ELEMENT, META, clear_history
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..monitor.words import iso
+from ..monitor.words import format_iso_time
 from .output import Output
 from .resource_request import Context
 
@@ -45,38 +45,38 @@ def set_parameter(context: Context) -> int:
         force=force,
         recursive="recursive" in context.parsed,
     )
-    _tell_changes(context, "Set", changes)
+    _report_changes(context, "Set", changes)
     if context.output.xml:
-        _settings(context.output.element("resource-settings"), changes)
+        _add_settings_xml(context.output.element("resource-settings"), changes)
     if context.kind == META:
-        odd = check_resource_option(context.value, value, context.name)
-        said: tuple[Said | None, ...] = (
-            odd.what if odd is not None else None,
-            misspelt(context.value, RESOURCE),
-            half_read_value(RESOURCE, context.value, value),
+        problem = check_resource_option(context.value, value, context.name)
+        warnings: tuple[Said | None, ...] = (
+            problem.what if problem is not None else None,
+            misspelling_hint(context.value, RESOURCE),
+            truncation_warning(RESOURCE, context.value, value),
         )
-        for each in said:
-            if each is not None:
-                context.call.error(f"warning: {in_words(each)}")
+        for warning in warnings:
+            if warning is not None:
+                context.call.error(f"warning: {in_words(warning)}")
     if context.kind == META and not force and "set-name" not in context.parsed and "nvpair" not in context.parsed:
-        parameters.require_heeded(context.look(), context.name, context.value, value)
+        parameters.require_effective(context.load_working_set(), context.name, context.value, value)
     return 0
 
 
-def _tell_changes(context: Context, done: str, changes: list[parameters.ParameterChange]) -> None:
+def _report_changes(context: Context, verb: str, changes: list[parameters.ParameterChange]) -> None:
     for change in changes:
         if change.note:
             if not context.output.xml and "quiet" not in context.parsed:
                 context.output.lines(change.note)
         new = f" set={change.set_id}" if change.set_id else ""
         value = f" value={change.value}" if change.value is not None else ""
-        context.inform(f"{done} '{change.owner}' option: id={change.id}{new} name={change.name}{value}")
+        context.inform(f"{verb} '{change.owner}' option: id={change.id}{new} name={change.name}{value}")
 
 
-def _settings(holder: etree._Element, changes: list[parameters.ParameterChange]) -> None:
+def _add_settings_xml(parent: etree._Element, changes: list[parameters.ParameterChange]) -> None:
     """Add each changed nvpair to the XML result, nested in its resource and attribute set as in the configuration."""
     for change in changes:
-        owner = etree.SubElement(holder, change.tag, id=change.owner)
+        owner = etree.SubElement(parent, change.tag, id=change.owner)
         pair = etree.SubElement(etree.SubElement(owner, change.kind, id=change.holder), "nvpair", id=change.id)
         pair.set("name", change.name)
         pair.set("value", change.value or "")
@@ -96,7 +96,7 @@ def delete_parameter(context: Context) -> int:
         pair_id=context.parsed.get("nvpair"),
         force="force" in context.parsed,
     )
-    _tell_changes(context, "Deleted", changes)
+    _report_changes(context, "Deleted", changes)
     return 0
 
 
@@ -110,15 +110,15 @@ def delete(context: Context) -> int:
     return 0
 
 
-def _until(context: Context) -> int | None:
+def _announce_expiry(context: Context) -> int | None:
     """Return the time at which --lifetime expires, or None if there is no limit. In text mode, also print it."""
     until = constraints.lifetime_end(context.parsed.get("lifetime"), context.call.now())
     if until is not None and not context.output.xml:
-        context.output.line(f"Migration will take effect until: {iso(until)}")
+        context.output.line(f"Migration will take effect until: {format_iso_time(until)}")
     return until
 
 
-def _warn(context: Context, ban: constraints.Ban | None) -> None:
+def _warn_about_ban(context: Context, ban: constraints.Ban | None) -> None:
     if ban is None or context.output.xml or "quiet" in context.parsed:
         return
     verb = "being promoted" if ban.promoted else "running"
@@ -131,14 +131,16 @@ def _warn(context: Context, ban: constraints.Ban | None) -> None:
 
 
 def move(context: Context) -> int:
-    ws = context.look()
+    ws = context.load_working_set()
     rsc = resources.require_whole(ws, context.name)
     promoted = "promoted" in context.parsed
     if context.node is None:
-        _warn(context, constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_until(context)))
+        _warn_about_ban(
+            context, constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_announce_expiry(context))
+        )
         return 0
     constraints.require_node(ws, context.node)
-    _warn(
+    _warn_about_ban(
         context,
         constraints.move(
             context.backend,
@@ -146,7 +148,7 @@ def move(context: Context) -> int:
             rsc,
             context.node,
             promoted=promoted,
-            until=_until(context),
+            until=_announce_expiry(context),
             force="force" in context.parsed,
         ),
     )
@@ -154,22 +156,24 @@ def move(context: Context) -> int:
 
 
 def ban(context: Context) -> int:
-    ws = context.look()
+    ws = context.load_working_set()
     rsc = resources.require_whole(ws, context.name)
     promoted = "promoted" in context.parsed
     if context.node is None:
-        made = constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_until(context))
+        new_ban = constraints.move_away(context.backend, ws, rsc, promoted=promoted, until=_announce_expiry(context))
     else:
         constraints.require_node(ws, context.node)
-        made = constraints.ban(context.backend, ws, rsc, context.node, promoted=promoted, until=_until(context))
-    _warn(context, made)
+        new_ban = constraints.ban(
+            context.backend, ws, rsc, context.node, promoted=promoted, until=_announce_expiry(context)
+        )
+    _warn_about_ban(context, new_ban)
     return 0
 
 
 def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
     """Remove the expired moves and bans of all resources."""
     with closing(open_backend(call)) as backend:
-        ws = resources.look(backend, call.now())
+        ws = resources.load_working_set(backend, call.now())
         if node is not None:
             node = constraints.require_node(ws, node)
         for rsc in ws.resources:
@@ -180,7 +184,7 @@ def clear_expired(call: Invocation, output: Output, node: str | None) -> int:
 
 
 def clear(context: Context) -> int:
-    ws = context.look()
+    ws = context.load_working_set()
     resources.require(ws, context.name, anonymous=True)
     if context.node is not None:
         constraints.require_node(ws, context.node)
@@ -221,29 +225,29 @@ def forget_failures(
     operation: str | None,
     interval_ms: int | None,
 ) -> None:
-    for failing, where in _failing(ws, resource, node, operation, interval_ms):
-        clear_history(backend, resource=failing, node=where, failures_only=False)
+    for failing, failing_node in _failing_resources(ws, resource, node, operation, interval_ms):
+        clear_history(backend, resource=failing, node=failing_node, failures_only=False)
     clear_history(
         backend, resource=resource, node=node, operation=operation, interval_ms=interval_ms, failures_only=True
     )
 
 
-def _failing(
+def _failing_resources(
     ws: WorkingSet, resource: str | None, node: str | None, operation: str | None, interval_ms: int | None
 ) -> list[tuple[str, str]]:
     """Return (resource, node) for each matching recurring operation whose last result was a failure."""
-    found = []
+    pairs = []
     for state in ws.cib.iterfind("status/node_state"):
         name = state.get("uname", "")
         if node not in (None, name):
             continue
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource"):
             id = entry.get("id", "")
-            if is_of(resource, id) and any(
+            if matches_resource(resource, id) and any(
                 _is_failing(record, operation, interval_ms) for record in entry.iterfind("lrm_rsc_op")
             ):
-                found.append((id, name))
-    return found
+                pairs.append((id, name))
+    return pairs
 
 
 def _is_failing(record: etree._Element, operation: str | None, interval_ms: int | None) -> bool:

@@ -8,7 +8,7 @@ from lxml import etree
 
 from quorate.core.scheduler import WorkingSet, refused_resources
 from quorate.core.scheduler.constraints.defence import OPTION, REFUSED
-from quorate.core.scheduler.facts.options import health_scores
+from quorate.core.scheduler.facts.options import update_node_health
 from quorate.core.scheduler.working_set import Requires, Resource, ResourceVariant, Role
 from quorate.core.scheduler.working_set.parts import replicas_of
 from quorate.model.cib import parse_fragment
@@ -24,15 +24,15 @@ from ..monitor.resources import (
     all_managed,
     current_node,
     display_id,
+    format_primitive,
     is_active,
     is_bundle_connection,
     is_disabled,
     nodes_of,
-    primitive_line,
 )
 from ..monitor.status import ClusterStatus
-from ..monitor.words import Lines, calendar, status_text
-from ..monitor.xml import fill_resources, resource_element
+from ..monitor.words import Lines, format_ctime, status_text
+from ..monitor.xml import add_resource_element, fill_resources
 from .output import Output, serialize
 
 
@@ -53,9 +53,9 @@ def show_all(output: Output, ws: WorkingSet) -> int:
 def show_raw(output: Output, ws: WorkingSet) -> int:
     names = resources.raw_names(ws)
     if output.xml:
-        holder = output.element("list", name="resource names", count=str(len(names)))
+        parent = output.element("list", name="resource names", count=str(len(names)))
         for name in names:
-            etree.SubElement(holder, "item", name="resource").text = name
+            etree.SubElement(parent, "item", name="resource").text = name
         return 0
     for name in names:
         output.line(name)
@@ -78,27 +78,28 @@ def show_cts(output: Output, ws: WorkingSet) -> int:
     if output.xml:
         return 0  # Pacemaker has no XML output for this
     for rsc in ws.resources:
-        _cts(output, rsc)
+        _print_cts_resource(output, rsc)
     for link in constraints.all_links(ws):
         roles = f"{link.dependent_role or 'NA'} {link.primary_role or 'NA'}"
         output.line(f"Constraint rsc_colocation {link.id} {link.dependent} {link.primary} {link.score} {roles}")
     return 0
 
 
-def _cts(output: Output, rsc: Resource) -> None:
+def _print_cts_resource(output: Output, rsc: Resource) -> None:
     flags = _ALWAYS | sum(bit for name, bit in _FLAGS if getattr(rsc, name)) | _REQUIRES.get(rsc.requires, 0)
     if rsc.promotable or (rsc.enclosing_clone is not None and rsc.enclosing_clone.promotable):
         flags |= 0x80
     if rsc.is_remote_connection:
         flags |= 0x4000 if is_bundle_connection(rsc) else 0x800000
-    if rsc.fillers or (rsc.parent is not None and any(rsc is each.container for each in replicas_of(rsc.parent))):
+    if rsc.fillers or (rsc.parent is not None and any(rsc is replica.container for replica in replicas_of(rsc.parent))):
         flags |= 0x8000000
     if rsc.unique or rsc.enclosing_clone is None and rsc.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
         flags |= 0x20
     node = current_node(rsc) if rsc.kind is ResourceVariant.PRIMITIVE else next(iter(nodes_of(rsc)), None)
     if rsc.kind is ResourceVariant.BUNDLE:  # a bundle runs where its containers run
         node = next(
-            (each.container.running_on[0] for each in reversed(replicas_of(rsc)) if each.container.running_on), None
+            (replica.container.running_on[0] for replica in reversed(replicas_of(rsc)) if replica.container.running_on),
+            None,
         )
     needs_quorum = 0 if rsc.requires in (Requires.NOTHING, Requires.QUORUM) and rsc.is_fencing_device else 1
     kind = {
@@ -115,21 +116,21 @@ def _cts(output: Output, rsc: Resource) -> None:
     for replica in replicas_of(rsc):
         for part in (replica.container, replica.ip, replica.remote):
             if part is not None:
-                _cts(output, part)
+                _print_cts_resource(output, part)
     for child in rsc.children:
         if rsc.kind is not ResourceVariant.BUNDLE or child.kind is ResourceVariant.CLONE:
-            _cts(output, child)
+            _print_cts_resource(output, child)
 
 
 def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None, *, active: bool) -> int:
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    holder: etree._Element | None = None
+    parent: etree._Element | None = None
     for op in resources.operations(ws, resource=name or None, node=node, active=active):
         if output.xml:
-            holder = output.element("operations") if holder is None else holder
+            parent = output.element("operations") if parent is None else parent
             element = etree.SubElement(
-                holder,
+                parent,
                 "operation",
                 op=op.key,
                 node=op.node,
@@ -142,17 +143,17 @@ def show_operations(output: Output, ws: WorkingSet, name: str, node: str | None,
                 else op.agent.replace(":", "::", 1),  # keep an empty field for the provider
             )
             if op.last_change:
-                element.set("last-rc-change", calendar(op.last_change))
+                element.set("last-rc-change", format_ctime(op.last_change))
                 element.set("exec-time", op.exec_ms or "0")
             continue
-        when = ""
+        timing = ""
         if op.last_change:
-            when = f", last-rc-change='{calendar(op.last_change)}', exec={op.exec_ms or 0}ms"
+            timing = f", last-rc-change='{format_ctime(op.last_change)}', exec={op.exec_ms or 0}ms"
         if op.resource is None:
             head = f"{op.resource_id}\t({op.agent}):\t ORPHANED"
         else:
-            head = primitive_line(ws, op.resource, display_id(op.resource), None, with_node=False)
-        output.line(f"{head}: {op.key} (node={op.node}, call={op.call}, rc={op.rc}{when}): {status_text(op.status)}")
+            head = format_primitive(ws, op.resource, display_id(op.resource), None, with_node=False)
+        output.line(f"{head}: {op.key} (node={op.node}, call={op.call}, rc={op.rc}{timing}): {status_text(op.status)}")
     return 0
 
 
@@ -163,21 +164,21 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
         element = rsc.config_xml
     copied = parse_fragment(etree.tostring(element, with_tail=False))
     if not raw and copied.get("template") is not None:
-        _expand_head(copied, ws)
+        _order_template_attributes(copied, ws)
     if not (raw and rsc.config_xml is not None) and rsc.enclosing_clone is not None:
         for part in copied.iter("primitive", "group"):
             part.set("clone", "0" if rsc.number < 0 else str(rsc.number))
     text = serialize(copied)
     if output.root is not None:
-        holder = output.element("resource_config")
-        resource_element(holder, rsc, None)
+        parent = output.element("resource_config")
+        add_resource_element(parent, rsc, None)
         if rsc.kind is ResourceVariant.GROUP:  # list only the active members, and omit the group if it has none
-            for member, shown in zip(rsc.children, list(holder[0]), strict=True):
+            for member, member_element in zip(rsc.children, list(parent[0]), strict=True):
                 if not is_active(member, wholly=False):
-                    holder[0].remove(shown)
-            if not len(holder[0]):
-                holder.remove(holder[0])
-        xml = etree.SubElement(holder, "xml")
+                    parent[0].remove(member_element)
+            if not len(parent[0]):
+                parent.remove(parent[0])
+        xml = etree.SubElement(parent, "xml")
         xml.text = etree.CDATA(text)
         return 0
     lines = Lines()
@@ -191,7 +192,7 @@ def show_xml(output: Output, ws: WorkingSet, backend: Backend, name: str, *, raw
     return 0
 
 
-def _expand_head(element: etree._Element, ws: WorkingSet) -> None:
+def _order_template_attributes(element: etree._Element, ws: WorkingSet) -> None:
     """Reorder the attributes of a templated resource, the template's first and then its own, and drop the `template`
     reference.
     """
@@ -208,8 +209,8 @@ def _expand_head(element: etree._Element, ws: WorkingSet) -> None:
 
 def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, kind: str) -> int:
     rsc = resources.require(ws, name)
-    value, several = resources.parameter(ws, rsc, parameter, kind)
-    if several and kind != resources.UTILIZATION:  # utilization is the same on every node
+    value, is_multiply_active = resources.parameter(ws, rsc, parameter, kind)
+    if is_multiply_active and kind != resources.UTILIZATION:  # utilization is the same on every node
         text = f"{rsc.id} is active on more than one node, returning the default value for {parameter}"
         output.note_error(text) if output.xml else output.call.error(text)
     if value is None:
@@ -220,8 +221,8 @@ def show_parameter(output: Output, ws: WorkingSet, name: str, parameter: str, ki
             output.call.error(text)
         return 0
     if output.xml:
-        holder = output.element("list", name="attributes", count="1")
-        etree.SubElement(holder, "item", name=parameter).text = value
+        parent = output.element("list", name="attributes", count="1")
+        etree.SubElement(parent, "item", name=parameter).text = value
     else:
         output.value(value)
     return 0
@@ -231,8 +232,8 @@ def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
     rsc = resources.require(ws, name)
     value = rsc.xml.get(key)
     if value is not None and output.xml:
-        holder = output.element("list", name="properties", count="1")
-        etree.SubElement(holder, "item", name=key).text = value
+        parent = output.element("list", name="properties", count="1")
+        etree.SubElement(parent, "item", name=key).text = value
     elif value is not None:
         output.value(value)
     return 0
@@ -241,20 +242,20 @@ def show_property(output: Output, ws: WorkingSet, name: str, key: str) -> int:
 def show_locations(output: Output, ws: WorkingSet, name: str, *, quiet: bool) -> int:
     """Print where a resource runs. With `quiet`, print only the node names, for scripts."""
     rsc = resources.require(ws, name, anonymous=True)
-    places = resources.locations(rsc, name)
+    locations = resources.locations(rsc, name)
     if output.xml:
-        holder = output.element("nodes", resource=name)
-        for place in places:
-            element = etree.SubElement(holder, "node", {"state": "promoted"} if place.promoted else {})
-            element.text = place.node
+        parent = output.element("nodes", resource=name)
+        for location in locations:
+            element = etree.SubElement(parent, "node", {"state": "promoted"} if location.promoted else {})
+            element.text = location.node
         return 0
-    for place in places:
+    for location in locations:
         output.line(
-            place.node
+            location.node
             if quiet
-            else f"resource {name} is running on: {place.node}{' Promoted' if place.promoted else ''}"
+            else f"resource {name} is running on: {location.node}{' Promoted' if location.promoted else ''}"
         )
-    if not places and not quiet:
+    if not locations and not quiet:
         output.call.error(f"resource {name} is NOT running")
     return 0
 
@@ -265,26 +266,28 @@ def show_constraints(output: Output, ws: WorkingSet, name: str, *, recursive: bo
         rsc = constraints.outermost(rsc)
     tree = constraints.tree(ws, rsc, recursive=recursive)
     if output.xml:
-        holder = output.element("constraints")
-        _xml_places(holder, tree)
+        parent = output.element("constraints")
+        _add_locations_xml(parent, tree)
         for link, below in [*tree.dependents, *tree.primaries]:
-            _xml_link(holder, link, below)
+            _add_colocation_xml(parent, link, below)
         return 0
     lines = Lines()
-    _text_places(lines, tree, top=True)
-    _text_links(lines, tree, tree.dependents, dependents=True, top=True)
-    _text_links(lines, tree, tree.primaries, dependents=False, top=True)
+    _write_locations(lines, tree, top=True)
+    _write_colocations(lines, tree, tree.dependents, dependents=True, top=True)
+    _write_colocations(lines, tree, tree.primaries, dependents=False, top=True)
     output.call.out.write(lines.text)
     return 0
 
 
-def _xml_places(holder: etree._Element, tree: Tree) -> None:
-    for place in tree.places:
-        etree.SubElement(holder, "rsc_location", node=place.node, rsc=place.resource, id=place.id, score=place.score)
+def _add_locations_xml(parent: etree._Element, tree: Tree) -> None:
+    for location in tree.places:
+        etree.SubElement(
+            parent, "rsc_location", node=location.node, rsc=location.resource, id=location.id, score=location.score
+        )
 
 
-def _xml_link(holder: etree._Element, link: ColocationLink, below: Tree) -> None:
-    element = etree.SubElement(holder, "rsc_colocation", id=link.id, rsc=link.dependent)
+def _add_colocation_xml(parent: etree._Element, link: ColocationLink, below: Tree) -> None:
+    element = etree.SubElement(parent, "rsc_colocation", id=link.id, rsc=link.dependent)
     element.set("with-rsc", link.primary)
     element.set("score", link.score)
     for key, value in (
@@ -295,20 +298,20 @@ def _xml_link(holder: etree._Element, link: ColocationLink, below: Tree) -> None
         if value is not None:
             element.set(key, value)
     for inner, deeper in [*below.dependents, *below.primaries]:
-        _xml_link(holder, inner, deeper)
-    _xml_places(holder, below)
+        _add_colocation_xml(parent, inner, deeper)
+    _add_locations_xml(parent, below)
 
 
-def _text_places(lines: Lines, tree: Tree, *, top: bool) -> None:
+def _write_locations(lines: Lines, tree: Tree, *, top: bool) -> None:
     if not tree.places:
         return
-    _open(lines, "Locations", top)
-    for place in tree.places:
-        lines.item(f"Node {place.node} (score={place.score}, id={place.id}, rsc={place.resource})")
-    _close(lines, top)
+    _begin_section(lines, "Locations", top)
+    for location in tree.places:
+        lines.item(f"Node {location.node} (score={location.score}, id={location.id}, rsc={location.resource})")
+    _end_section(lines, top)
 
 
-def _text_links(
+def _write_colocations(
     lines: Lines, tree: Tree, links: list[tuple[ColocationLink, Tree]], *, dependents: bool, top: bool
 ) -> None:
     if not links:
@@ -316,28 +319,30 @@ def _text_links(
     title = (
         f"Resources colocated with {tree.resource}" if dependents else f"Resources {tree.resource} is colocated with"
     )
-    _open(lines, title, top)
+    _begin_section(lines, title, top)
     for link, below in links:
         if below.is_loop:
             lines.item(f"{below.resource} (id={link.id} - loop)")
             continue
-        word = "needs" if dependents else "with"
-        role = f", {word} role={link.primary_role}" if link.primary_role else ""
+        relation = "needs" if dependents else "with"
+        role = f", {relation} role={link.primary_role}" if link.primary_role else ""
         lines.begin(f"{below.resource} (score={link.score}{role}, id={link.id})")
-        _text_links(lines, below, below.dependents if dependents else below.primaries, dependents=dependents, top=False)
-        _text_places(lines, below, top=False)
+        _write_colocations(
+            lines, below, below.dependents if dependents else below.primaries, dependents=dependents, top=False
+        )
+        _write_locations(lines, below, top=False)
         lines.end()
-    _close(lines, top)
+    _end_section(lines, top)
 
 
-def _open(lines: Lines, title: str, top: bool) -> None:
+def _begin_section(lines: Lines, title: str, top: bool) -> None:
     if top:
         lines.heading(title)
     else:
         lines.begin(f"{title}:")
 
 
-def _close(lines: Lines, top: bool) -> None:
+def _end_section(lines: Lines, top: bool) -> None:
     if top:
         lines.end_section()
     else:
@@ -347,13 +352,13 @@ def _close(lines: Lines, top: bool) -> None:
 def show_why(output: Output, ws: WorkingSet, name: str, node: str | None) -> int:
     if node is not None and node not in ws.node_by_name:
         raise NotFound(f"Node '{node}' not found")
-    chosen = [resources.require(ws, name)] if name else list(ws.resources)
+    selected = [resources.require(ws, name)] if name else list(ws.resources)
     refused = refused_resources(ws.cib, int(ws.now)) if ws.undefended else ()
-    holder = output.element("reason") if output.xml else None
-    inner = etree.SubElement(holder, "resources") if holder is not None and not name else holder
-    for rsc in chosen:
-        where = nodes_of(rsc)
-        running = any(n.name == node for n in where) if node is not None else bool(where)
+    parent = output.element("reason") if output.xml else None
+    inner = etree.SubElement(parent, "resources") if parent is not None and not name else parent
+    for rsc in selected:
+        active_nodes = nodes_of(rsc)
+        running = any(n.name == node for n in active_nodes) if node is not None else bool(active_nodes)
         if node is not None and not running and not name:
             continue
         if inner is not None:
@@ -382,21 +387,21 @@ def _reasons(ws: WorkingSet, rsc: Resource, node: str | None) -> list[tuple[str,
 
     Each reason is a pair of an XML attribute name and a message.
     """
-    found = []
+    reasons = []
     if is_disabled(rsc):
         stopped = rsc.target_role is Role.STOPPED
-        found.append(
+        reasons.append(
             ("remain_stopped", f"Configuration specifies '{rsc.id}' should remain stopped")
             if stopped
             else ("unpromotable", f"Configuration specifies '{rsc.id}' should not be promoted")
         )
     if not all_managed(rsc):
-        found.append(("unmanaged", f"Configuration prevents cluster from stopping or starting unmanaged '{rsc.id}'"))
+        reasons.append(("unmanaged", f"Configuration prevents cluster from stopping or starting unmanaged '{rsc.id}'"))
     strategy = ws.options.node_health_strategy
     if strategy in ("migrate-on-red", "only-green") and not is_true(rsc.meta.get("allow-unhealthy-nodes")):
-        health_scores(ws)
+        update_node_health(ws)
         nodes = ws.nodes if node is None else [ws.node_by_name[node]]
-        if nodes and all(each.health < 0 for each in nodes):
+        if nodes and all(candidate.health < 0 for candidate in nodes):
             text = f"'{rsc.id}' cannot run on unhealthy nodes due to node-health-strategy='{strategy}'"
-            found.append(("unhealthy", text))
-    return found
+            reasons.append(("unhealthy", text))
+    return reasons

@@ -14,10 +14,10 @@ from ..backends import Backend
 from ..commands import resources
 from ..commands.resources import ELEMENT, INSTANCE, META, UTILIZATION
 from ..invocation import Invocation
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output
 
-_QUERY, _COMMAND, _PLACE, _ADVANCED, _MORE = "Queries", "Commands", "Locations", "Advanced", "Additional Options"
+_QUERY, _COMMAND, _LOCATION, _ADVANCED, _MORE = "Queries", "Commands", "Locations", "Advanced", "Additional Options"
 TABLE = OptionTable(
     "crm_resource",
     "crm_resource - perform tasks related to Pacemaker cluster resources",
@@ -104,27 +104,29 @@ TABLE = OptionTable(
             "M move migrate",
             "Create a constraint to move resource. If --node is specified, the constraint will be to move to "
             "that node, otherwise it will be to ban the current node.",
-            group=_PLACE,
+            group=_LOCATION,
         ),
         opt(
             "B ban",
             "Create a constraint to keep resource off a node. Optional: --node, --lifetime, --promoted.",
-            group=_PLACE,
+            group=_LOCATION,
         ),
         opt(
             "U clear un-move unmove un-migrate unmigrate",
             "Remove all constraints created by the --ban and/or --move "
             "commands. Requires: --resource. Optional: --node, --promoted, --expired.",
-            group=_PLACE,
+            group=_LOCATION,
         ),
-        opt("e expired", "Modifies the --clear argument to remove constraints with expired lifetimes.", group=_PLACE),
+        opt(
+            "e expired", "Modifies the --clear argument to remove constraints with expired lifetimes.", group=_LOCATION
+        ),
         opt(
             "u lifetime",
             "Lifespan (as ISO 8601 duration) of created constraints (with -B, -M)",
             "TIMESPEC",
-            group=_PLACE,
+            group=_LOCATION,
         ),
-        opt("promoted master", "Limit scope of command to promoted role (with -B, -M, -U).", group=_PLACE),
+        opt("promoted master", "Limit scope of command to promoted role (with -B, -M, -U).", group=_LOCATION),
         opt("D delete", "(Advanced) Delete a resource from the CIB. Required: -t", group=_ADVANCED),
         opt("F fail", "(Advanced) Tell the cluster this resource has failed", group=_ADVANCED),
         opt(
@@ -213,7 +215,7 @@ class Context(msgspec.Struct, kw_only=True):
     """The arguments, output and backend of one crm_resource operation."""
 
     call: Invocation
-    parsed: Parsed
+    parsed: ParsedArgs
     output: Output
     backend: Backend
     value: str  # The argument of the operation's option, such as the parameter name.
@@ -233,22 +235,22 @@ class Context(msgspec.Struct, kw_only=True):
         last = self.parsed.last_of(*_KINDS)
         return INSTANCE if last is None else _KINDS[last[0]]
 
-    def look(self) -> WorkingSet:
-        return resources.look(self.backend, self.call.now())
+    def load_working_set(self) -> WorkingSet:
+        return resources.load_working_set(self.backend, self.call.now())
 
-    def look_where(self) -> WorkingSet:
+    def load_with_state(self) -> WorkingSet:
         """Return the working set for an operation that depends on where resources run. Fail if the user may not see
         that.
         """
-        return resources.require_state(self.backend, self.look())
+        return resources.require_state(self.backend, self.load_working_set())
 
-    def look_at(self) -> WorkingSet:
+    def load_narrowed(self) -> WorkingSet:
         """Return a working set that is just large enough for queries about this one resource."""
-        return _look_at(self.backend, self.name, self.call.now())
+        return _load_narrowed(self.backend, self.name, self.call.now())
 
-    def look_where_it_is(self) -> WorkingSet:
+    def load_narrowed_with_state(self) -> WorkingSet:
         """Like `load_narrowed`, but fail if the user may not see where resources run."""
-        return resources.require_state(self.backend, self.look_at())
+        return resources.require_state(self.backend, self.load_narrowed())
 
 
 # Querying one resource without unpacking the status of all the others. Agents ask where a resource runs every few
@@ -257,7 +259,7 @@ class Context(msgspec.Struct, kw_only=True):
 # of every node, and the operation history of the resources that are kept.
 
 
-def _look_at(backend: Backend, name: str, now: int) -> WorkingSet:
+def _load_narrowed(backend: Backend, name: str, now: int) -> WorkingSet:
     """Return a working set in which the resource `name` looks as it does in the full one. For an unknown id, return the
     full one.
     """
@@ -274,14 +276,14 @@ def narrow(root: etree._Element, name: str) -> bool:
     resources = root.find("configuration/resources")
     if resources is None:
         return False
-    wanted = {name, name.partition(":")[0]}
+    target_ids = {name, name.partition(":")[0]}
     tops = list(resources)
-    chosen = [top for top in tops if any(element.get("id") in wanted for element in top.iter(_TAGS))]
-    if not chosen or any(element.get("id-ref") for top in chosen for element in top.iter()):
+    matching = [top for top in tops if any(element.get("id") in target_ids for element in top.iter(_TAGS))]
+    if not matching or any(element.get("id-ref") for top in matching for element in top.iter()):
         return False  # the target of an id-ref may be anywhere
     kept_ids: set[str] = set()
     for top in tops:
-        if top in chosen or top.tag in ("template", "bundle") or _makes_nodes(top):
+        if top in matching or top.tag in ("template", "bundle") or _may_define_node(top):
             kept_ids.update(str(element.get("id")) for element in top.iter("primitive"))
         else:
             resources.remove(top)
@@ -298,7 +300,7 @@ def narrow(root: etree._Element, name: str) -> bool:
 _TAGS = ("primitive", "group", "clone", "master", "bundle")
 
 
-def _makes_nodes(top: etree._Element) -> bool:
+def _may_define_node(top: etree._Element) -> bool:
     return any(
         primitive.get("type") == "remote" or primitive.get("template") is not None
         for primitive in top.iter("primitive")

@@ -10,11 +10,11 @@ from ..backends import Backend, open_backend
 from ..commands import agents, fencing
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..monitor.words import iso, plural, settled_later
-from ..monitor.xml import fence_element
-from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, Parsed, opt, with_options
+from ..monitor.words import format_iso_time, format_later_resolution, plural
+from ..monitor.xml import add_fence_element
+from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import Output, run_with_output
-from .times import check_times, given_ms
+from .times import check_times, option_ms
 
 _DEVICE, _QUERY, _FENCE, _MORE = "Device Definition Commands", "Queries", "Fencing Commands", "Additional Options"
 TABLE = OptionTable(
@@ -98,7 +98,7 @@ _COMMANDS = (
     "reboot",
     "confirm",
 )
-_CONFIGURED = {
+_UNSUPPORTED_HINTS = {
     "register": "Devices are resources here: `crm configure primitive {} stonith:AGENT params NAME=VALUE` (or cibadmin)",
     "deregister": "Devices are resources here: `crm configure delete {}` (or cibadmin)",
     "register-level": "Levels are part of the configuration: `crm configure fencing_topology {}: DEVICE` (or cibadmin)",
@@ -110,32 +110,32 @@ NO_DELAYS = -1  # --delay=-1 also disables the delays configured on the devices
 
 
 @with_options(TABLE)
-def main(call: Invocation, parsed: Parsed) -> int:
+def main(call: Invocation, parsed: ParsedArgs) -> int:
     check_times(parsed, "timeout", "tolerance")
     return run_with_output(call, parsed, lambda output: _run(call, parsed, output))
 
 
-def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
+def _run(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     command = parsed.last_of(*_COMMANDS)
     if command is None:
         raise CommandFailed(Exit.USAGE, "No command given: see --help")
-    _refuse_unclear(parsed)
+    _refuse_ambiguous(parsed)
     kind, value = command
     if kind == "list-installed":
-        return _names(output, agents.agents(call.environ, "stonith"), "installed fence device", count=False)
+        return _print_names(output, agents.agents(call.environ, "stonith"), "installed fence device", count=False)
     if kind == "metadata":
-        return _metadata(call, parsed, output)
+        return _print_metadata(call, parsed, output)
     if kind == "validate":
         return _validate(call, parsed, output)
-    if kind in _CONFIGURED:
-        raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, _CONFIGURED[kind].format(value or "NAME"))
+    if kind in _UNSUPPORTED_HINTS:
+        raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, _UNSUPPORTED_HINTS[kind].format(value or "NAME"))
     backend = open_backend(call)
     try:
         if kind in _ACTIONS:
             return _fence(parsed, backend, kind, value)
         if kind == "confirm":
             is_quiet = "quiet" in parsed or output.xml
-            cost = "" if is_quiet else fencing.cost_of_wrong_word(backend, value)
+            cost = "" if is_quiet else fencing.false_confirmation_warning(backend, value)
             fencing.confirm(backend, value, forced="force" in parsed)
             if not is_quiet:
                 output.line(f"{value} counts as off now: what it ran may start on the other nodes")
@@ -147,14 +147,18 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         if kind == "history":
             return _history(parsed, output, backend, value)
         if kind == "last":
-            return _last(output, backend, _name_of(backend, value) if "as-node-id" in parsed else value)
+            return _print_last_fenced(
+                output, backend, _node_name_for_id(backend, value) if "as-node-id" in parsed else value
+            )
         if kind == "query":
             return _query(parsed, backend, value)
         if kind == "list-targets":
             fencing.require_device(backend, value)
             names = [n.name for n in backend.status(cib=False).nodes if value in fencing.devices(backend, n.name)]
-            return _names(output, names, "fence target", count=False)
-        return _names(output, fencing.devices(backend, value if kind == "list" else None), "fence device", count=True)
+            return _print_names(output, names, "fence target", count=False)
+        return _print_names(
+            output, fencing.devices(backend, value if kind == "list" else None), "fence device", count=True
+        )
     except CommandFailed as failure:
         if kind == "query" and failure.code == Exit.NOSUCH:
             return failure.code
@@ -163,39 +167,39 @@ def _run(call: Invocation, parsed: Parsed, output: Output) -> int:
         backend.close()
 
 
-def _refuse_unclear(parsed: Parsed) -> None:
+def _refuse_ambiguous(parsed: ParsedArgs) -> None:
     """Refuse a command line that is ambiguous about what to fence.
 
     No node is fenced or confirmed as down if there is a stray argument or more than one fencing request.
     """
-    said = list(dict.fromkeys(f"--{key} {value}" for key, value in parsed.items if key in (*_ACTIONS, "confirm")))
-    if said and parsed.words:
+    requests = list(dict.fromkeys(f"--{key} {value}" for key, value in parsed.items if key in (*_ACTIONS, "confirm")))
+    if requests and parsed.words:
         raise CommandFailed(Exit.USAGE, f"{parsed.words[0]!r} belongs to no option; nothing was done")
-    if len(said) > 1:
-        raise CommandFailed(Exit.USAGE, f"{' and '.join(said)}: say one at a time; nothing was done")
+    if len(requests) > 1:
+        raise CommandFailed(Exit.USAGE, f"{' and '.join(requests)}: say one at a time; nothing was done")
 
 
-def _names(output: Output, names: list[str], word: str, *, count: bool) -> int:
+def _print_names(output: Output, names: list[str], noun: str, *, count: bool) -> int:
     if output.xml:
-        holder = output.element("list", name=f"{word}s", count=str(len(names)))
+        parent = output.element("list", name=f"{noun}s", count=str(len(names)))
         for name in names:
-            etree.SubElement(holder, "item", name=word.rpartition(" ")[2]).text = name
+            etree.SubElement(parent, "item", name=noun.rpartition(" ")[2]).text = name
         return 0
     for name in names:
         output.line(name)
     if count:
-        output.line(f"{plural(len(names), word)} found")
+        output.line(f"{plural(len(names), noun)} found")
     return 0
 
 
-def _agent_name(parsed: Parsed) -> str:
+def _agent_name(parsed: ParsedArgs) -> str:
     agent = parsed.get("agent")
     if not agent:
         raise CommandFailed(Exit.USAGE, "Please specify an agent to query using -a,--agent [value]")
     return agent
 
 
-def _metadata(call: Invocation, parsed: Parsed, output: Output) -> int:
+def _print_metadata(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     text = agents.metadata(call.environ, f"stonith:{_agent_name(parsed)}")
     if output.xml:
         output.element("metadata").text = etree.CDATA(text)
@@ -204,68 +208,68 @@ def _metadata(call: Invocation, parsed: Parsed, output: Output) -> int:
     return 0
 
 
-def _validate(call: Invocation, parsed: Parsed, output: Output) -> int:
+def _validate(call: Invocation, parsed: ParsedArgs, output: Output) -> int:
     """Have the fence agent validate the parameters. The cluster is neither queried nor changed."""
     agent, parameters = _agent_name(parsed), _parameters(call, parsed)
-    ran = fencing.run_agent(agent, "validate-all", parameters, given_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
-    valid = ran.rc == 0
+    result = fencing.run_agent(agent, "validate-all", parameters, option_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
+    valid = result.rc == 0
     if output.xml:
-        holder = output.element("validate", agent=agent, valid=str(valid).lower())
-        command = etree.SubElement(holder, "command", code=str(1 if ran.rc is None else ran.rc))
-        for source, text in (("stdout", ran.output), ("stderr", ran.errors)):
+        parent = output.element("validate", agent=agent, valid=str(valid).lower())
+        command = etree.SubElement(parent, "command", code=str(1 if result.rc is None else result.rc))
+        for source, text in (("stdout", result.output), ("stderr", result.errors)):
             if text:
                 etree.SubElement(command, "output", source=source).text = text
     elif "quiet" not in parsed:
         output.line(f"Validation of {agent} {'succeeded' if valid else 'failed'}")
-        for text in (ran.output, ran.errors):
+        for text in (result.output, result.errors):
             if text:
                 output.lines(text)
     return 0 if valid else int(Exit.ERROR)
 
 
-def _parameters(call: Invocation, parsed: Parsed) -> dict[str, str]:
+def _parameters(call: Invocation, parsed: ParsedArgs) -> dict[str, str]:
     """Return the device parameters from -o NAME=VALUE, and from -e NAME, whose value is in OCF_RESKEY_NAME."""
-    found: dict[str, str] = {}
+    values: dict[str, str] = {}
     for text in parsed.all("option"):
         name, equals, value = text.partition("=")
         if not equals or not name:
             raise CommandFailed(Exit.USAGE, f"--option {text!r} is not NAME=VALUE")
-        found[name] = value
+        values[name] = value
     for name in parsed.all("env-option"):
         env = call.environ.get(f"OCF_RESKEY_{name}")
         if env is None:
             raise CommandFailed(Exit.USAGE, f"--env-option {name}: OCF_RESKEY_{name} is not set")
-        found[name] = env
-    return found
+        values[name] = env
+    return values
 
 
-def _query(parsed: Parsed, backend: Backend, device: str) -> int:
+def _query(parsed: ParsedArgs, backend: Backend, device: str) -> int:
     """Check a device by running its monitor action on this node. If that is not possible, only check that it is
     registered.
     """
-    ran = fencing.query(backend, device, given_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
-    if ran is not None and ran.rc != 0:
-        raise CommandFailed(Exit.TIMEOUT if ran.rc is None else Exit.ERROR, f"{device} is not well: {ran.reason}")
+    result = fencing.query(backend, device, option_ms(parsed, "timeout", TIMEOUT_MS) / 1000)
+    if result is not None and result.rc != 0:
+        raise CommandFailed(Exit.TIMEOUT if result.rc is None else Exit.ERROR, f"{device} is not well: {result.reason}")
     return 0
 
 
-def _name_of(backend: Backend, value: str) -> str:
+def _node_name_for_id(backend: Backend, value: str) -> str:
     """Return the name of the node whose id is `value`."""
-    found = [node.name for node in backend.status(cib=False).nodes if str(node.id) == value]
-    if not found:
+    names = [node.name for node in backend.status(cib=False).nodes if str(node.id) == value]
+    if not names:
         raise CommandFailed(Exit.NOSUCH, f"There is no node with the id {value}")
-    return found[0]
+    return names[0]
 
 
-def _fence(parsed: Parsed, backend: Backend, kind: str, target: str) -> int:
+def _fence(parsed: ParsedArgs, backend: Backend, kind: str, target: str) -> int:
     try:
         fencing.fence(
             backend,
             target,
             _ACTIONS[kind],
-            timeout_ms=given_ms(parsed, "timeout", TIMEOUT_MS),
-            tolerance_ms=given_ms(parsed, "tolerance", 0),
-            delay_ms=NO_DELAYS if parsed.get("delay") == "-1" else given_ms(parsed, "delay", 0),
+            timeout_ms=option_ms(parsed, "timeout", TIMEOUT_MS),
+            tolerance_ms=option_ms(parsed, "tolerance", 0),
+            delay_ms=NO_DELAYS if parsed.get("delay") == "-1" else option_ms(parsed, "delay", 0),
             tag=parsed.text("tag"),
         )
     except CommandFailed as failure:
@@ -279,9 +283,9 @@ def _fence(parsed: Parsed, backend: Backend, kind: str, target: str) -> int:
     return 0
 
 
-def _event(record: protocol.FenceRecord, *, full: bool) -> str:
-    words = {"success": "successful", "failed": "failed"}
-    state = words.get(record.state, "pending")
+def _format_event(record: protocol.FenceRecord, *, full: bool) -> str:
+    labels = {"success": "successful", "failed": "failed"}
+    state = labels.get(record.state, "pending")
     parts = [f"delegate={record.executor}"] * bool(record.executor)
     parts += [f"client={record.client}", f"origin={record.origin}"]
     if record.state == "failed" and record.reason:
@@ -291,11 +295,11 @@ def _event(record: protocol.FenceRecord, *, full: bool) -> str:
     if full and record.device:
         parts.append(f"device={record.device}")
     if record.state != "pending":
-        parts.append(f"{'completed' if full else 'last-' + state}='{iso(record.ended_at)}'")
+        parts.append(f"{'completed' if full else 'last-' + state}='{format_iso_time(record.ended_at)}'")
     return f"{record.action} of {record.target} {state}: {', '.join(parts)}"
 
 
-def _history(parsed: Parsed, output: Output, backend: Backend, value: str) -> int:
+def _history(parsed: ParsedArgs, output: Output, backend: Backend, value: str) -> int:
     target = None if value in ("*", "") else value
     if "cleanup" in parsed:
         fencing.clear_history(backend, target)
@@ -304,7 +308,7 @@ def _history(parsed: Parsed, output: Output, backend: Backend, value: str) -> in
         return 0
     if "broadcast" in parsed and "quiet" not in parsed and not output.xml:
         output.line("gather fencing-history from all nodes")
-    records = known = fencing.history(backend, target)
+    records = all_records = fencing.history(backend, target)
     full = "verbose" in parsed or output.xml
     if not full:
         latest: dict[str, protocol.FenceRecord] = {}
@@ -313,26 +317,28 @@ def _history(parsed: Parsed, output: Output, backend: Backend, value: str) -> in
                 latest.setdefault(record.target, record)
         records = list(latest.values())
     if output.xml:
-        holder = output.element("list", name="fencing history", count=str(len(records)))
+        parent = output.element("list", name="fencing history", count=str(len(records)))
         for record in records:
-            fence_element(holder, record)
+            add_fence_element(parent, record)
         return 0
     for record in records:
         output.line(
-            str(record.ended_at) if "quiet" in parsed else _event(record, full=full) + settled_later(record, known)
+            str(record.ended_at)
+            if "quiet" in parsed
+            else _format_event(record, full=full) + format_later_resolution(record, all_records)
         )
     if "quiet" not in parsed:
         output.line(f"{plural(len(records), 'event')} found")
     return 0
 
 
-def _last(output: Output, backend: Backend, target: str) -> int:
-    done = [r for r in fencing.history(backend, target) if r.state == "success"]
+def _print_last_fenced(output: Output, backend: Backend, target: str) -> int:
+    successes = [r for r in fencing.history(backend, target) if r.state == "success"]
     if output.xml:
-        if done:
-            output.element("last-fenced", target=target, when=iso(done[0].ended_at))
-    elif done:
-        output.line(f"Node {target} last fenced at: {iso(done[0].ended_at)}")
+        if successes:
+            output.element("last-fenced", target=target, when=format_iso_time(successes[0].ended_at))
+    elif successes:
+        output.line(f"Node {target} last fenced at: {format_iso_time(successes[0].ended_at)}")
     else:
         output.line(f"Node {target} has never been fenced")
     return 0

@@ -5,10 +5,10 @@ from __future__ import annotations
 from quorate.model.time import parse_interval_ms
 
 from ..failure import CommandFailed, Exit
-from ..options import Parsed
+from ..options import ParsedArgs
 
 
-def given_ms(parsed: Parsed, option: str, default: int = 0) -> int:
+def option_ms(parsed: ParsedArgs, option: str, default: int = 0) -> int:
     """Return an option's duration in milliseconds, or `default` if it is absent. An invalid or negative value causes
     CommandFailed.
     """
@@ -21,7 +21,7 @@ def given_ms(parsed: Parsed, option: str, default: int = 0) -> int:
     return value
 
 
-def check_times(parsed: Parsed, *options: str) -> None:
+def check_times(parsed: ParsedArgs, *options: str) -> None:
     """Validate the durations in these options, even if this call does not use them."""
     for option in options:
-        given_ms(parsed, option)
+        option_ms(parsed, option)

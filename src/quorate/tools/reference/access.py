@@ -12,13 +12,13 @@ from pathlib import Path
 
 from quorate.model.access.rules import Listener, Role, Rule, Share
 from quorate.model.access.table import LISTENERS, MANAGER
-from quorate.model.messages.rights import ROWS, granted
+from quorate.model.messages.rights import ROWS, format_grants
 
 _HEAD = ("Request", "root, hacluster", "member of haclient, lists off", "reader", "limited operator", "other user")
 
 
 def format_manager() -> str:
-    return _format_table(_HEAD, ((row.what, *granted(row)) for row in ROWS))
+    return _format_table(_HEAD, ((row.what, *format_grants(row)) for row in ROWS))
 
 
 def format_other_sockets() -> str:
@@ -27,9 +27,9 @@ def format_other_sockets() -> str:
 
 def format_limits() -> str:
     rows = (
-        (listener.title, what, *(f"{count:,}" for count in (limit.root, limit.each, limit.others)))
+        (listener.title, limit_name, *(f"{count:,}" for count in (limit.root, limit.each, limit.others)))
         for listener in LISTENERS
-        for what, limit in listener.limits.items()
+        for limit_name, limit in listener.limits.items()
     )
     return _format_table(("Socket", "What", "root", "Each other user", "Other users together"), rows)
 

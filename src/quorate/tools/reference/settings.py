@@ -281,32 +281,32 @@ def page() -> str:
     parts = [_HEAD]
     for table, title in _TITLES.items():
         parts.append(f"\n### {title}\n\n| Key | Value | Default | Meaning |\n|---|---|---|---|\n")
-        parts.extend(_row(option) for option in OPTIONS if option.table == table)
+        parts.extend(_format_row(option) for option in OPTIONS if option.table == table)
     parts.append(
         "\n### `[arbiters.options]`, by kind\n\n| Kind | What it does | Key | Value | Default | Meaning |\n|---|---|---|---|---|---|\n"
     )
     for kind, options in KIND_OPTIONS.items():
-        parts.extend(_kind_row(kind, option) for option in options)
+        parts.extend(_format_arbiter_row(kind, option) for option in options)
     return "".join([*parts, _TAIL.replace("{settable}", ", ".join(f"`{name}`" for name in SETTABLE))])
 
 
-def _row(option: SettingsKey) -> str:
+def _format_row(option: SettingsKey) -> str:
     value = option.kind.value
     if option.values:
-        value = ", ".join(f"`{each}`" for each in option.values)
+        value = ", ".join(f"`{choice}`" for choice in option.values)
     elif option.minimum is not None:
         value += f", {option.minimum} to {option.maximum}"
-    return f"| `{option.name}` | {value} | {_default(option)} | {option.text} |\n"
+    return f"| `{option.name}` | {value} | {_format_default(option)} | {option.text} |\n"
 
 
-def _kind_row(kind: str, option: KindOption) -> str:
-    weight = {Nature.VOTE: "votes", Nature.VETO: "objects", Nature.POSTPONE: "postpones"}[NATURES[kind]]
-    value = ", ".join(f"`{each}`" for each in option.values) or option.form.value
+def _format_arbiter_row(kind: str, option: KindOption) -> str:
+    effect = {Nature.VOTE: "votes", Nature.VETO: "objects", Nature.POSTPONE: "postpones"}[NATURES[kind]]
+    value = ", ".join(f"`{choice}`" for choice in option.values) or option.form.value
     default = "required" if option.required else f"`{option.default}`" if option.default else "empty"
-    return f"| `{kind}` | {weight} | `{option.name}` | {value} | {default} | {option.text} |\n"
+    return f"| `{kind}` | {effect} | `{option.name}` | {value} | {default} | {option.text} |\n"
 
 
-def _default(option: SettingsKey) -> str:
+def _format_default(option: SettingsKey) -> str:
     if option.default_text:
         return option.default_text
     if option.required:

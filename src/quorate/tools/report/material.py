@@ -33,7 +33,7 @@ from quorate.tools.masks import Masks
 
 from ..client import CONFIG_BYTES_MAX, RUN_DIR_DEFAULT
 from ..failure import CommandFailed
-from ..invocation import Execute, captured
+from ..invocation import Execute, capturing_invocation
 
 LOG_BYTES_MAX = 6 * 1024 * 1024  # per log; the newest bytes are kept
 INPUTS_BYTES_MAX = 4 * 1024 * 1024  # total size of the scheduler inputs, compressed
@@ -43,7 +43,7 @@ RECORDINGS_SECONDS = 80.0
 STATE_DEFAULT = "/var/lib/quorate"
 UNIT = "quorate.service"
 MASKED_NAMES = "masked.txt"
-_STAMP = lazy_pattern(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:[.,](\d{1,6}))?(Z|[+-]\d\d:?\d\d)?")
+_TIMESTAMP = lazy_pattern(r"(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:[.,](\d{1,6}))?(Z|[+-]\d\d:?\d\d)?")
 _COMMANDS: Mapping[str, tuple[str, ...]] = {
     "crm_mon.txt": ("crm_mon", "-1", "-rnAfot"),
     "crm_verify.txt": ("crm_verify", "-L", "-V"),
@@ -57,23 +57,23 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def collect(config: str, asked: courier.Collect, execute: Execute) -> dict[str, bytes]:
+def collect(config: str, request: courier.Collect, execute: Execute) -> dict[str, bytes]:
     """Return the requested parts of the report as file name -> masked content.
 
     `config` is the path of the node's quorate.toml. Raises masks.MaskError.
     """
-    masks = Masks(asked.masks)
+    masks = Masks(request.masks)
     node = _Node(config)
-    found: dict[str, bytes] = {}
-    for name, content in _parts(node, asked, execute):
-        found[name] = masks.xml(content.encode()) if name.endswith(".xml") else masks.text(content).encode()
-    if _is_wanted("pengine/", asked):
-        found.update(_inputs(node, asked, masks))
-    if _is_wanted("recording/", asked):
-        found.update(_recordings(node, asked, masks))
-    if _is_wanted(MASKED_NAMES, asked):
-        found[MASKED_NAMES] = "".join(f"{name} {number}\n" for name, number in sorted(masks.counts.items())).encode()
-    return found
+    files: dict[str, bytes] = {}
+    for name, content in _collect_text_parts(node, request, execute):
+        files[name] = masks.xml(content.encode()) if name.endswith(".xml") else masks.text(content).encode()
+    if _is_requested("pengine/", request):
+        files.update(_collect_scheduler_inputs(node, request, masks))
+    if _is_requested("recording/", request):
+        files.update(_collect_recordings(node, request, masks))
+    if _is_requested(MASKED_NAMES, request):
+        files[MASKED_NAMES] = "".join(f"{name} {number}\n" for name, number in sorted(masks.counts.items())).encode()
+    return files
 
 
 def masked_names(parts: Mapping[str, bytes]) -> Counter[str] | None:
@@ -108,64 +108,68 @@ def name_of(config: str) -> str:
     return _Node(config).name
 
 
-def _is_wanted(name: str, asked: courier.Collect) -> bool:
-    return not asked.parts or name.startswith(asked.parts)
+def _is_requested(name: str, request: courier.Collect) -> bool:
+    return not request.parts or name.startswith(request.parts)
 
 
-def _parts(node: _Node, asked: courier.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
+def _collect_text_parts(node: _Node, request: courier.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
     """Yield the name and text of each requested part, except scheduler inputs and recordings. The caller must mask the
     text.
     """
     parts: dict[str, Callable[[], str]] = {
-        "log.txt": lambda: log_of(node.log, asked.since, asked.until),
+        "log.txt": lambda: read_log(node.log, request.since, request.until),
         **{
-            "logs/" + path.strip("/").replace("/", "_"): partial(_file_between, path, asked.since, asked.until)
-            for path in asked.logs
+            "logs/" + path.strip("/").replace("/", "_"): partial(_read_log_file, path, request.since, request.until)
+            for path in request.logs
         },
-        "cib.xml": lambda: _cib(node, execute),
-        "changes.txt": lambda: _changes(node, asked),
+        "cib.xml": lambda: _query_cib(node, execute),
+        "changes.txt": lambda: _format_changes(node, request),
         "quorate.toml": lambda: node.text,
-        "system.txt": lambda: _system(node),
-        **{name: partial(_command, node, command, execute) for name, command in _COMMANDS.items()},
-        **{name: partial(_program, argv) for name, argv in _PROGRAMS.items()},
+        "system.txt": lambda: _format_system_info(node),
+        **{name: partial(_run_command, node, command, execute) for name, command in _COMMANDS.items()},
+        **{name: partial(_run_program, argv) for name, argv in _PROGRAMS.items()},
     }
     for name, part in parts.items():
-        if _is_wanted(name, asked):
+        if _is_requested(name, request):
             yield name, part()
 
 
-def _command(node: _Node, command: tuple[str, ...], execute: Execute) -> str:
+def _run_command(node: _Node, command: tuple[str, ...], execute: Execute) -> str:
     """Run one of quorate's own commands in this process and return its output."""
-    call, out, err = captured(*command, environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config, "LC_ALL": "C"})
+    call, out, err = capturing_invocation(
+        *command, environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config, "LC_ALL": "C"}
+    )
     code = execute(call)
     return out.getvalue() + err.getvalue() + (f"(exit code {code})\n" if code else "")
 
 
-def _cib(node: _Node, execute: Execute) -> str:
+def _query_cib(node: _Node, execute: Execute) -> str:
     """Return the CIB as `cibadmin -Q` prints it. If that fails, return an empty CIB with the error in a comment."""
-    call, out, err = captured("cibadmin", "-Q", environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config})
+    call, out, err = capturing_invocation(
+        "cibadmin", "-Q", environ={"QUORATE_RUN": node.run, "QUORATE_CONFIG": node.config}
+    )
     if execute(call) == 0:
         return out.getvalue()
     return f"<!-- {err.getvalue().strip().replace('--', '- -')} -->\n<cib/>"
 
 
-def _changes(node: _Node, asked: courier.Collect) -> str:
+def _format_changes(node: _Node, request: courier.Collect) -> str:
     """Return the configuration changes in the requested period, with their authors."""
     from ..history import book, text
 
     try:
-        lines = text.between(book.ConfigurationHistory(Path(node.state) / HISTORY), asked.since, asked.until)
+        lines = text.format_period(book.ConfigurationHistory(Path(node.state) / HISTORY), request.since, request.until)
     except CommandFailed as failure:
         return f"{failure.message}\n"
     return "".join(f"{line}\n" for line in lines)
 
 
-def _program(argv: tuple[str, ...]) -> str:
+def _run_program(argv: tuple[str, ...]) -> str:
     path = shutil.which(argv[0])
     if path is None:
         return f"{argv[0]} is not installed\n"
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             [path, *argv[1:]],
             capture_output=True,
             text=True,
@@ -176,10 +180,10 @@ def _program(argv: tuple[str, ...]) -> str:
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         return f"{' '.join(argv)}: {error}\n"
-    return done.stdout + done.stderr
+    return process.stdout + process.stderr
 
 
-def _system(node: _Node) -> str:
+def _format_system_info(node: _Node) -> str:
     with open("/proc/uptime", encoding="ascii", errors="replace") as file:
         uptime = file.read().split()[0]
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
@@ -187,21 +191,21 @@ def _system(node: _Node) -> str:
     return (
         f"node: {node.name}\nquorate: {__version__}\nPython: {sys.version.split()[0]}\nkernel: {platform.release()} "
         f"{platform.machine()}\nuptime: {uptime} s\ntime: {now}\n{release}\n\n"
-        + _program(("dpkg-query", "-W", "resource-agents", "fence-agents", "corosync", "pacemaker", "libqb100"))
+        + _run_program(("dpkg-query", "-W", "resource-agents", "fence-agents", "corosync", "pacemaker", "libqb100"))
     )
 
 
-def _inputs(node: _Node, asked: courier.Collect, masks: Masks) -> Iterator[tuple[str, bytes]]:
+def _collect_scheduler_inputs(node: _Node, request: courier.Collect, masks: Masks) -> Iterator[tuple[str, bytes]]:
     """Yield the masked scheduler inputs of the requested period, newest first, until the size limit is reached."""
     directory = os.path.join(node.state, "pengine")
     try:
         entries = [entry for entry in os.scandir(directory) if entry.name.startswith("pe-")]
     except FileNotFoundError:
         return
-    left = INPUTS_BYTES_MAX
-    for entry in sorted(entries, key=lambda each: each.stat().st_mtime_ns, reverse=True):
-        at = entry.stat().st_mtime
-        if not asked.since <= at <= asked.until + 1:
+    bytes_left = INPUTS_BYTES_MAX
+    for entry in sorted(entries, key=lambda input_file: input_file.stat().st_mtime_ns, reverse=True):
+        modified_at = entry.stat().st_mtime
+        if not request.since <= modified_at <= request.until + 1:
             continue
         with open(entry.path, "rb") as file:
             data = file.read(INPUT_BYTES_MAX)
@@ -212,47 +216,47 @@ def _inputs(node: _Node, asked: courier.Collect, masks: Masks) -> Iterator[tuple
                 yield f"pengine/{entry.name}.DAMAGED", b"It cannot be unpacked; it is on the node.\n"
                 continue
         packed = bz2.compress(masks.xml(data))
-        left -= len(packed)
-        if left < 0:
+        bytes_left -= len(packed)
+        if bytes_left < 0:
             yield "pengine/LEFT_OUT", b"There are more of that time than fit into a report; they are on the node.\n"
             return
         yield "pengine/" + entry.name.removesuffix(".bz2") + ".bz2", packed
 
 
-def _recordings(node: _Node, asked: courier.Collect, masks: Masks) -> dict[str, bytes]:
+def _collect_recordings(node: _Node, request: courier.Collect, masks: Masks) -> dict[str, bytes]:
     """Collect the recordings in a child process, because masking them can take long and this process has other requests
     to serve.
     """
-    wanted = msgspec.msgpack.encode((node.state, asked.since, asked.until, asked.masks))
+    encoded_request = msgspec.msgpack.encode((node.state, request.since, request.until, request.masks))
     try:
-        done = subprocess.run(
+        process = subprocess.run(
             python.module("quorate.tools.report.recordings"),
-            input=wanted,
+            input=encoded_request,
             capture_output=True,
             timeout=RECORDINGS_SECONDS,
             check=True,
         )
-        found, counts = decode_msgpack(done.stdout, tuple[dict[str, bytes], dict[str, int]])
+        files, counts = decode_msgpack(process.stdout, tuple[dict[str, bytes], dict[str, int]])
     except subprocess.TimeoutExpired:
         return {
             "recording/LEFT_OUT": f"It took more than {RECORDINGS_SECONDS:g} s; make a report of a shorter time.\n".encode()
         }
     except (OSError, subprocess.CalledProcessError, msgspec.MsgspecError) as error:
-        told = getattr(error, "stderr", b"") or str(error).encode()
-        return {"recording/LEFT_OUT": masks.text(told.decode(errors="replace")).encode()}
+        error_output = getattr(error, "stderr", b"") or str(error).encode()
+        return {"recording/LEFT_OUT": masks.text(error_output.decode(errors="replace")).encode()}
     masks.counts |= Counter(counts)
-    return found
+    return files
 
 
-def log_of(path: str, since: int, until: int) -> str:
+def read_log(path: str, since: int, until: int) -> str:
     """Return the node's log for a period: from its log file, or else from the systemd journal, or else a note that
     there is none.
     """
     if path:
-        return _file_between(path, since, until)
+        return _read_log_file(path, since, until)
     if shutil.which("journalctl") is None or not os.path.isdir("/run/systemd/system"):
         return "This node writes its log to standard error, and there is no journal: set log_file in quorate.toml\n"
-    return _program(
+    return _run_program(
         (
             "journalctl",
             "-u",
@@ -268,7 +272,7 @@ def log_of(path: str, since: int, until: int) -> str:
     )
 
 
-def _file_between(path: str, since: int, until: int) -> str:
+def _read_log_file(path: str, since: int, until: int) -> str:
     try:
         with open(path, "rb") as file:
             size = file.seek(0, os.SEEK_END)
@@ -277,37 +281,37 @@ def _file_between(path: str, since: int, until: int) -> str:
     except OSError as error:
         return f"{path}: {error.strerror}\n"
     lines = data.decode(errors="replace").splitlines(keepends=True)
-    cut = size > LOG_BYTES_MAX
-    chosen = "".join(between(lines[1:] if cut else lines, since, until))
+    is_truncated = size > LOG_BYTES_MAX
+    excerpt = "".join(lines_between(lines[1:] if is_truncated else lines, since, until))
     return (
-        f"({path} has {size} bytes: what is older than the last {LOG_BYTES_MAX} was not read)\n{chosen}"
-        if cut
-        else chosen
+        f"({path} has {size} bytes: what is older than the last {LOG_BYTES_MAX} was not read)\n{excerpt}"
+        if is_truncated
+        else excerpt
     )
 
 
-def between(lines: list[str], since: int, until: int) -> Iterator[str]:
+def lines_between(lines: list[str], since: int, until: int) -> Iterator[str]:
     """Yield the lines logged in a period. A line without a timestamp belongs to the line before it."""
     inside = False
     for line in lines:
-        at = moment(line)
+        at = line_timestamp(line)
         if at is not None:
             inside = since <= at <= until
         if inside:
             yield line
 
 
-def moment(line: str) -> float | None:
+def line_timestamp(line: str) -> float | None:
     """Return the timestamp at the start of a line in Unix seconds (UTC if it names no zone), or None if there is none."""
-    found = _STAMP.match(line)
-    if found is None:
+    match = _TIMESTAMP.match(line)
+    if match is None:
         return None
-    zone = found[4] or "Z"
+    zone = match[4] or "Z"
     try:
-        at = datetime.fromisoformat(f"{found[1]}T{found[2]}{'+00:00' if zone == 'Z' else zone}")
+        at = datetime.fromisoformat(f"{match[1]}T{match[2]}{'+00:00' if zone == 'Z' else zone}")
     except ValueError:
         return None
-    return at.timestamp() + float(f"0.{found[3] or 0}")
+    return at.timestamp() + float(f"0.{match[3] or 0}")
 
 
 def timeline(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
@@ -319,6 +323,6 @@ def timeline(logs: Mapping[str, str]) -> list[tuple[float, str, str]]:
     for node, text in logs.items():
         last = 0.0
         for number, line in enumerate(text.splitlines()):
-            last = moment(line) or last
+            last = line_timestamp(line) or last
             merged.append((last, node, number, line))
     return [(at, node, line) for at, node, _, line in sorted(merged)]

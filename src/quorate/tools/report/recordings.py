@@ -19,7 +19,7 @@ from xml.sax.saxutils import escape
 import msgspec
 from lxml import etree
 
-from quorate.core.recording.masked import Unmaskable, masked
+from quorate.core.recording.masked import Unmaskable, mask_recording
 from quorate.core.recording.moments import MomentError, RecordedEvent, decode
 from quorate.core.recording.reading import CheckpointError
 from quorate.model.ids import SECOND
@@ -27,21 +27,21 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import SET
-from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening, RecordingError, opened
+from quorate.model.state.recording import DIRECTORY, FILE_NAME, Frames, Opening, RecordingError, decode_recording
 from quorate.model.untrusted import decode_json, decode_msgpack
 from quorate.tools.masks import HIDDEN, Masks
 
 BYTES_MAX = 4 * 1024 * 1024  # total size of the recordings in a report, compressed
 EVENTS_MAX = 30_000  # total events in files with secrets; masking takes about a millisecond per event
-_MORE = b"There are more of that time than fit into a report. Make one of a shorter time (--from, --to); they are on the node.\n"
+_TOO_MANY_NOTE = b"There are more of that time than fit into a report. Make one of a shorter time (--from, --to); they are on the node.\n"
 _FRAME_EVENTS = 5_000
 _PROGRAM = lazy_pattern(r"""("(?:command|url)":)("(?:[^"\\]|\\.)*")""")  # a command or URL field in JSON
 # in addition to the characters that XML always escapes
-_IN_ATTRIBUTES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}
-_TELLING_CHARACTERS = 8  # secrets of at least this length are searched for in the output
+_ATTRIBUTE_ESCAPES = {'"': "&quot;", "\n": "&#10;", "\r": "&#13;", "\t": "&#9;"}
+_LEAK_CHECK_LENGTH_MIN = 8  # secrets of at least this length are searched for in the output
 
 
-class Marks(Masks):
+class PlaceholderMasks(Masks):
     """Masks that give each secret value its own placeholder ("mark"), so that a password change is still visible as a
     change.
 
@@ -52,19 +52,19 @@ class Marks(Masks):
     def __init__(self, names: tuple[str, ...] = ()) -> None:
         super().__init__(names)
         self._marks: dict[str, str] = {}
-        self._given: set[str] = set()  # used only for membership tests
+        self._issued_marks: set[str] = set()  # used only for membership tests
 
     def instead(self, name: str, value: str) -> str:
-        return self._instead(name, value)
+        return self._mask_value(name, value)
 
-    def _instead(self, name: str, value: str) -> str:
-        if not value or value in self._given or value.startswith((MARK, HIDDEN)):
+    def _mask_value(self, name: str, value: str) -> str:
+        if not value or value in self._issued_marks or value.startswith((MARK, HIDDEN)):
             return value
         if value not in self._marks:
-            super()._instead(name, value)  # counts the masked value
-            mark = f"*{len(self._marks) + 1}".rjust(len(escape(value, _IN_ATTRIBUTES).encode()), "*")
+            super()._mask_value(name, value)  # counts the masked value
+            mark = f"*{len(self._marks) + 1}".rjust(len(escape(value, _ATTRIBUTE_ESCAPES).encode()), "*")
             self._marks[value] = mark
-            self._given.add(mark)
+            self._issued_marks.add(mark)
         return self._marks[value]
 
     def xml(self, data: bytes) -> bytes:
@@ -74,11 +74,11 @@ class Marks(Masks):
         )
         before = etree.tostring(root)
         for element in root.iter():
-            self._element(element)
+            self._mask_element(element)
         after: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
         return data if etree.tostring(root) == before else after
 
-    def _element(self, element: etree._Element) -> None:
+    def _mask_element(self, element: etree._Element) -> None:
         """Mask the secrets in one element.
 
         Nodes compare the cluster-wide settings with each other, so in these only the arbiters' commands and URLs, which
@@ -86,61 +86,63 @@ class Marks(Masks):
         element but in the `change-result` next to it.
         """
         if element.get("name") == SET:
-            self._settings(element)
+            self._mask_settings(element)
             return
         if element.tag == "change-attr" and element.get("name") == "value":
             change = next(element.iterancestors("change"), None)
             pair = change.find("change-result/nvpair") if change is not None else None
             name, value = "" if pair is None else pair.get("name") or "", element.get("value")
             if name == SET:
-                self._settings(element)
+                self._mask_settings(element)
             elif value is not None:
                 element.set("value", self.instead(name, value) if self.hides(name) else self.text(value))
             return
-        super()._element(element)
+        super()._mask_element(element)
 
-    def _settings(self, element: etree._Element) -> None:
+    def _mask_settings(self, element: etree._Element) -> None:
         if (value := element.get("value")) is not None:
-            element.set("value", _PROGRAM.sub(self._program, value))
+            element.set("value", _PROGRAM.sub(self._mask_program_field, value))
 
-    def _program(self, found: re.Match[str]) -> str:
-        return found[1] + msgspec.json.encode(self.text(decode_json(found[2], str))).decode()
+    def _mask_program_field(self, match: re.Match[str]) -> str:
+        return match[1] + msgspec.json.encode(self.text(decode_json(match[2], str))).decode()
 
-    def leaks(self, data: bytes) -> bool:
+    def has_leak(self, data: bytes) -> bool:
         """Return whether a secret still appears in `data`. Values that are short or could be an ordinary word are not
         searched for.
         """
-        telling = (value for value in self._marks if len(value) >= _TELLING_CHARACTERS and not value.isalpha())
-        return any(value.encode() in data for value in telling)
+        distinctive_values = (
+            value for value in self._marks if len(value) >= _LEAK_CHECK_LENGTH_MIN and not value.isalpha()
+        )
+        return any(value.encode() in data for value in distinctive_values)
 
 
-def recordings(state: Path, since: int, until: int, marks: Marks) -> Iterator[tuple[str, bytes]]:
+def recordings(state: Path, since: int, until: int, marks: PlaceholderMasks) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each recording in the period, newest first.
 
     A recording that cannot be included is replaced by a note that says why.
     """
-    left, events = BYTES_MAX, EVENTS_MAX
-    for path, data, opening in _of_that_time(state / DIRECTORY, since, until):
+    bytes_left, events_left = BYTES_MAX, EVENTS_MAX
+    for path, data, opening in _recordings_in_period(state / DIRECTORY, since, until):
         name = f"{DIRECTORY}/{path.name}"
-        if events <= 0:
-            yield f"{DIRECTORY}/LEFT_OUT", _MORE
+        if events_left <= 0:
+            yield f"{DIRECTORY}/LEFT_OUT", _TOO_MANY_NOTE
             return
         try:
-            data, played = _without_secrets(data, opening, marks)
+            data, event_count = _mask_recording(data, opening, marks)
         except (RecordingError, MomentError, CheckpointError, Unmaskable) as error:
             yield (
                 f"{name}.LEFT_OUT",
                 f"Its secrets cannot be taken out of it, because {error}. It is on the node.\n".encode(),
             )
             continue
-        left, events = left - len(data), events - played
-        if left < 0:
-            yield f"{DIRECTORY}/LEFT_OUT", _MORE
+        bytes_left, events_left = bytes_left - len(data), events_left - event_count
+        if bytes_left < 0:
+            yield f"{DIRECTORY}/LEFT_OUT", _TOO_MANY_NOTE
             return
         yield name, data
 
 
-def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Path, bytes, Opening]]:
+def _recordings_in_period(directory: Path, since: int, until: int) -> Iterator[tuple[Path, bytes, Opening]]:
     """Yield the recordings that overlap a period, newest first. Each recording lasts until the next one begins."""
     files = sorted(directory.iterdir(), reverse=True) if directory.is_dir() else []
     ends = until
@@ -149,7 +151,7 @@ def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Pat
             continue
         try:
             data = path.read_bytes()
-            opening, _ = opened(data)
+            opening, _ = decode_recording(data)
         # the file was rotated away meanwhile, or has no header and is useless
         except (OSError, RecordingError):
             continue
@@ -159,42 +161,42 @@ def _of_that_time(directory: Path, since: int, until: int) -> Iterator[tuple[Pat
         ends = begins
 
 
-def _without_secrets(data: bytes, opening: Opening, marks: Marks) -> tuple[bytes, int]:
+def _mask_recording(data: bytes, opening: Opening, marks: PlaceholderMasks) -> tuple[bytes, int]:
     """Return the recording with its secrets masked, and the number of events that had to be replayed to do so."""
-    heard, damage = _heard(data)
-    found = masked(opening.checkpoint, heard, marks)
-    if found is None:
+    recorded_events, damage = _decode_events(data)
+    masked_recording = mask_recording(opening.checkpoint, recorded_events, marks)
+    if masked_recording is None:
         return data, 0
-    start, events = found
+    start, events = masked_recording
     frames = Frames()
     pieces = [msgspec.msgpack.encode(events[at : at + _FRAME_EVENTS]) for at in range(0, len(events), _FRAME_EVENTS)]
-    if marks.leaks(start) or any(map(marks.leaks, pieces)):
+    if marks.has_leak(start) or any(map(marks.has_leak, pieces)):
         raise Unmaskable(say("recordings.secret-left"))
     packed = frames.begin(msgspec.structs.replace(opening, checkpoint=start)) + b"".join(map(frames.frame, pieces))
     return packed + damage, len(events)
 
 
-def _heard(data: bytes) -> tuple[list[RecordedEvent], bytes]:
+def _decode_events(data: bytes) -> tuple[list[RecordedEvent], bytes]:
     """Decode a recording's events up to the first corrupt frame.
 
     Also return a trailer for the masked copy. It is itself corrupt if the original was, so that the reader still
     notices the corruption.
     """
-    heard: list[RecordedEvent] = []
+    events: list[RecordedEvent] = []
     try:
-        for frame in opened(data)[1]:
-            heard += decode(frame)
+        for frame in decode_recording(data)[1]:
+            events += decode(frame)
     except RecordingError:
-        return heard, b"damaged"
-    return heard, b""
+        return events, b"damaged"
+    return events, b""
 
 
 def main() -> None:
     os.nice(19)
     state, since, until, names = decode_msgpack(sys.stdin.buffer.read(), tuple[str, int, int, tuple[str, ...]])
-    marks = Marks(names)
-    found = dict(recordings(Path(state), since, until, marks))
-    sys.stdout.buffer.write(msgspec.msgpack.encode((found, marks.counts)))
+    marks = PlaceholderMasks(names)
+    files = dict(recordings(Path(state), since, until, marks))
+    sys.stdout.buffer.write(msgspec.msgpack.encode((files, marks.counts)))
 
 
 if __name__ == "__main__":

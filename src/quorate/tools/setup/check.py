@@ -23,7 +23,7 @@ from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
 from quorate.model.files import authkey
 from quorate.model.messages.courier import MachineProblem
-from quorate.model.sentences import Said, halves, say, with_remedy
+from quorate.model.sentences import Said, say, unpack_remedy, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
@@ -44,25 +44,25 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
     first.
     """
     yield from examine_machine(settings)
-    for each in settings.advice():
+    for advice in settings.advice():
         yield MachineProblem(
-            fatal=False, place=settings.source, said=with_remedy(each.what, each.remedy), code=each.code
+            fatal=False, place=settings.source, said=with_remedy(advice.what, advice.remedy), code=advice.code
         )
 
 
 def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
     """Yield the problems of this machine, without the warnings that follow from the file alone."""
-    of_node = (
-        _examine_rights,
+    node_checks = (
+        _examine_permissions,
         _examine_accounts,
         _examine_key,
         _examine_links,
-        _examine_places,
+        _examine_directories,
         _examine_self_fence,
         _examine_watchdog,
     )
-    for part in (*of_node, _examine_arbiters, examine_console):
-        yield from part(settings)
+    for run_check in (*node_checks, _examine_arbiters, examine_console):
+        yield from run_check(settings)
     yield from networkd.examine()
     uname = os.uname().nodename
     if uname != settings.node:
@@ -70,15 +70,18 @@ def examine_machine(settings: Settings) -> Iterator[MachineProblem]:
         yield MachineProblem(fatal=False, place=f"{settings.source}: node", said=problem)
 
 
-def _examine_rights(settings: Settings) -> Iterator[MachineProblem]:
+def _examine_permissions(settings: Settings) -> Iterator[MachineProblem]:
     """Check who can change or replace quorate.toml. It names commands that run as root, so any such user is effectively
     root.
     """
     source = Path(settings.source).absolute()
     for path in _with_directories(source):
-        if who := open_to_others(path):
+        if writers := other_writers(path):
             yield MachineProblem(
-                fatal=False, place=str(path), said=say("machine.names-commands", who=who), lines=_closing(path)
+                fatal=False,
+                place=str(path),
+                said=say("machine.names-commands", who=writers),
+                lines=_restrict_commands(path),
             )
 
 
@@ -88,10 +91,10 @@ def _examine_accounts(settings: Settings) -> Iterator[MachineProblem]:
     Without them, users cannot be granted permissions, and network-facing processes run under a UID that has no name.
     """
     needed = {accounts.GROUP, accounts.ADMINISTRATOR}
-    needed |= {CONSOLE} if settings.console.is_on else set()
+    needed |= {CONSOLE} if settings.console.is_enabled else set()
     needed |= {ANSWERS} if settings.alerts.listen else set()
     needed |= {ETCD} if settings.store.listen else set()
-    if names := tuple(each.name for each in accounts.missing() if each.name in needed):
+    if names := tuple(account.name for account in accounts.missing_accounts() if account.name in needed):
         problem = with_remedy(say("machine.no-accounts", names=names), say("machine.make-accounts"))
         yield MachineProblem(fatal=False, place="/etc/passwd, /etc/group", said=problem)
 
@@ -102,36 +105,36 @@ def _with_directories(path: Path) -> tuple[Path, ...]:
     return tuple(dict.fromkeys((real, *real.parents, *path.parents)))
 
 
-def _closing(path: Path) -> tuple[str, ...]:
+def _restrict_commands(path: Path) -> tuple[str, ...]:
     """Return the shell commands that make `path` writable only by root."""
     return f"chown root {shlex.quote(str(path))}", f"chmod go-w {shlex.quote(str(path))}"
 
 
-def open_to_others(path: Path) -> Said:
+def other_writers(path: Path) -> Said:
     """Return a message that says who can write to `path` besides root and the current user, or "" if no one can."""
     try:
-        facts = os.stat(path)
+        file_stat = os.stat(path)
     except OSError:
         return ""
-    if facts.st_uid not in (
+    if file_stat.st_uid not in (
         0,
         os.geteuid(),
         os.stat("/").st_uid,
     ):  # the owner of / is the host's root as seen from a user namespace
-        return say("machine.of-user", user=_name(pwd.getpwuid, facts.st_uid))
+        return say("machine.of-user", user=_account_name(pwd.getpwuid, file_stat.st_uid))
     # sticky, like /tmp: users cannot replace each other's files
-    if stat.S_ISDIR(facts.st_mode) and facts.st_mode & stat.S_ISVTX:
+    if stat.S_ISDIR(file_stat.st_mode) and file_stat.st_mode & stat.S_ISVTX:
         return ""
-    if facts.st_mode & stat.S_IWOTH:
+    if file_stat.st_mode & stat.S_IWOTH:
         return say("machine.open-to-all")
-    if facts.st_mode & stat.S_IWGRP and facts.st_gid:
-        return say("machine.open-to-group", group=_name(grp.getgrgid, facts.st_gid))
+    if file_stat.st_mode & stat.S_IWGRP and file_stat.st_gid:
+        return say("machine.open-to-group", group=_account_name(grp.getgrgid, file_stat.st_gid))
     return ""
 
 
-def _name(look_up: Callable[[int], tuple[object, ...]], number: int) -> str:
+def _account_name(lookup: Callable[[int], tuple[object, ...]], number: int) -> str:
     try:
-        return str(look_up(number)[0])
+        return str(lookup(number)[0])
     except KeyError:
         return str(number)
 
@@ -141,38 +144,41 @@ def _examine_key(settings: Settings) -> Iterator[MachineProblem]:
         yield from corosync.examine(settings)
         return
     try:
-        found = read_keys(Path(settings.key_file))
+        keys = read_keys(Path(settings.key_file))
     except authkey.AuthKeyError as error:
         is_refused = isinstance(error.__cause__, PermissionError)
         yield MachineProblem(fatal=True, place=error.place, said=error.problem, is_refused=is_refused)
         return
-    if len(found) > 1:
-        problem = say("machine.key-changes", older=found[1].epoch, newer=found[0].epoch)
+    if len(keys) > 1:
+        problem = say("machine.key-changes", older=keys[1].epoch, newer=keys[0].epoch)
         yield MachineProblem(fatal=False, place=settings.key_file, said=with_remedy(problem, say("machine.finish-key")))
 
 
 def _examine_links(settings: Settings) -> Iterator[MachineProblem]:
-    running = is_running(settings) or (settings.engine == "corosync" and locations.corosync_runs())
+    running = is_running(settings) or (settings.engine == "corosync" and locations.is_corosync_running())
     for link in settings.my_links:
         yield from examine_link(settings, link, lambda address, port: running)
 
 
-def as_at_start(settings: Settings, problems: Iterable[MachineProblem]) -> list[MachineProblem]:
+def relax_for_startup(settings: Settings, problems: Iterable[MachineProblem]) -> list[MachineProblem]:
     """Return the problems with the severity that applies at startup: a broken link is not fatal while another link
     works.
 
     `quorate check` stays strict, because it must find a typo in any address.
     """
-    found = list(problems)
-    places = {_place_of(settings, link) for link in settings.my_links}
+    all_problems = list(problems)
+    link_locations = {_link_location(settings, link) for link in settings.my_links}
     if settings.engine != "heartbeat" or all(
-        any(each.fatal and each.place == place for each in found) for place in places
+        any(problem.fatal and problem.place == location for problem in all_problems) for location in link_locations
     ):
-        return found
-    return [replace(each, fatal=False) if any(each.place == place for place in places) else each for each in found]
+        return all_problems
+    return [
+        replace(problem, fatal=False) if any(problem.place == location for location in link_locations) else problem
+        for problem in all_problems
+    ]
 
 
-def _place_of(settings: Settings, link: Link) -> str:
+def _link_location(settings: Settings, link: Link) -> str:
     return f"{settings.source}: link {link.name}"
 
 
@@ -180,18 +186,18 @@ def examine_link(settings: Settings, link: Link, is_own: IsOwn) -> Iterator[Mach
     """Check this node's end of a link. `is_own` returns whether a port that is in use is bound by this node's own
     stack.
     """
-    place = _place_of(settings, link)
+    location = _link_location(settings, link)
     if isinstance(link, SerialLink):
-        yield from _examine_device(place, link, settings.node)
+        yield from _examine_device(location, link, settings.node)
         return
-    yield from examine_address(place, link.addresses[settings.node], link.port, is_own)
+    yield from examine_address(location, link.addresses[settings.node], link.port, is_own)
     if isinstance(link, BroadcastLink):
-        yield from _examine_broadcast(place, link)
+        yield from _examine_broadcast(location, link)
     elif isinstance(link, MulticastLink):
-        yield from _examine_group(place, link, settings.node)
+        yield from _examine_group(location, link, settings.node)
 
 
-def examine_address(place: str, address: str, port: int, is_own: IsOwn) -> Iterator[MachineProblem]:
+def examine_address(location: str, address: str, port: int, is_own: IsOwn) -> Iterator[MachineProblem]:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     for candidate in (0, port):
         with socket.socket(family, socket.SOCK_DGRAM) as probe:
@@ -202,12 +208,12 @@ def examine_address(place: str, address: str, port: int, is_own: IsOwn) -> Itera
                     return
                 is_refused = isinstance(error, PermissionError)
                 yield MachineProblem(
-                    fatal=True, place=place, said=_bind_trouble(error, address, port), is_refused=is_refused
+                    fatal=True, place=location, said=_bind_error_message(error, address, port), is_refused=is_refused
                 )
                 return
 
 
-def _bind_trouble(error: OSError, address: str, port: int) -> Said:
+def _bind_error_message(error: OSError, address: str, port: int) -> Said:
     if error.errno == errno.EADDRNOTAVAIL:
         return with_remedy(say("machine.strange-address", address=address), say("machine.configure-address"))
     if error.errno == errno.EADDRINUSE:
@@ -217,7 +223,7 @@ def _bind_trouble(error: OSError, address: str, port: int) -> Said:
     return say("machine.port-unusable", address=address, port=port, error=error.strerror or "")
 
 
-def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[MachineProblem]:
+def _examine_broadcast(location: str, link: BroadcastLink) -> Iterator[MachineProblem]:
     """Check a link's broadcast address. Only a broadcast address of one of this machine's networks can be bound and
     sent to.
     """
@@ -227,60 +233,64 @@ def _examine_broadcast(place: str, link: BroadcastLink) -> Iterator[MachineProbl
             probe.bind((link.broadcast, 0))
         except OSError:
             problem = with_remedy(say("machine.no-broadcast", address=link.broadcast), say("machine.correct-broadcast"))
-            yield MachineProblem(fatal=True, place=place, said=problem)
+            yield MachineProblem(fatal=True, place=location, said=problem)
 
 
-def _examine_group(place: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
+def _examine_group(location: str, link: MulticastLink, node: str) -> Iterator[MachineProblem]:
     """Check that the kernel has a route to the multicast group. Without one, sending would fail."""
-    own = link.addresses[node]
-    family = socket.AF_INET6 if ":" in own else socket.AF_INET
+    local_address = link.addresses[node]
+    family = socket.AF_INET6 if ":" in local_address else socket.AF_INET
     if family == socket.AF_INET6:
         return  # IPv6 uses the interface of the local address, which is already checked
     with socket.socket(family, socket.SOCK_DGRAM) as probe:
         try:
-            probe.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(own))
+            probe.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(local_address))
             probe.connect((link.group, link.port))
         except OSError as error:
-            problem = say("machine.group-unreachable", group=link.group, address=own, error=error.strerror or "")
-            yield MachineProblem(fatal=True, place=place, said=with_remedy(problem, say("machine.switch-multicast-on")))
+            problem = say(
+                "machine.group-unreachable", group=link.group, address=local_address, error=error.strerror or ""
+            )
+            yield MachineProblem(
+                fatal=True, place=location, said=with_remedy(problem, say("machine.switch-multicast-on"))
+            )
 
 
-def _examine_device(place: str, link: SerialLink, node: str) -> Iterator[MachineProblem]:
+def _examine_device(location: str, link: SerialLink, node: str) -> Iterator[MachineProblem]:
     device = link.devices[node]
     try:
-        facts = os.stat(device)
+        file_stat = os.stat(device)
     except OSError as error:
         problem = with_remedy(
             say("flaws.at", place=device, problem=error.strerror or ""), say("machine.load-serial-driver")
         )
-        yield MachineProblem(fatal=True, place=place, said=problem, is_refused=isinstance(error, PermissionError))
+        yield MachineProblem(fatal=True, place=location, said=problem, is_refused=isinstance(error, PermissionError))
         return
-    if not stat.S_ISCHR(facts.st_mode):
+    if not stat.S_ISCHR(file_stat.st_mode):
         problem = with_remedy(say("machine.not-serial", device=device), say("machine.correct-devices"))
-        yield MachineProblem(fatal=True, place=place, said=problem)
+        yield MachineProblem(fatal=True, place=location, said=problem)
     elif not os.access(device, os.R_OK | os.W_OK):
         problem = with_remedy(say("machine.device-refused", device=device), say("machine.be-root"))
-        yield MachineProblem(fatal=True, place=place, said=problem, is_refused=True)
+        yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
 
 
-def _examine_places(settings: Settings) -> Iterator[MachineProblem]:
+def _examine_directories(settings: Settings) -> Iterator[MachineProblem]:
     for key, name in (("state_dir", settings.state_dir), ("run_dir", settings.run_dir)):
         nearest = Path(name)
         while not nearest.exists() and nearest != nearest.parent:
             nearest = nearest.parent
-        place = f"{settings.source}: {key}"
+        location = f"{settings.source}: {key}"
         if not nearest.is_dir():
             problem = with_remedy(say("machine.no-directory", path=str(nearest)), say("machine.name-another"))
-            yield MachineProblem(fatal=True, place=place, said=problem)
+            yield MachineProblem(fatal=True, place=location, said=problem)
         elif not os.access(nearest, os.W_OK | os.X_OK):
             problem = with_remedy(say("machine.directory-refused", path=str(nearest)), say("machine.be-root"))
-            yield MachineProblem(fatal=True, place=place, said=problem, is_refused=True)
+            yield MachineProblem(fatal=True, place=location, said=problem, is_refused=True)
         else:
             # root executes the holder program (`keeper`) from the run directory
             for path in _with_directories(Path(name).absolute()):
-                if who := open_to_others(path):
-                    problem = say("machine.state-open", path=str(path), who=who)
-                    yield MachineProblem(fatal=False, place=place, said=problem, lines=_closing(path))
+                if writers := other_writers(path):
+                    problem = say("machine.state-open", path=str(path), who=writers)
+                    yield MachineProblem(fatal=False, place=location, said=problem, lines=_restrict_commands(path))
     longest = os.path.join(settings.run_dir, "scheduler.sock")
     if len(os.fsencode(longest)) > SOCKET_PATH_MAX:
         problem = with_remedy(say("machine.path-long", most=SOCKET_PATH_MAX), say("machine.shorten-path"))
@@ -297,14 +307,14 @@ def _examine_places(settings: Settings) -> Iterator[MachineProblem]:
 
 def _examine_self_fence(settings: Settings) -> Iterator[MachineProblem]:
     command = settings.self_fence_command
-    place = f"{settings.source}: self_fence_command"
+    location = f"{settings.source}: self_fence_command"
     program = shutil.which(command[0]) if command else None
     if command and program is None:
         problem = with_remedy(say("machine.no-program", program=command[0]), say("machine.install-program"))
-        yield MachineProblem(fatal=True, place=place, said=problem)
-    elif program and (who := open_to_others(Path(program))):
-        problem = with_remedy(say("machine.program-open", program=program, who=who), say("machine.correct-rights"))
-        yield MachineProblem(fatal=False, place=place, said=problem)
+        yield MachineProblem(fatal=True, place=location, said=problem)
+    elif program and (writers := other_writers(Path(program))):
+        problem = with_remedy(say("machine.program-open", program=program, who=writers), say("machine.correct-rights"))
+        yield MachineProblem(fatal=False, place=location, said=problem)
 
 
 def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
@@ -312,27 +322,28 @@ def _examine_watchdog(settings: Settings) -> Iterator[MachineProblem]:
     device = settings.watchdog.device
     if not device:
         return
-    place = f"{settings.source}: watchdog"
+    location = f"{settings.source}: watchdog"
     try:
-        found = os.stat(device)
+        device_stat = os.stat(device)
     except OSError as error:
         problem = with_remedy(
             say("machine.no-watchdog", device=device, error=error.strerror or ""), say("machine.load-watchdog")
         )
         yield MachineProblem(
             fatal=False,
-            place=place,
+            place=location,
             said=problem,
             code="watchdog-missing",
             is_refused=isinstance(error, PermissionError),
         )
         return
-    if not stat.S_ISCHR(found.st_mode) and not stat.S_ISSOCK(found.st_mode):
+    if not stat.S_ISCHR(device_stat.st_mode) and not stat.S_ISSOCK(device_stat.st_mode):
         problem = with_remedy(say("machine.not-watchdog", device=device), say("machine.correct-watchdog"))
-        yield MachineProblem(fatal=False, place=place, said=problem, code="watchdog-missing")
-    elif stat.S_ISCHR(found.st_mode):
+        yield MachineProblem(fatal=False, place=location, said=problem, code="watchdog-missing")
+    elif stat.S_ISCHR(device_stat.st_mode):
         yield from examine_driver(
-            settings, Path(watchdog_driver.directory(os.major(found.st_rdev), os.minor(found.st_rdev)))
+            settings,
+            Path(watchdog_driver.sysfs_directory(os.major(device_stat.st_rdev), os.minor(device_stat.st_rdev))),
         )
 
 
@@ -342,28 +353,28 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProbl
     for name in watchdog_driver.FILES:
         with contextlib.suppress(OSError), open(directory / name, errors="replace") as file:
             files[name] = file.read(watchdog_driver.FILE_BYTES_MAX)
-    known, timeout_ms = watchdog_driver.driver(files), settings.watchdog.timeout_ms
-    never_resets = known.identity == watchdog_driver.SOFTDOG and softdog.ignores_expiry()
+    driver, timeout_ms = watchdog_driver.parse_limits(files), settings.watchdog.timeout_ms
+    never_resets = driver.identity == watchdog_driver.SOFTDOG and softdog.ignores_expiry()
     problems = {
-        "watchdog-unfit": watchdog_driver.problem_of_time(known, timeout_ms),
-        "watchdog-missing": watchdog_driver.problem_of_noboot() if never_resets else "",
-        "machine": watchdog_driver.problem_of_stopping(known, timeout_ms),
+        "watchdog-unfit": watchdog_driver.timeout_problem(driver, timeout_ms),
+        "watchdog-missing": watchdog_driver.noboot_problem() if never_resets else "",
+        "machine": watchdog_driver.nowayout_problem(driver, timeout_ms),
     }
     for code, problem in problems.items():
         if problem:
-            what, remedy = halves(problem)
-            placed = with_remedy(
-                say("flaws.at", place=f"{settings.watchdog.device}{known.shown}", problem=what), remedy
+            description, remedy = unpack_remedy(problem)
+            message = with_remedy(
+                say("flaws.at", place=f"{settings.watchdog.device}{driver.shown}", problem=description), remedy
             )
-            yield MachineProblem(fatal=False, place=f"{settings.source}: watchdog", said=placed, code=code)
+            yield MachineProblem(fatal=False, place=f"{settings.source}: watchdog", said=message, code=code)
 
 
 def _examine_arbiters(settings: Settings) -> Iterator[MachineProblem]:
     for name, problem in faulty_arbiters(settings).items():
         # the message quotes the operating system's error text
         is_refused = isinstance(problem, str) and os.strerror(errno.EACCES) in problem
-        place = f"{settings.source}: arbiter {name}"
-        yield MachineProblem(fatal=False, place=place, said=problem, code="arbiter-faulty", is_refused=is_refused)
+        location = f"{settings.source}: arbiter {name}"
+        yield MachineProblem(fatal=False, place=location, said=problem, code="arbiter-faulty", is_refused=is_refused)
 
 
 def faulty_arbiters(settings: Settings) -> dict[str, Said]:
@@ -371,19 +382,19 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
 
     The test runs in a subprocess, because only the daemon's package knows how to contact an arbiter.
     """
-    asked = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]
-    if not asked:
+    arbiters = [arbiter for arbiter in settings.arbiters if arbiter.nature is not Nature.POSTPONE]
+    if not arbiters:
         return {}
     command = python.command("arbiters", "--try", "--json", "--config")
-    patience_s = TRIAL_SECONDS + max(arbiter.timeout_ms for arbiter in asked) / 1000
+    timeout_s = TRIAL_SECONDS + max(arbiter.timeout_ms for arbiter in arbiters) / 1000
     try:
-        result = run([*command, os.path.abspath(settings.source)], environ=os.environ, seconds=patience_s)
+        result = run([*command, os.path.abspath(settings.source)], environ=os.environ, seconds=timeout_s)
         if result.code is None:
             raise TimeoutError
         return {str(name): str(problem) for name, problem in decode_json(result.data).items()}
     except (NotChecked, TimeoutError, ValueError) as error:
         untried = with_remedy(say("machine.arbiter-untried", error=type(error).__name__), say("machine.try-arbiters"))
-        return {arbiter.name: untried for arbiter in asked}
+        return {arbiter.name: untried for arbiter in arbiters}
 
 
 # Checks of the [console] table. A node can run without its web console, so none of these problems is fatal.
@@ -391,8 +402,8 @@ def faulty_arbiters(settings: Settings) -> dict[str, Said]:
 
 def examine_console(settings: Settings) -> Iterator[MachineProblem]:
     table = settings.console
-    for key, place in (("listen", table.listen), ("metrics_listen", table.metrics)):
-        if place is not None and (problem := _trouble(*place, is_own=is_running(settings))):
+    for key, endpoint in (("listen", table.listen), ("metrics_listen", table.metrics)):
+        if endpoint is not None and (problem := _listen_problem(*endpoint, is_own=is_running(settings))):
             yield MachineProblem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
     for key, path in (("certificate", table.certificate), ("certificate_key", table.certificate_key)):
         if path and not os.access(path, os.R_OK):
@@ -400,7 +411,7 @@ def examine_console(settings: Settings) -> Iterator[MachineProblem]:
             yield MachineProblem(fatal=False, place=f"{settings.source}: console.{key}", said=problem)
 
 
-def _trouble(address: str, port: int, *, is_own: bool) -> Said:
+def _listen_problem(address: str, port: int, *, is_own: bool) -> Said:
     """Return why the console cannot listen on an address and port, or "" if it can.
 
     With `is_own`, a port that is in use is not a problem, because this node's own console may hold it.

@@ -19,7 +19,7 @@ from quorate.model.messages.courier import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
-from quorate.tools.node_files import write_whole
+from quorate.tools.node_files import write_atomically
 
 from ..failure import Exit
 
@@ -31,11 +31,11 @@ def write(settings: Settings, conf: Path | None, force: bool) -> int:
     """
     target = conf or locations.corosync_conf_path()
     key = target.with_name("authkey")
-    present = target.read_text(errors="replace") if target.exists() and not force else ""
-    if is_example(present):
+    existing_text = target.read_text(errors="replace") if target.exists() and not force else ""
+    if is_example(existing_text):
         click.echo(f"{target}: the example of the package, which names no other machine, is replaced.")
-    elif present:
-        problems = corosync_conf.check(present, settings, str(target))
+    elif existing_text:
+        problems = corosync_conf.check(existing_text, settings, str(target))
         if any(problem.severity == "error" for problem in problems):
             for problem in problems:
                 click.echo(f"{problem.severity}: {problem}", err=True)
@@ -44,14 +44,14 @@ def write(settings: Settings, conf: Path | None, force: bool) -> int:
         click.echo(f"{target}: exists and fits; left as it is.")
         return 0
     try:
-        text = corosync_conf.write(
+        text = corosync_conf.format_conf(
             settings, key_file="" if str(key) == corosync_conf.KEY_FILE_DEFAULT else os.path.abspath(key)
         )
     except ValueError as error:
         click.echo(f"error: {error}", err=True)
         return Exit.CONFIG
     try:
-        write_whole(target, text, 0o644)
+        write_atomically(target, text, 0o644)
         if not key.exists():
             atomic_file.create(key, secrets.token_bytes(corosync_conf.KEY_BYTES), 0o400)
             click.echo(f"{key}: new key for Corosync. Copy it to every node (owner root, mode 0400).")
@@ -70,7 +70,7 @@ def is_example(text: str) -> bool:
     The example has a single node with loopback addresses, so no cluster can be using it.
     """
     try:
-        nodes = corosync_conf.parse(text, "").merged("nodelist").all("node")
+        nodes = corosync_conf.parse(text, "").merged_section("nodelist").all("node")
         addresses = [value for node in nodes for key, value in node.values.items() if key.endswith("_addr")]
         return len(nodes) == 1 and bool(addresses) and all(ip_address(address).is_loopback for address in addresses)
     except (corosync_conf.ConfError, ValueError):
@@ -93,7 +93,7 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
         )
         return
     except OSError as error:
-        yield _unread(path, error)
+        yield _unreadable_file_problem(path, error)
         return
     problems = corosync_conf.check(text, settings, str(path))
     for problem in problems:
@@ -105,14 +105,14 @@ def examine(settings: Settings) -> Iterator[MachineProblem]:
     yield from _examine_key(key)
 
 
-def _unread(path: Path, error: OSError) -> MachineProblem:
+def _unreadable_file_problem(path: Path, error: OSError) -> MachineProblem:
     problem = with_remedy(say("machine.unread", error=error.strerror or ""), say("machine.be-root"))
     return MachineProblem(fatal=True, place=str(path), said=problem, is_refused=isinstance(error, PermissionError))
 
 
 def _examine_key(key: Path) -> Iterator[MachineProblem]:
     try:
-        facts = os.stat(key)
+        file_stat = os.stat(key)
     except FileNotFoundError:
         yield MachineProblem(
             fatal=True,
@@ -121,8 +121,8 @@ def _examine_key(key: Path) -> Iterator[MachineProblem]:
         )
         return
     except OSError as error:
-        yield _unread(key, error)
+        yield _unreadable_file_problem(key, error)
         return
-    problem = corosync_conf.key_problem(facts.st_size, stat.S_IMODE(facts.st_mode), facts.st_uid)
+    problem = corosync_conf.key_problem(file_stat.st_size, stat.S_IMODE(file_stat.st_mode), file_stat.st_uid)
     if problem:
         yield MachineProblem(fatal=True, place=str(key), said=problem)

@@ -24,42 +24,52 @@ _BYTES_MAX = 64 * 1024
 
 def examine() -> Iterator[MachineProblem]:
     """Yield a problem for each network file in use that would let networkd remove virtual IPs."""
-    names = sorted({name for link in _children(ROOT / _LINKS) if (name := _file_of(link)) and not _keeps(name)})
+    names = sorted(
+        {
+            name
+            for link in _children(ROOT / _LINKS)
+            if (name := _network_file_name(link)) and not _keeps_foreign_addresses(name)
+        }
+    )
     for name in names:
         drop_in = f"/etc/systemd/network/{name}.d/keep.conf"
-        told = with_remedy(say("machine.drops-addresses", name=name), say("machine.keep-addresses"))
+        message = with_remedy(say("machine.drops-addresses", name=name), say("machine.keep-addresses"))
         lines = (
             f"mkdir -p {shlex.quote(str(Path(drop_in).parent))}",
             f"printf '[Network]\\nKeepConfiguration=static\\n' >{shlex.quote(drop_in)}",
         )
-        yield MachineProblem(fatal=False, place="systemd-networkd", said=told, lines=lines)
+        yield MachineProblem(fatal=False, place="systemd-networkd", said=message, lines=lines)
 
 
-def _file_of(link: Path) -> str:
+def _network_file_name(link: Path) -> str:
     """Return the name of the file through which networkd manages an interface, or "" if the interface is unmanaged."""
-    facts = dict(line.partition("=")[::2] for line in _text(link).splitlines())
-    return Path(facts.get("NETWORK_FILE", "")).name if facts.get("ADMIN_STATE") in ("configured", "configuring") else ""
+    link_state = dict(line.partition("=")[::2] for line in _read_text(link).splitlines())
+    return (
+        Path(link_state.get("NETWORK_FILE", "")).name
+        if link_state.get("ADMIN_STATE") in ("configured", "configuring")
+        else ""
+    )
 
 
-def _keeps(name: str) -> bool:
+def _keeps_foreign_addresses(name: str) -> bool:
     """Return whether a network file tells networkd to keep addresses that other programs added.
 
     The file and its drop-ins are read in order, and the last setting wins. A drop-in masks those with the same name in
     later directories.
     """
-    main = next((path for each in _DIRECTORIES if (path := ROOT / each / name).exists()), None)
+    main = next((path for directory in _DIRECTORIES if (path := ROOT / directory / name).exists()), None)
     drop_ins: dict[str, Path] = {}
-    for each in _DIRECTORIES:
-        for path in _children(ROOT / each / f"{name}.d"):
+    for directory in _DIRECTORIES:
+        for path in _children(ROOT / directory / f"{name}.d"):
             if path.suffix == ".conf":
                 drop_ins.setdefault(path.name, path)
-    word = ""
+    setting = ""
     for path in (*((main,) if main else ()), *(drop_ins[key] for key in sorted(drop_ins))):
-        for line in _text(path).splitlines():
+        for line in _read_text(path).splitlines():
             key, _, value = line.partition("=")
             if key.strip() == "KeepConfiguration":
-                word = value.strip().lower()
-    return word in ("static", "t") or is_true(word)
+                setting = value.strip().lower()
+    return setting in ("static", "t") or is_true(setting)
 
 
 def _children(directory: Path) -> list[Path]:
@@ -69,7 +79,7 @@ def _children(directory: Path) -> list[Path]:
         return []
 
 
-def _text(path: Path) -> str:
+def _read_text(path: Path) -> str:
     try:
         with open(path, errors="replace") as file:
             return file.read(_BYTES_MAX)

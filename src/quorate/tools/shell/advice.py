@@ -17,50 +17,50 @@ from .language.kinds import Element, Object, members
 _ADDRESS_AGENTS = ("IPaddr", "IPaddr2")
 
 
-def on_words(words: Sequence[str]) -> Iterator[str]:
+def deprecation_notes(tokens: Sequence[str]) -> Iterator[str]:
     """Yield a note for each use of deprecated syntax in a tokenized line, before the line is parsed."""
-    command = words[0] if words else ""
+    command = tokens[0] if tokens else ""
     if command in ("ms", "master"):
-        rest = list(words[1:])
+        rest = list(tokens[1:])
         if "meta" not in rest:  # insert it before the first meta attribute that was written as a parameter
-            place = next(
+            position = next(
                 (at for at, word in enumerate(rest) if at > 1 and word.partition("=")[0] in RESOURCE), len(rest)
             )
-            rest.insert(place, "meta")
-        told = shlex.join(["clone", *rest, "promotable=true"])
-        yield f"{command} is an old word; today: {told}"
-    if command in ("primitive", "rsc_template") and "op" in words:
-        if any(word.startswith("requires=") for word in words[list(words).index("op") :]):
+            rest.insert(position, "meta")
+        replacement = shlex.join(["clone", *rest, "promotable=true"])
+        yield f"{command} is an old word; today: {replacement}"
+    if command in ("primitive", "rsc_template") and "op" in tokens:
+        if any(word.startswith("requires=") for word in tokens[list(tokens).index("op") :]):
             yield "requires of an operation is an old spelling; it is stored for the resource: meta requires=..."
     old_roles = [
-        w for w in words[1:] if w.rpartition(":")[2] in ("Master", "Slave") or w in ("role=Master", "role=Slave")
+        w for w in tokens[1:] if w.rpartition(":")[2] in ("Master", "Slave") or w in ("role=Master", "role=Slave")
     ]
     if old_roles and command not in ("ms", "master"):
         yield "the roles Master and Slave are called Promoted and Unpromoted today; the old words still work"
 
 
-def on_object(found: Object, words: Sequence[str]) -> Iterator[str]:
+def risk_notes(obj: Object, tokens: Sequence[str]) -> Iterator[str]:
     """Yield notes on the risks of an object that the line `tokens` has just created or changed.
 
     In a property set, only the options that the line sets are considered.
     """
-    element = found.element
-    match found.keyword:
+    element = obj.element
+    match obj.keyword:
         case "property":
-            yield from _property(element, {word.partition("=")[0] for word in words})
+            yield from _property_notes(element, {word.partition("=")[0] for word in tokens})
         case "clone" | "ms":
-            yield from _shared_address(found)
+            yield from _cloned_address_notes(obj)
         case "colocation":
-            yield from _one_member(found)
+            yield from _trivial_colocation_notes(obj)
         case "order":
             if len(list(element.iter("resource_ref"))) == 1:
-                yield f"{found.id} names one resource only, so it orders nothing"
+                yield f"{obj.id} names one resource only, so it orders nothing"
 
 
-def _property(element: Element, said: Collection[str]) -> Iterator[str]:
+def _property_notes(element: Element, typed_names: Collection[str]) -> Iterator[str]:
     for pair in element.iterchildren("nvpair"):
         name, value = pair.get("name") or "", (pair.get("value") or "").lower()
-        if name not in said and "xml" not in said:
+        if name not in typed_names and "xml" not in typed_names:
             continue
         if name in ("no-quorum-policy", "no_quorum_policy") and value == "ignore":
             yield (
@@ -74,19 +74,19 @@ def _property(element: Element, said: Collection[str]) -> Iterator[str]:
             )
 
 
-def _shared_address(found: Object) -> Iterator[str]:
-    for member in members(found.element):
+def _cloned_address_notes(obj: Object) -> Iterator[str]:
+    for member in members(obj.element):
         for primitive in member.iter("primitive"):
             if primitive.get("type") in _ADDRESS_AGENTS:
                 yield (
-                    f"{found.id} puts the address of {primitive.get('id')} on every node at once, which the kernel cannot "
+                    f"{obj.id} puts the address of {primitive.get('id')} on every node at once, which the kernel cannot "
                     "share by itself (CLUSTERIP is gone); use ocf:quorate:SharedAddress, or do not clone it"
                 )
 
 
-def _one_member(found: Object) -> Iterator[str]:
-    element = found.element
+def _trivial_colocation_notes(obj: Object) -> Iterator[str]:
+    element = obj.element
     if element.get("rsc") is not None and element.get("rsc") == element.get("with-rsc"):
-        yield f"{found.id} places {element.get('rsc')} with itself, so it does nothing"
+        yield f"{obj.id} places {element.get('rsc')} with itself, so it does nothing"
     if element.find("resource_set") is not None and len(list(element.iter("resource_ref"))) == 1:
-        yield f"{found.id} names one resource only, so it does nothing; name the other one (a group, perhaps) too"
+        yield f"{obj.id} names one resource only, so it does nothing; name the other one (a group, perhaps) too"

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from quorate.model.agents import AgentError, Metadata, parse_metadata
 from quorate.model.agents.programs import plugin
 from quorate.model.fencing.agents import AGENTS as FENCE_AGENTS
-from quorate.model.fencing.agents import meant_by
+from quorate.model.fencing.agents import suggest_agent
 
 from ..commands import agents
 from ..failure import CommandFailed, Exit
@@ -18,7 +18,7 @@ from .language.lexer import LanguageError
 STANDARDS = ("ocf", "lsb", "systemd", "service", "stonith", "upstart", "nagios", "heartbeat")
 
 
-class AgentBook:
+class AgentRegistry:
     """The installed agents, with a cache of their metadata.
 
     `environ` locates the agents (OCF_ROOT). With `is_silent`, no agent is ever run, so no metadata is available.
@@ -27,7 +27,7 @@ class AgentBook:
     def __init__(self, environ: Mapping[str, str], *, is_silent: bool = False) -> None:
         self.is_silent = is_silent
         self._environ = environ
-        self._known: dict[str, Metadata | None] = {}
+        self._metadata_cache: dict[str, Metadata | None] = {}
         self._refusals: dict[str, str] = {}  # agent spec -> why running the agent was refused
         self.old_spellings: list[str] = []
 
@@ -62,22 +62,22 @@ class AgentBook:
         """Return an agent's metadata, or None if the agent does not exist or its metadata is invalid."""
         if self.is_silent:
             return None
-        if spec not in self._known:
+        if spec not in self._metadata_cache:
             try:
                 text = agents.metadata(self._environ, spec)
-                self._known[spec] = parse_metadata(text.encode(errors="surrogateescape"), spec)
+                self._metadata_cache[spec] = parse_metadata(text.encode(errors="surrogateescape"), spec)
             except (CommandFailed, AgentError) as error:
-                self._known[spec] = None
+                self._metadata_cache[spec] = None
                 if isinstance(error, CommandFailed) and error.code == Exit.INSUFFICIENT_PRIV:
                     self._refusals[spec] = error.message
-        return self._known[spec]
+        return self._metadata_cache[spec]
 
     def is_plugin(self, element: Element) -> bool:
         """Return whether the element uses an installed Heartbeat-style STONITH plugin, such as external/ssh."""
         path = plugin(element.get("type") or "") if element.get("class") == "stonith" else None
         return path is not None and os.path.exists(path)
 
-    def missing(self, spec: str) -> str:
+    def explain_missing_metadata(self, spec: str) -> str:
         """Return why an agent has no metadata. If the agent does not exist, suggest one with a similar name."""
         from .structure import did_you_mean
 
@@ -85,18 +85,20 @@ class AgentBook:
             return self._refusals[spec]
         standard, _, rest = spec.partition(":")
         provider, _, kind = rest.rpartition(":")
-        if standard == "systemd" and not os.path.isdir(agents.SYSTEMD_RUNS):
+        if standard == "systemd" and not os.path.isdir(agents.SYSTEMD_RUNTIME_DIR):
             return "systemd does not run on this machine, so it has no units"
-        known = agents.agents(self._environ, standard, provider or None)
-        if kind in known:
+        installed = agents.agents(self._environ, standard, provider or None)
+        if kind in installed:
             return "the agent says nothing about itself"
         # all fence agents share a prefix, so a plain comparison would find any of them similar
         if standard == "stonith":
-            if meant := meant_by(kind, known):
-                return f"there is no such agent; did you mean {meant}?"
+            if suggestion := suggest_agent(kind, installed):
+                return f"there is no such agent; did you mean {suggestion}?"
             return f"there is no such agent{f' here; install the package with {kind} on all nodes' if kind in FENCE_AGENTS else ''}"
-        elsewhere = agents.providers(self._environ, kind) if provider else []
-        hint = did_you_mean(spec, [f"{standard}:{each}:{kind}" for each in elsewhere]) or did_you_mean(kind, known)
+        other_providers = agents.providers(self._environ, kind) if provider else []
+        hint = did_you_mean(
+            spec, [f"{standard}:{other_provider}:{kind}" for other_provider in other_providers]
+        ) or did_you_mean(kind, installed)
         return f"there is no such agent{hint}"
 
 

@@ -25,21 +25,21 @@ from ..backends import Backend
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from .agent_checks import Remark
-from .agents import AgentBook
+from .agents import AgentRegistry
 from .checks import check
-from .language.kinds import Element, Object, ObjectKind, listed, objects
+from .language.kinds import Element, Object, ObjectKind, in_listing_order, objects
 from .language.parse import keyword_of, kind_for, parse
 from .language.render import is_xml, render
 from .language.render_sets import Rendering, style_for
 from .language.sets import Context
-from .obscured import refuse_masked_urls, reveal
-from .putting import existing, insert, merge, other_name, replace
-from .structure import MERGED
+from .obscured import refuse_masked_urls, restore_secrets
+from .putting import find_existing, insert, merge, name_mismatch_notes, replace
+from .structure import MERGED_KEYWORDS
 
 if TYPE_CHECKING:
     from quorate.model.cib.paths import Finder
 
-OVERTAKEN = "the configuration was changed by somebody else since it was read here"
+CONFLICT_MESSAGE = "the configuration was changed by somebody else since it was read here"
 COMMIT_ATTEMPTS = 50  # an attempt fails if another client commits first
 SECRETS = "<secrets>"  # a special name pattern that matches passwords, keys and tokens
 HIDDEN_DEFAULT = (SECRETS,)
@@ -49,24 +49,24 @@ Change = Callable[[Cib, Element], tuple[Object, list[str]]]
 
 def is_hidden(name: str, patterns: tuple[str, ...]) -> bool:
     """Return whether the value of the attribute `name` is masked in output."""
-    return any(names_a_secret(name) if each == SECRETS else fnmatch.fnmatch(name, each) for each in patterns)
+    return any(names_a_secret(name) if pattern == SECRETS else fnmatch.fnmatch(name, pattern) for pattern in patterns)
 
 
-class Manners(Protocol):
+class ShellOptions(Protocol):
     """The shell options that the staged configuration uses."""
 
     display: str
     interactive: bool
 
 
-class Workplace(Protocol):
+class StagingSession(Protocol):
     """The part of the shell session that the staged configuration uses."""
 
     call: Invocation
     line: int
 
     @property
-    def options(self) -> Manners: ...
+    def options(self) -> ShellOptions: ...
 
     @property
     def backend(self) -> Backend: ...
@@ -79,9 +79,9 @@ class Workplace(Protocol):
 class StagedCib:
     """A working copy of the CIB that collects changes until they are committed. The CIB is read on first use."""
 
-    def __init__(self, session: Workplace) -> None:
+    def __init__(self, session: StagingSession) -> None:
         self._session = session
-        self.book = AgentBook(session.call.environ, is_silent=not session.call.asks_agents)
+        self.agent_registry = AgentRegistry(session.call.environ, is_silent=not session.call.asks_agents)
         self._original: Cib | None = None
         self._working: Cib | None = None
         # id of an object or option -> number of the input line that defined it
@@ -110,7 +110,7 @@ class StagedCib:
         return self.cib.configuration
 
     @property
-    def changed(self) -> bool:
+    def has_changes(self) -> bool:
         if self._working is None:
             return False
         if self.original.root.get("validate-with") != self._working.root.get("validate-with"):
@@ -126,24 +126,24 @@ class StagedCib:
 
     def objects(self) -> list[Object]:
         """Return the objects in the order in which `show` lists them."""
-        return listed(objects(self.configuration))
+        return in_listing_order(objects(self.configuration))
 
     def changed_objects(self) -> list[Object]:
-        before = {(each.keyword, each.id): _text(each.element) for each in objects(self.original.configuration)}
-        return [each for each in self.objects() if before.get((each.keyword, each.id)) != _text(each.element)]
+        before = {(obj.keyword, obj.id): _text(obj.element) for obj in objects(self.original.configuration)}
+        return [obj for obj in self.objects() if before.get((obj.keyword, obj.id)) != _text(obj.element)]
 
     def removed_resources(self) -> list[str]:
         """Return the ids of the primitives that a commit would delete, except those in `released`."""
         before, after = (
-            {each.id for each in objects(configuration) if each.keyword == "primitive"}
+            {obj.id for obj in objects(configuration) if obj.keyword == "primitive"}
             for configuration in (self.original.configuration, self.configuration)
         )
         return sorted(before - after - self.released)
 
     def node_names(self) -> list[str]:
         """Return the names of the cluster nodes, followed by the remote and guest nodes."""
-        found = [each.id for each in objects(self.configuration) if each.keyword == "node"]
-        return list(dict.fromkeys((*found, *names_in(self.configuration))))
+        cluster_nodes = [obj.id for obj in objects(self.configuration) if obj.keyword == "node"]
+        return list(dict.fromkeys((*cluster_nodes, *names_in(self.configuration))))
 
     @contextmanager
     def step(self) -> Iterator[None]:
@@ -159,7 +159,7 @@ class StagedCib:
         self._in_step = True
         try:
             yield
-            reveal(self.configuration, self.original)
+            restore_secrets(self.configuration, self.original)
             refuse_masked_urls(self.configuration, self.original)
         except BaseException:
             self._restore(before)
@@ -172,80 +172,82 @@ class StagedCib:
         self.cib.root.replace(self.configuration, before)
         self.cib.touch()
 
-    def _line(self, change: Change, element: Element) -> tuple[Object, list[str]]:
+    def _apply_line(self, change: Change, element: Element) -> tuple[Object, list[str]]:
         """Apply the change for one input line, and roll it back if it raises.
 
         A script has many lines, so the configuration is copied only before the first of a series of consecutive lines.
         To roll back, that copy is restored and the earlier lines are applied again.
         """
         if self._in_step:
-            return self._changed(change, element)
+            return self._apply_change(change, element)
         if self._series is None or self._series.changes != self.cib.configuration_changes:
             self._series = _Series(before=copy.deepcopy(self.configuration))
-        series, again = self._series, copy.deepcopy(element)
+        series, element_copy = self._series, copy.deepcopy(element)
         try:
-            found = self._changed(change, element)
+            obj = self._apply_change(change, element)
         except BaseException:
             self._series = None
             self._restore(series.before)
-            for done, given in series.lines:
-                self._changed(done, given)
+            for earlier_change, earlier_element in series.lines:
+                self._apply_change(earlier_change, earlier_element)
             raise
-        series.lines.append((change, again))
+        series.lines.append((change, element_copy))
         series.changes = self.cib.configuration_changes
-        return found
+        return obj
 
-    def _changed(self, change: Change, element: Element) -> tuple[Object, list[str]]:
-        found, notes = change(self.cib, element)
-        reveal(found.element, self.original)
-        refuse_masked_urls(found.element, self.original)
+    def _apply_change(self, change: Change, element: Element) -> tuple[Object, list[str]]:
+        obj, notes = change(self.cib, element)
+        restore_secrets(obj.element, self.original)
+        refuse_masked_urls(obj.element, self.original)
         self.cib.note_configuration_change()
-        return found, notes
+        return obj, notes
 
     def context(self) -> Context:
         schema = self.cib.root.get("validate-with") or ""
-        return Context(find=self.cib.configured, agent=self.book.resolve, old_acls=schema.startswith("pacemaker-1."))
+        return Context(
+            find=self.cib.find_configured, agent=self.agent_registry.resolve, old_acls=schema.startswith("pacemaker-1.")
+        )
 
-    def _parsed(self, words: list[str], comments: tuple[str, ...]) -> Element:
+    def _parse_line(self, tokens: list[str], comments: tuple[str, ...]) -> Element:
         names = (
-            self.node_names() if words and keyword_of(words[0]) == "fencing_topology" else ()
+            self.node_names() if tokens and keyword_of(tokens[0]) == "fencing_topology" else ()
         )  # no other statement needs the node names
-        element = parse(words, self.context(), nodes=names)
-        _comment(element, comments)
+        element = parse(tokens, self.context(), nodes=names)
+        _prepend_comments(element, comments)
         return element
 
-    def create(self, words: list[str], comments: tuple[str, ...] = ()) -> tuple[Object, list[str]]:
+    def create(self, tokens: list[str], comments: tuple[str, ...] = ()) -> tuple[Object, list[str]]:
         """Create an object from a tokenized line, and return it with any notes.
 
         Nodes, properties and defaults are merged into the existing object. Raises LanguageError.
         """
-        element = self._parsed(words, comments)
-        names, kind = _pair_names(element), kind_for(words, element)
-        found, notes = self._line(lambda cib, given: insert(cib, kind, given), element)
+        element = self._parse_line(tokens, comments)
+        names, kind = _pair_names(element), kind_for(tokens, element)
+        obj, notes = self._apply_line(lambda cib, new_element: insert(cib, kind, new_element), element)
         if self._session.line:
-            self.remember(found, names, self._session.line)
-        return found, notes
+            self.record_origin(obj, names, self._session.line)
+        return obj, notes
 
-    def remember(self, found: Object, names: set[str], line: int) -> None:
+    def record_origin(self, obj: Object, names: set[str], line: int) -> None:
         """Record that input line `line` defined the object and those of its options that are in `names`."""
-        self.origins[found.id] = line
-        if found.keyword in MERGED:
-            pairs = found.element.iter("nvpair")
+        self.origins[obj.id] = line
+        if obj.keyword in MERGED_KEYWORDS:
+            pairs = obj.element.iter("nvpair")
             self.origins |= {pair.get("id") or "": line for pair in pairs if pair.get("name") in names}
 
     def put(
-        self, words: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False
+        self, tokens: list[str], comments: tuple[str, ...] = (), *, line: int, whole: bool = False
     ) -> tuple[Object, list[str]]:
         """Create the object that a tokenized line defines, or replace the existing one. Return it with any notes.
 
         With `whole`, nodes and option sets are also replaced instead of merged. `line` is the line number in the input
         file.
         """
-        element = self._parsed(words, comments)
-        names, kind = _pair_names(element), kind_for(words, element)
-        found, notes = self._line(lambda cib, given: _put(cib, kind, given, whole=whole), element)
-        self.remember(found, names, line)
-        return found, notes
+        element = self._parse_line(tokens, comments)
+        names, kind = _pair_names(element), kind_for(tokens, element)
+        obj, notes = self._apply_line(lambda cib, new_element: _put(cib, kind, new_element, whole=whole), element)
+        self.record_origin(obj, names, line)
+        return obj, notes
 
     def rendering(self, *, hide: tuple[str, ...] = (), checked: bool = True) -> Rendering:
         referenced = {e.get("id-ref") or "" for e in self.configuration.iter(etree.Element) if e.get("id-ref")}
@@ -259,35 +261,45 @@ class StagedCib:
             masks_urls=bool(hide),
         )
 
-    def text(self, chosen: list[Object], *, hide: tuple[str, ...] = (), plain: bool = False) -> str:
+    def text(self, selection: list[Object], *, hide: tuple[str, ...] = (), plain: bool = False) -> str:
         """Return the objects in the configuration language. `hide` holds patterns of the names whose values are masked."""
-        how = self.rendering(hide=hide)
+        rendering = self.rendering(hide=hide)
         if plain:
-            how = Rendering(hidden=how.hidden, referenced=how.referenced, nodes=how.nodes, masks_urls=how.masks_urls)
-        texts = [(each.element, render(each, how)) for each in chosen]
-        whole = {
+            rendering = Rendering(
+                hidden=rendering.hidden,
+                referenced=rendering.referenced,
+                nodes=rendering.nodes,
+                masks_urls=rendering.masks_urls,
+            )
+        texts = [(obj.element, render(obj, rendering)) for obj in selection]
+        xml_elements = {
             element for element, text in texts if is_xml(text)
         }  # the XML includes the nested resources, which must not be defined a second time
-        return "\n".join(text for element, text in texts if whole.isdisjoint(element.iterancestors()))
+        return "\n".join(text for element, text in texts if xml_elements.isdisjoint(element.iterancestors()))
 
     def findings(self, *, all_objects: bool = False) -> list[Remark]:
         return check(
-            self.cib, self.objects() if all_objects else self.changed_objects(), self.book, self._session.call.wall()
+            self.cib,
+            self.objects() if all_objects else self.changed_objects(),
+            self.agent_registry,
+            self._session.call.wall(),
         )
 
     def new_findings(self) -> list[Remark]:
         """Return the findings, without the notes that already applied before the changes. `verify` repeats those; a
         commit does not.
         """
-        found = self.findings()
-        if not any(each.is_note for each in found):
-            return found
-        changed = {(each.keyword, each.id) for each in self.changed_objects()}
-        before = [each for each in objects(self.original.configuration) if (each.keyword, each.id) in changed]
-        known = {
-            each.text for each in check(self.original, before, self.book, self._session.call.wall()) if each.is_note
+        all_findings = self.findings()
+        if not any(finding.is_note for finding in all_findings):
+            return all_findings
+        changed = {(obj.keyword, obj.id) for obj in self.changed_objects()}
+        before = [obj for obj in objects(self.original.configuration) if (obj.keyword, obj.id) in changed]
+        old_notes = {
+            finding.text
+            for finding in check(self.original, before, self.agent_registry, self._session.call.wall())
+            if finding.is_note
         }
-        return [each for each in found if not each.is_note or each.text not in known]
+        return [finding for finding in all_findings if not finding.is_note or finding.text not in old_notes]
 
     def commit(self, *, replace_all: bool = False, forced: bool = False) -> None:
         """Send the staged changes to the cluster.
@@ -299,13 +311,13 @@ class StagedCib:
         backend = self._session.backend
         for attempt in range(COMMIT_ATTEMPTS):
             current = backend.cib()
-            overtaken = _text(current.configuration) != _text(self.original.configuration)
-            if overtaken and not forced and (replace_all or self._session.options.interactive):
-                again = "commit force replace" if replace_all else "commit force"
+            is_stale = _text(current.configuration) != _text(self.original.configuration)
+            if is_stale and not forced and (replace_all or self._session.options.interactive):
+                retry_command = "commit force replace" if replace_all else "commit force"
                 raise CommandFailed(
-                    Exit.OLD, f"{OVERTAKEN}; look at `diff`, then `{again}`, or `refresh` to start anew"
+                    Exit.OLD, f"{CONFLICT_MESSAGE}; look at `diff`, then `{retry_command}`, or `refresh` to start anew"
                 )
-            patch = b"" if replace_all else self._patch(current, overtaken=overtaken)
+            patch = b"" if replace_all else self._patch(current, is_stale=is_stale)
             try:
                 if replace_all:
                     backend.change("replace", section="configuration", xml=_xml(self.configuration), forced=forced)
@@ -318,11 +330,11 @@ class StagedCib:
             break
         self.refresh()
 
-    def _patch(self, current: Cib, *, overtaken: bool) -> bytes:
+    def _patch(self, current: Cib, *, is_stale: bool) -> bytes:
         target = current.copy()
-        if overtaken:
-            mixed = apply_changes(self.original, self.cib, current)
-            target.root.replace(target.configuration, mixed)
+        if is_stale:
+            merged = apply_changes(self.original, self.cib, current)
+            target.root.replace(target.configuration, merged)
         else:
             target.root.replace(target.configuration, copy.deepcopy(self.configuration))
         target.root.set("validate-with", self.cib.root.get("validate-with") or "")
@@ -343,24 +355,24 @@ class _Series(msgspec.Struct):
 
 def _put(cib: Cib, kind: ObjectKind, element: Element, *, whole: bool) -> tuple[Object, list[str]]:
     """Insert the element, or else replace the existing object. Unless `whole` is set, nodes and option sets are merged."""
-    old = existing(cib, kind, element)
+    old = find_existing(cib, kind, element)
     if old is None:
         return insert(cib, kind, element)
-    notes = other_name(old, element)
-    if kind.keyword in MERGED and not whole and old.kind == kind:
+    notes = name_mismatch_notes(old, element)
+    if kind.keyword in MERGED_KEYWORDS and not whole and old.kind == kind:
         merge(cib, old.element, element)
         return old, notes
     return replace(cib, old, element, kind), notes
 
 
-class Overtaken(CommandFailed):
+class EditConflict(CommandFailed):
     """Another client has changed the same elements.
 
     `place` is a message suffix that names the elements, or says why the changes do not apply.
     """
 
     def __init__(self, code: int, place: str, remedy: str = "") -> None:
-        super().__init__(code, f"{OVERTAKEN}, in the same places{place}{remedy}")
+        super().__init__(code, f"{CONFLICT_MESSAGE}, in the same places{place}{remedy}")
         self.place = place
 
 
@@ -372,27 +384,27 @@ def apply_changes(original: Cib, changed: Cib, current: Cib) -> Element:
     from quorate.model.cib import patch
     from quorate.model.cib.paths import Finder
 
-    mixed = current.copy()
-    mixed.version = original.version
+    merged = current.copy()
+    merged.version = original.version
     base = original.copy()
-    base.root.replace(base.status, copy.deepcopy(mixed.status))
-    wanted = base.copy()
-    wanted.root.replace(wanted.configuration, copy.deepcopy(changed.configuration))
-    changes = diff(base, wanted)
+    base.root.replace(base.status, copy.deepcopy(merged.status))
+    desired = base.copy()
+    desired.root.replace(desired.configuration, copy.deepcopy(changed.configuration))
+    changes = diff(base, desired)
     finders = [Finder(cib.root) for cib in (original, changed, current)]
     for change in etree.fromstring(changes).iterchildren("change"):
-        if _collides(change, finders):
-            raise Overtaken(Exit.OLD, f" ({change.get('path')})", "; `refresh`, or give the command again")
+        if _has_conflict(change, finders):
+            raise EditConflict(Exit.OLD, f" ({change.get('path')})", "; `refresh`, or give the command again")
     try:
-        outcome = patch(mixed, changes)
+        outcome = patch(merged, changes)
     except CibError as error:
-        raise Overtaken(Exit.DIGEST, f": {error}") from None
+        raise EditConflict(Exit.DIGEST, f": {error}") from None
     if outcome.rc:
-        raise Overtaken(outcome.rc, f": {outcome.message}")
-    return copy.deepcopy(mixed.configuration)
+        raise EditConflict(outcome.rc, f": {outcome.message}")
+    return copy.deepcopy(merged.configuration)
 
 
-def _collides(change: Element, finders: list[Finder]) -> bool:
+def _has_conflict(change: Element, finders: list[Finder]) -> bool:
     """Return whether one change of a patch conflicts with a concurrent change.
 
     A deleted element must still be as it was read, because it may be re-created elsewhere (as when a resource joins a
@@ -403,23 +415,23 @@ def _collides(change: Element, finders: list[Finder]) -> bool:
     path, operation = change.get("path") or "", change.get("operation")
     if operation not in ("delete", "modify") or path.endswith("/comment"):
         return False
-    before, wanted, now = (each.find(path) for each in finders)
+    before, desired, now = (finder.find(path) for finder in finders)
     if before is None or now is None:
         return before is not now
     if operation == "delete":
         return _text(before) != _text(now)
-    return now.attrib != before.attrib and (wanted is None or now.attrib != wanted.attrib)
+    return now.attrib != before.attrib and (desired is None or now.attrib != desired.attrib)
 
 
 def _pair_names(element: Element) -> set[str]:
     return {pair.get("name") or "" for pair in element.iter("nvpair")}
 
 
-def _comment(element: Element, comments: tuple[str, ...]) -> None:
+def _prepend_comments(element: Element, comments: tuple[str, ...]) -> None:
     for text in reversed(comments):
         if "--" not in text:
             kept = "".join(
-                letter if letter.isprintable() or letter == "\t" else "?" for letter in text
+                char if char.isprintable() or char == "\t" else "?" for char in text
             )  # only characters that XML can hold
             element.insert(0, etree.Comment(kept))
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.model.cib import Cib, apply
-from quorate.model.cib.nvpairs import cluster_options_place, set_pair
+from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.cib.options import option_texts
 from quorate.model.promises import AUTO, CLEAN_STOP, FAILOVER_TIME
 
 from .session import Session
-from .structure import detached
+from .structure import detach
 
 # options that only a cluster writes, so they identify a saved file
 _SAVED_MARKS = frozenset({"dc-version", "cluster-infrastructure"})
@@ -29,10 +29,10 @@ def keep_auto(cib: Cib) -> None:
     """Set `failover-time=auto` again if the option was removed."""
     cib.touch()
     if not option_texts(cib, FAILOVER_TIME):
-        apply(cib, set_pair(cib, cluster_options_place(), FAILOVER_TIME, AUTO))
+        apply(cib, set_pair(cib, cluster_options_location(), FAILOVER_TIME, AUTO))
 
 
-def settle_after_load(session: Session, named_options: Collection[str], *, is_update: bool) -> None:
+def reconcile_after_load(session: Session, named_options: Collection[str], *, is_update: bool) -> None:
     """Keep or remove the option after a file was staged. `named_options` are the cluster options that the file sets."""
     cib = session.staged.cib
     if FAILOVER_TIME in named_options:
@@ -46,7 +46,7 @@ def settle_after_load(session: Session, named_options: Collection[str], *, is_up
         )
     else:
         for pair in cib.configuration.findall(f"crm_config/cluster_property_set/nvpair[@name='{FAILOVER_TIME}']"):
-            detached(pair)
+            detach(pair)
         cib.touch()
         session.note(
             f"the file was saved from a cluster without {FAILOVER_TIME}, so services keep their time for a clean stop; "

@@ -23,9 +23,9 @@ from prompt_toolkit.history import FileHistory, History, InMemoryHistory
 
 from ..failure import CommandFailed
 from . import levels
-from .language.lexer import LanguageError, split, straighten
+from .language.lexer import LanguageError, normalize_typography, split
 from .levels import Command, Level
-from .navigator import BUILTIN, Navigator, wait_if_wanted
+from .navigator import BUILTIN, Navigator, wait_if_requested
 from .session import Session
 
 STATE_SECONDS = 2.0  # how long the prompt caches the cluster state
@@ -48,27 +48,27 @@ class Prompt:
 
     def __call__(self) -> FormattedText:
         session = self._navigator.session
-        place = place_of(session)
+        target = target_name(session)
         star = "*" if session.has_staged_changes else ""
         path = "".join(f"/{name}" for name in self._navigator.path)
         return FormattedText(
             [
                 ("", "crm("),
-                (_STYLES[self._read(session)], place),
+                (_STYLES[self._cached_state(session)], target),
                 ("", f"){path}"),
                 ("ansiyellow", star),
                 ("", "# "),
             ]
         )
 
-    def _read(self, session: Session) -> str:
+    def _cached_state(self, session: Session) -> str:
         now = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
         if not self._state.read_ns or now - self._state.read_ns > STATE_SECONDS * 1e9:
             self._state = _State(state_of(session), now)
         return self._state.word
 
 
-def place_of(session: Session) -> str:
+def target_name(session: Session) -> str:
     """Return the name of what the session works on: `live`, a shadow configuration or a file."""
     environ = session.call.environ
     if environ.get("CIB_shadow"):
@@ -80,7 +80,7 @@ def place_of(session: Session) -> str:
 
 def state_of(session: Session) -> str:
     """Return the cluster state for the prompt: "good", "warn", "bad", or "offline" for a shadow configuration or file."""
-    if place_of(session) != "live":
+    if target_name(session) != "live":
         return "offline"
     try:
         status = session.backend.status(cib=False)
@@ -98,8 +98,8 @@ class ShellCompleter(Completer):
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterable[Completion]:
         text = document.text_before_cursor
         for word in complete(self._navigator, text):
-            ends = "" if word.endswith(("=", ":", "/")) else " "  # no space if the argument continues
-            yield Completion(word + ends, start_position=-len(_last_word(text)), display=word)
+            suffix = "" if word.endswith(("=", ":", "/")) else " "  # no space if the argument continues
+            yield Completion(word + suffix, start_position=-len(_last_word(text)), display=word)
 
 
 def _last_word(text: str) -> str:
@@ -113,46 +113,46 @@ def complete(navigator: Navigator, text: str) -> list[str]:
     """
     typed = _last_word(text)
     try:
-        words = split(straighten(text[: len(text) - len(typed)])[0])
+        tokens = split(normalize_typography(text[: len(text) - len(typed)])[0])
     except LanguageError:
         return []
-    level, rest, command = _walk(navigator, words)
+    level, rest, command = _walk(navigator, tokens)
     if level is None:
         return []
     if command is None:
-        found: Iterable[str] = [*level.names(), *_below(navigator, level), *BUILTIN[:8]]
+        candidates: Iterable[str] = [*level.names(), *_sublevel_names(navigator, level), *BUILTIN[:8]]
     elif command.name == "help":
-        found = [*level.names(), *levels.top_levels()]
+        candidates = [*level.names(), *levels.top_levels()]
     elif command.complete is None:
         return []
     else:
         try:
-            found = command.complete(navigator.session, [*rest, typed])
+            candidates = command.complete(navigator.session, [*rest, typed])
         except (CommandFailed, LanguageError, OSError):
             return []
-    return sorted({word for word in found if word.startswith(typed) and word})
+    return sorted({word for word in candidates if word.startswith(typed) and word})
 
 
-def _below(navigator: Navigator, level: Level) -> Iterable[str]:
+def _sublevel_names(navigator: Navigator, level: Level) -> Iterable[str]:
     return levels.top_levels() if level.name == levels.ROOT else level.sublevels
 
 
-_HELP = Command(name="help", run=lambda session, words: 0)
+_HELP = Command(name="help", run=lambda session, tokens: 0)
 
 
-def _walk(navigator: Navigator, words: list[str]) -> tuple[Level | None, list[str], Command | None]:
+def _walk(navigator: Navigator, tokens: list[str]) -> tuple[Level | None, list[str], Command | None]:
     """Follow the tokens through the levels, and return (level, arguments, command).
 
     The command is None if the tokens name none. The level is None if a token is neither a command nor a level.
     """
     level = navigator.level
-    for number, word in enumerate(words):
+    for number, word in enumerate(tokens):
         if word in ("help", "?"):
-            return level, words[number + 1 :], _HELP
+            return level, tokens[number + 1 :], _HELP
         command = level.find(word)
         if command is not None:
-            return level, words[number + 1 :], command
-        if word not in _below(navigator, level) or not levels.is_level(word):
+            return level, tokens[number + 1 :], command
+        if word not in _sublevel_names(navigator, level) or not levels.is_level(word):
             return None, [], None
         level = levels.level(word)
     return level, [], None
@@ -178,8 +178,8 @@ def run(navigator: Navigator) -> int:
         complete_while_typing=False,
         enable_history_search=True,
     )
-    asking: PromptSession[str] = PromptSession()
-    session.ask = lambda question: _ask(asking, question)
+    question_prompt: PromptSession[str] = PromptSession()
+    session.ask = lambda question: _ask(question_prompt, question)
     if session.options.display == "plain" and session.call.wants_colours:
         session.options.display = "color"
     code = 0
@@ -188,22 +188,22 @@ def run(navigator: Navigator) -> int:
             text = prompts.prompt()
             while text.endswith("\\"):
                 text = (
-                    text[:-1].rstrip() + " " + asking.prompt("> ")
+                    text[:-1].rstrip() + " " + question_prompt.prompt("> ")
                 )  # a separate PromptSession, because a session keeps the last prompt that it was given
         except KeyboardInterrupt:
             continue
         except EOFError:
             break
         try:
-            code = navigator.run_line(text) or wait_if_wanted(session)
+            code = navigator.run_line(text) or wait_if_requested(session)
         except KeyboardInterrupt:
             session.error("interrupted; what was sent to the cluster already stays so")
             code = 130
     return navigator.finish() or code
 
 
-def _ask(asking: PromptSession[str], question: str) -> str:
+def _ask(question_prompt: PromptSession[str], question: str) -> str:
     try:
-        return asking.prompt(question)
+        return question_prompt.prompt(question)
     except (EOFError, KeyboardInterrupt):
         return "n"

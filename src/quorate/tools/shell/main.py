@@ -11,8 +11,8 @@ import msgspec
 
 from ..failure import CommandFailed
 from ..invocation import Execute, Invocation
-from .language.lexer import LanguageError, check_length, lines_of, straighten, words_of
-from .navigator import Navigator, wait_if_wanted
+from .language.lexer import LanguageError, check_length, lines_of, normalize_typography, tokenize_arguments
+from .navigator import Navigator, wait_if_requested
 from .session import DISPLAYS, Options, Session, terminal_ask
 
 VERSION = "4.6.0"  # The crmsh version whose commands are implemented here.
@@ -51,7 +51,7 @@ class UsageError(Exception):
     pass
 
 
-_VALUES = {
+_VALUE_OPTIONS = {
     "-f": "file",
     "--file": "file",
     "-c": "cib",
@@ -79,39 +79,39 @@ _FLAGS = {
 }
 
 
-def parse_line(args: list[str]) -> CommandLine:
+def parse_command_line(args: list[str]) -> CommandLine:
     """Parse the arguments of `crm`. Options must come before the first level or command. Raises UsageError."""
     line = CommandLine()
-    place = 0
-    while place < len(args) and args[place].startswith("-") and args[place] != "-":
-        text, equals, value = args[place].partition("=")
-        place += 1
-        if text in _VALUES:
+    index = 0
+    while index < len(args) and args[index].startswith("-") and args[index] != "-":
+        option, equals, value = args[index].partition("=")
+        index += 1
+        if option in _VALUE_OPTIONS:
             if not equals:
-                if place >= len(args):
-                    raise UsageError(f"{text} needs a value")
-                value = args[place]
-                place += 1
-            _take_value(line, _VALUES[text], value)
-        elif text in _FLAGS and not equals:
-            _take_flag(line, _FLAGS[text])
-        elif not text.startswith("--") and len(text) > 2 and f"{text[:2]}" in _FLAGS:
-            args = [*args[:place], f"-{text[2:]}", *args[place:]]
-            _take_flag(line, _FLAGS[text[:2]])
+                if index >= len(args):
+                    raise UsageError(f"{option} needs a value")
+                value = args[index]
+                index += 1
+            _set_option_value(line, _VALUE_OPTIONS[option], value)
+        elif option in _FLAGS and not equals:
+            _set_flag(line, _FLAGS[option])
+        elif not option.startswith("--") and len(option) > 2 and f"{option[:2]}" in _FLAGS:
+            args = [*args[:index], f"-{option[2:]}", *args[index:]]
+            _set_flag(line, _FLAGS[option[:2]])
         else:
-            raise UsageError(f"{text} is no option; crm --help lists them")
-    line.words = args[place:]
+            raise UsageError(f"{option} is no option; crm --help lists them")
+    line.words = args[index:]
     return line
 
 
-def _take_flag(line: CommandLine, name: str) -> None:
+def _set_flag(line: CommandLine, name: str) -> None:
     if name in ("help", "version"):
         setattr(line, name, True)
     elif name != "regression":
         setattr(line.options, name, True)
 
 
-def _take_value(line: CommandLine, name: str, value: str) -> None:
+def _set_option_value(line: CommandLine, name: str, value: str) -> None:
     if name == "display":
         if value not in (*DISPLAYS, "color-always"):
             raise UsageError(f"{value} is no way to display; one of {', '.join(DISPLAYS)}")
@@ -123,7 +123,7 @@ def _take_value(line: CommandLine, name: str, value: str) -> None:
 
 def main(call: Invocation, execute: Execute) -> int:
     try:
-        line = parse_line(call.args)
+        line = parse_command_line(call.args)
     except UsageError as error:
         call.error(f"crm: {error}")
         return 2
@@ -159,30 +159,30 @@ def _run(session: Session, line: CommandLine) -> int:
         except CommandFailed as failure:
             session.call.error(f"crm: {failure.message}")
             return 2
-        code = _words(navigator, line.words) if line.words else 0
+        code = _run_arguments(navigator, line.words) if line.words else 0
         return run_text(navigator, text) or code
     if line.words:
-        code = _words(navigator, line.words)
+        code = _run_arguments(navigator, line.words)
         if not navigator.path or session.quits or code != 0:
             return navigator.finish() or code
-    return _input(navigator)
+    return _run_stdin(navigator)
 
 
-def _words(navigator: Navigator, arguments: list[str]) -> int:
+def _run_arguments(navigator: Navigator, arguments: list[str]) -> int:
     """Run the command that was given on the command line, and return its exit code."""
     session = navigator.session
-    for note in dict.fromkeys(straighten(argument)[1] for argument in arguments):
+    for note in dict.fromkeys(normalize_typography(argument)[1] for argument in arguments):
         if note:
-            session.warn_aside(note)
+            session.warn_stderr(note)
     try:
-        words = words_of(arguments)
+        words = tokenize_arguments(arguments)
     except LanguageError as error:
         return session.error(str(error))
     code = navigator.run(words)
-    return code or wait_if_wanted(session)
+    return code or wait_if_requested(session)
 
 
-def _input(navigator: Navigator) -> int:
+def _run_stdin(navigator: Navigator) -> int:
     """Run the commands from the terminal, or all of standard input."""
     session = navigator.session
     if session.call.interactive and session.call.stdin_is_tty:
@@ -205,16 +205,16 @@ def run_text(navigator: Navigator, text: str) -> int:
     except LanguageError as error:
         return session.error(str(error))
     session.options.batch = True
-    worst = 0
+    exit_code = 0
     for line in lines_of(text):
         session.line = line.number
-        worst = navigator.run_line(line.text) or worst
+        exit_code = navigator.run_line(line.text) or exit_code
         if session.quits:
             break
-        worst = wait_if_wanted(session) or worst
+        exit_code = wait_if_requested(session) or exit_code
     session.line = 0
-    worst = navigator.finish() or worst  # Leaving a level may commit staged changes.
-    return wait_if_wanted(session) or worst
+    exit_code = navigator.finish() or exit_code  # Leaving a level may commit staged changes.
+    return wait_if_requested(session) or exit_code
 
 
 def _use_cib(session: Session, name: str) -> bool:

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ..failure import CommandFailed
-from ..terminal import paragraph
+from ..terminal import wrap_paragraph
 from . import levels
-from .language.lexer import LanguageError, split, straighten
+from .language.lexer import LanguageError, normalize_typography, split
 from .levels import Command, Level
 from .session import Session
 from .structure import did_you_mean
@@ -20,7 +20,7 @@ from .structure import did_you_mean
 # Help texts are built from the command tables of the levels. Every command has an example.
 
 
-_KEYS = (
+_BUILTIN_HELP = (
     ("help [LEVEL] [COMMAND]", "help for a level or a command"),
     ("ls", "commands and levels here"),
     ("up, ..", "leave this level"),
@@ -30,52 +30,54 @@ _KEYS = (
 )
 
 
-def command_help(level: Level, command: Command) -> str:
+def format_command_help(level: Level, command: Command) -> str:
     lines = [f"{command.name}: {command.summary}", "", f"Usage: {command.name} {command.usage}".rstrip()]
     if command.aliases:
         lines.append(f"Also called: {', '.join(command.aliases)}")
     if command.older:
         lines.append(f"Called in former versions: {', '.join(command.older)}")
     if command.details:
-        lines += ["", *paragraph(command.details, 78)]
+        lines += ["", *wrap_paragraph(command.details, 78)]
     if command.example:
         lines += ["", "Example:", f"  crm {command.example}"]
     return "\n".join(lines)
 
 
-def level_help(level: Level) -> str:
-    shown = [command for command in level.commands if not command.hidden]
-    width = max((len(command.name) for command in shown), default=0)
+def format_level_help(level: Level) -> str:
+    visible_commands = [command for command in level.commands if not command.hidden]
+    width = max((len(command.name) for command in visible_commands), default=0)
     lines = [level.summary, "", "Commands:"]
-    lines += [f"  {command.name:<{width}}  {command.summary}" for command in shown]
+    lines += [f"  {command.name:<{width}}  {command.summary}" for command in visible_commands]
     if level.sublevels:
         lines += ["", f"Levels below: {', '.join(level.sublevels)}"]
-    lines += ["", *_everywhere()]
+    lines += ["", *_format_builtin_help()]
     return "\n".join(lines)
 
 
-def overview(level: Level) -> str:
+def format_overview(level: Level) -> str:
     lines = ["The shell of the cluster", "", "Levels:"]
     names = list(levels.top_levels())
     width = max((len(name) for name in names), default=0)
     lines += [f"  {name:<{width}}  {levels.level(name).summary}" for name in names]
     lines += ["", "Commands:"]
     lines += [f"  {command.name:<{width}}  {command.summary}" for command in level.commands if not command.hidden]
-    lines += ["", *_everywhere()]
+    lines += ["", *_format_builtin_help()]
     return "\n".join(lines)
 
 
-def _everywhere() -> list[str]:
-    width = max(len(keys) for keys, _ in _KEYS)
-    return ["Everywhere:", *(f"  {keys:<{width}}  {text}" for keys, text in _KEYS)]
+def _format_builtin_help() -> list[str]:
+    width = max(len(keys) for keys, _ in _BUILTIN_HELP)
+    return ["Everywhere:", *(f"  {keys:<{width}}  {text}" for keys, text in _BUILTIN_HELP)]
 
 
 # Commands of crmsh and pcs that this shell lacks, and what to use instead. Such a command does nothing and exits with
 # an error.
 
 
-_NODES = "the nodes stand in quorate.toml, and with Corosync in corosync.conf too: change the files on all nodes"
-_TOLD = {
+_NODE_LIST_HINT = (
+    "the nodes stand in quorate.toml, and with Corosync in corosync.conf too: change the files on all nodes"
+)
+_HINT_BY_COMMAND = {
     "script": "there are no wizards; `crm configure assist` and `crm configure template` build common patterns",
     "cibstatus": "`crm_simulate --live-check --simulate` with --node-down, --node-fail or --op-inject shows what would happen",
     "cluster.enable": "`systemctl enable quorate` starts this node with its machine",
@@ -89,24 +91,24 @@ _TOLD = {
     "resource.update": "`crm resource param NAME set PARAMETER VALUE` changes a parameter",
     "resource.delete": "`crm configure delete NAME` deletes a resource",
     "resource.secret": "`cibsecret set RESOURCE PARAMETER VALUE` keeps a value out of the CIB; `cibsecret --help` has the rest",
-    "corosync.add-node": _NODES,
-    "corosync.del-node": _NODES,
+    "corosync.add-node": _NODE_LIST_HINT,
+    "corosync.del-node": _NODE_LIST_HINT,
 }
-_OF_LEVEL = {
+_HINT_BY_LEVEL = {
     "history": "`crm history timeline`, `failures` and `transitions` tell what happened; `crm_report -f TIME` collects the logs",
     "options": "`crm options show` lists the options there are, `crm options set NAME VALUE` changes one",
 }
 
 
-def remedy(place: str) -> str | None:
+def replacement_hint(qualified_name: str) -> str | None:
     """Return what to use instead of a crmsh command that this shell lacks, or None.
 
     `qualified_name` is LEVEL.COMMAND, or just COMMAND at the top level.
     """
     return (
-        _TOLD.get(place.replace("_", "-"))
-        or _TOLD.get(place)
-        or _OF_LEVEL.get(place.partition(".")[0] if "." in place else "")
+        _HINT_BY_COMMAND.get(qualified_name.replace("_", "-"))
+        or _HINT_BY_COMMAND.get(qualified_name)
+        or _HINT_BY_LEVEL.get(qualified_name.partition(".")[0] if "." in qualified_name else "")
     )
 
 
@@ -123,7 +125,7 @@ class Navigator:
     def __init__(self, session: Session) -> None:
         self.session = session
         self.path: list[str] = []
-        self._before: list[str] = []  # The path that `back` returns to.
+        self._previous_path: list[str] = []  # The path that `back` returns to.
 
     @property
     def level(self) -> Level:
@@ -131,11 +133,11 @@ class Navigator:
 
     def run_line(self, text: str) -> int:
         """Run one line of input and print any error. Return 0 or 1, or the exit code given to `quit`."""
-        plain, note = straighten(text.strip())
+        plain, note = normalize_typography(text.strip())
         if not plain or plain.startswith("#"):
             return 0
         if note:
-            self.session.warn_aside(note)
+            self.session.warn_stderr(note)
         try:
             if plain.startswith("xml ") and self.path and self.path[-1] == "configure":
                 return self.run(["xml", plain[4:].strip()])
@@ -149,19 +151,19 @@ class Navigator:
         try:
             code, stays = self._run(words)
         except (LanguageError, CommandFailed, OSError) as error:
-            code, stays = self._said(error), False
+            code, stays = self._report_error(error), False
         if not stays and not self.session.quits:
             code = self._return_to(start) or code
         return code
 
-    def _said(self, error: Exception) -> int:
+    def _report_error(self, error: Exception) -> int:
         if isinstance(error, CommandFailed):
             if error.output:
                 self.session.call.out.write(error.output)
             return self.session.error(error.message) if error.message else 1
         if isinstance(error, OSError):
-            place = f"{error.filename}: " if error.filename else ""
-            return self.session.error(f"{place}{error.strerror or error}")
+            prefix = f"{error.filename}: " if error.filename else ""
+            return self.session.error(f"{prefix}{error.strerror or error}")
         return self.session.error(str(error))
 
     def _run(self, words: list[str]) -> tuple[int, bool]:
@@ -172,28 +174,31 @@ class Navigator:
         while words:
             word, rest = words[0], words[1:]
             if word in BUILTIN:
-                return self._builtin(word, rest)
+                return self._run_builtin(word, rest)
             command = self.level.find(word)
             if command is not None:
-                return self._call(command, word, rest), False
+                return self._run_command(command, word, rest), False
             if self._enter(word):
                 words = rest
                 continue
-            command = self._shortened(word)
+            command = self._find_by_prefix(word)
             if command is None:
                 name = levels.full_name(word, self._sublevels())
                 if name is not None and self._enter(name):
                     words = rest
                     continue
-                told = remedy(self._place(word)) or f"there is no such command{self._hint(word)}"
-                raise LanguageError(f"{self._place(word)}: {told}")
-            return self._call(command, word, rest), False
+                hint = (
+                    replacement_hint(self._qualified_name(word))
+                    or f"there is no such command{self._format_suggestion(word)}"
+                )
+                raise LanguageError(f"{self._qualified_name(word)}: {hint}")
+            return self._run_command(command, word, rest), False
         return 0, True
 
-    def _place(self, word: str) -> str:
+    def _qualified_name(self, word: str) -> str:
         return f"{self.path[-1]}.{word}" if self.path else word
 
-    def _hint(self, word: str) -> str:
+    def _format_suggestion(self, word: str) -> str:
         return did_you_mean(word, [*self.level.names(), *(self._sublevels())])
 
     def _sublevels(self) -> Iterable[str]:
@@ -209,31 +214,31 @@ class Navigator:
         if not levels.is_level(name):
             return False
         self.path.append(name)
-        entered = self.level
-        if entered.enter is not None and entered.enter(self.session) != 0:
+        level = self.level
+        if level.enter is not None and level.enter(self.session) != 0:
             self.path.pop()
             raise CommandFailed(1, "")
         return True
 
-    def _shortened(self, word: str) -> Command | None:
+    def _find_by_prefix(self, word: str) -> Command | None:
         """Return the only command that `word` abbreviates, or None. An abbreviation needs at least two characters."""
-        found = [
+        matches = [
             command
             for command in self.level.commands
             if not command.hidden and any(name.startswith(word) for name in (command.name, *command.aliases))
         ]
-        if len(found) != 1 or len(word) < 2:
+        if len(matches) != 1 or len(word) < 2:
             return None
-        self.session.note(f"{word} is read as {found[0].name}")
-        return found[0]
+        self.session.note(f"{word} is read as {matches[0].name}")
+        return matches[0]
 
-    def _call(self, command: Command, word: str, words: list[str]) -> int:
-        if words and words[0] in ("--help", "-h") and len(words) == 1:
-            self.session.say(command_help(self.level, command))
+    def _run_command(self, command: Command, word: str, args: list[str]) -> int:
+        if args and args[0] in ("--help", "-h") and len(args) == 1:
+            self.session.print_text(format_command_help(self.level, command))
             return 0
         if word in command.older and word.replace("_", "-") != command.name.replace("_", "-"):
             self.session.note(f"{word} is an old word for {command.name}")
-        return command.run(self.session, words)
+        return command.run(self.session, args)
 
     def _return_to(self, path: list[str]) -> int:
         """Leave levels until the current path is `path` or a prefix of it. Return 1 if a level could not be left
@@ -245,13 +250,13 @@ class Navigator:
         return code
 
     def _leave(self) -> int:
-        left = self.level
+        level = self.level
         code = 0
-        if left.leave is not None and left.name not in self.path[:-1]:
+        if level.leave is not None and level.name not in self.path[:-1]:
             try:
-                code = left.leave(self.session)
+                code = level.leave(self.session)
             except (LanguageError, CommandFailed, OSError) as error:
-                code = self._said(error)
+                code = self._report_error(error)
                 self.session.drop_staged()
         self.path.pop()
         return code
@@ -260,24 +265,24 @@ class Navigator:
         """Leave all levels at the end of the input, and return the exit code."""
         return self._return_to([])
 
-    def _builtin(self, word: str, rest: list[str]) -> tuple[int, bool]:
+    def _run_builtin(self, word: str, rest: list[str]) -> tuple[int, bool]:
         match word:
             case "help" | "?":
                 return self._help(rest), False
             case "ls":
                 names = [*dict.fromkeys([*self.level.names(), *self._sublevels()])]
-                self.session.say("\n".join(_columns(sorted(names))))
+                self.session.print_text("\n".join(_format_columns(sorted(names))))
                 return 0, False
             case "up" | ".." | "end":
                 if not self.path:
                     raise LanguageError("this is the top already")
-                self._before = list(self.path)
+                self._previous_path = list(self.path)
                 return self._leave(), True
             case "back":
-                if not self._before:
+                if not self._previous_path:
                     raise LanguageError("there is nowhere to go back to")
-                target, self._before = self._before, list(self.path)
-                code = self._return_to(_common(self.path, target))
+                target, self._previous_path = self._previous_path, list(self.path)
+                code = self._return_to(_common_prefix(self.path, target))
                 for name in target[len(self.path) :]:
                     self._enter(name)
                 return code, True
@@ -289,9 +294,9 @@ class Navigator:
                 return (int(rest[0]) if rest and rest[0].isdecimal() else code), True
 
     def _cd(self, target: str) -> int:
-        self._before = list(self.path)
+        self._previous_path = list(self.path)
         code = self._return_to([]) if target.startswith("/") else 0
-        for part in [each for each in target.split("/") if each not in ("", ".")]:
+        for part in [segment for segment in target.split("/") if segment not in ("", ".")]:
             if part == "..":
                 code = (self._leave() if self.path else 0) or code
             elif not self._enter(part):
@@ -301,33 +306,33 @@ class Navigator:
     def _help(self, words: list[str]) -> int:
         level = self.level
         if not words:
-            self.session.say(overview(level) if not self.path else level_help(level))
+            self.session.print_text(format_overview(level) if not self.path else format_level_help(level))
             return 0
-        for number, word in enumerate(words):
+        for index, word in enumerate(words):
             command = level.find(word)
             if command is not None:
-                self.session.say(command_help(level, command))
+                self.session.print_text(format_command_help(level, command))
                 return 0
             if not levels.is_level(word):
                 raise LanguageError(
                     f"there is no help for {word}{did_you_mean(word, [*level.names(), *levels.top_levels()])}"
                 )
             level = levels.level(word)
-            if number == len(words) - 1:
-                self.session.say(level_help(level))
+            if index == len(words) - 1:
+                self.session.print_text(format_level_help(level))
         return 0
 
 
-def _common(one: list[str], other: list[str]) -> list[str]:
+def _common_prefix(first: list[str], second: list[str]) -> list[str]:
     shared = []
-    for left, right in zip(one, other, strict=False):
+    for left, right in zip(first, second, strict=False):
         if left != right:
             break
         shared.append(left)
     return shared
 
 
-def _columns(names: list[str], width: int = 78) -> list[str]:
+def _format_columns(names: list[str], width: int = 78) -> list[str]:
     """Lay out `names` in as many columns as fit into `width`, filled column by column."""
     if not names:
         return []
@@ -337,7 +342,7 @@ def _columns(names: list[str], width: int = 78) -> list[str]:
     return ["".join(name.ljust(size) for name in names[row::rows]).rstrip() for row in range(rows)]
 
 
-def wait_if_wanted(session: Session) -> int:
+def wait_if_requested(session: Session) -> int:
     """If `-w` was given and a change was made, wait until the cluster is idle."""
     if not (session.options.wait and session.wants_wait):
         return 0

@@ -17,28 +17,35 @@ from .language.kinds import Element
 from .language.render import HIDDEN_VALUE
 
 
-def obscured(element: Element) -> list[Element]:
+def obscured_pairs(element: Element) -> list[Element]:
     """Return the name-value pairs below `element` whose value is the placeholder for a secret."""
     return [pair for pair in element.iter("nvpair") if pair.get("value") == HIDDEN_VALUE]
 
 
-def reveal(configuration: Element, original: Cib) -> None:
+def restore_secrets(configuration: Element, original: Cib) -> None:
     """Replace the obscured values and masked URLs in `configuration` with their values in `original`."""
-    for pair in obscured(configuration):
-        known = next(
-            (each.get("value") for each in _same(pair, original) if each.get("name") == pair.get("name")), None
+    for pair in obscured_pairs(configuration):
+        secret = next(
+            (
+                candidate.get("value")
+                for candidate in _original_candidates(pair, original)
+                if candidate.get("name") == pair.get("name")
+            ),
+            None,
         )
-        if known is not None:
-            pair.set("value", known)
+        if secret is not None:
+            pair.set("value", secret)
     for element in _with_masked_urls(configuration):
         if element.tag == "recipient":
-            _reveal_recipients(element, original)
+            _restore_recipients(element, original)
             continue
         values = (
-            pair.get("value") or "" for pair in _same(element, original) if pair.get("name") == element.get("name")
+            pair.get("value") or ""
+            for pair in _original_candidates(element, original)
+            if pair.get("name") == element.get("name")
         )
-        if known := next((value for value in values if mask_urls(value) == element.get("value")), None):
-            element.set("value", known)
+        if secret := next((value for value in values if mask_urls(value) == element.get("value")), None):
+            element.set("value", secret)
 
 
 def refuse_masked_urls(configuration: Element, original: Cib) -> None:
@@ -57,35 +64,43 @@ def _with_masked_urls(root: Element) -> list[Element]:
     return [element for element in root.iter("nvpair", "recipient") if has_masked_url(element.get("value") or "")]
 
 
-def _reveal_recipients(recipient: Element, original: Cib) -> None:
+def _restore_recipients(recipient: Element, original: Cib) -> None:
     """Restore the URLs of those recipients of an alert that have the same masked URL as `recipient`.
 
     Recipient ids depend on their order, so the recipients are matched by position, and only if their number is
     unchanged.
     """
-    alert, shown = recipient.getparent(), recipient.get("value") or ""
-    former = None if alert is None else original.configured(alert.get("id") or "")
-    if alert is None or former is None:
+    alert, masked_url = recipient.getparent(), recipient.get("value") or ""
+    original_alert = None if alert is None else original.find_configured(alert.get("id") or "")
+    if alert is None or original_alert is None:
         return
-    given = [element for element in alert.iterfind("recipient") if mask_urls(element.get("value") or "") == shown]
-    stored = [
-        value for element in former.iterfind("recipient") if mask_urls(value := element.get("value") or "") == shown
+    recipients = [
+        element for element in alert.iterfind("recipient") if mask_urls(element.get("value") or "") == masked_url
     ]
-    if len(given) == len(stored):
-        for element, value in zip(given, stored, strict=True):
-            if element.get("value") == shown:
+    stored_urls = [
+        value
+        for element in original_alert.iterfind("recipient")
+        if mask_urls(value := element.get("value") or "") == masked_url
+    ]
+    if len(recipients) == len(stored_urls):
+        for element, value in zip(recipients, stored_urls, strict=True):
+            if element.get("value") == masked_url:
                 element.set("value", value)
 
 
-def _same(pair: Element, original: Cib) -> Iterator[Element]:
+def _original_candidates(pair: Element, original: Cib) -> Iterator[Element]:
     """Yield the elements of `original` that may hold the value of `pair`.
 
     First comes the element with the same id, then all pairs in the owner's sets of the same kind. The second step is
     needed because the ids of sets and pairs can change when a text does not spell them out.
     """
-    if (same := original.configured(pair.get("id") or "")) is not None:
-        yield same
-    holder = pair.getparent()
-    owner = None if holder is None else holder.getparent()
-    if holder is not None and owner is not None and (same := original.configured(owner.get("id") or "")) is not None:
-        yield from same.iterfind(f"{holder.tag}/nvpair")
+    if (counterpart := original.find_configured(pair.get("id") or "")) is not None:
+        yield counterpart
+    attribute_set = pair.getparent()
+    owner = None if attribute_set is None else attribute_set.getparent()
+    if (
+        attribute_set is not None
+        and owner is not None
+        and (counterpart := original.find_configured(owner.get("id") or "")) is not None
+    ):
+        yield from counterpart.iterfind(f"{attribute_set.tag}/nvpair")

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from lxml import etree
 
 from quorate.model.cib import Cib
-from quorate.model.node_names import same
+from quorate.model.node_names import is_same_name
 
 from .language import kinds
 from .language.kinds import (
@@ -32,22 +32,31 @@ from .language.kinds import (
 )
 from .language.lexer import LanguageError
 from .language.resources import MEMBER
-from .structure import MERGED, check_id, detached, member_for, name_once, refers_to, rename_references, section
+from .structure import (
+    MERGED_KEYWORDS,
+    check_id,
+    deduplicate_references,
+    detach,
+    refers_to,
+    rename_references,
+    require_joinable,
+    section,
+)
 
 # The ids of these objects are user and group names, which form a separate namespace.
-_APART = ("acl_target", "user", "acl_group")
-_RESOURCES = (*RESOURCE_TAGS, "template")
+_ACL_SUBJECT_KEYWORDS = ("acl_target", "user", "acl_group")
+_RESOURCE_AND_TEMPLATE_TAGS = (*RESOURCE_TAGS, "template")
 
 
-def named(cib: Cib, name: str) -> list[Object]:
+def objects_with_id(cib: Cib, name: str) -> list[Object]:
     """Return the objects with the id `name` in document order, excluding nodes."""
     if name == TOPOLOGY_ID:  # The topology's name is not the id of its element, so it is not in the index.
-        return [each for each in objects(cib.configuration) if each.keyword != "node" and each.id == name]
-    found = [each for element in cib.ids().get(name, ()) if (each := _object_at(cib, element)) is not None]
-    if len(found) > 1:
-        alike = {each.element for each in found}
-        found = [each for each in objects(cib.configuration) if each.element in alike]
-    return found
+        return [obj for obj in objects(cib.configuration) if obj.keyword != "node" and obj.id == name]
+    matches = [obj for element in cib.ids().get(name, ()) if (obj := _object_at(cib, element)) is not None]
+    if len(matches) > 1:
+        elements = {obj.element for obj in matches}
+        matches = [obj for obj in objects(cib.configuration) if obj.element in elements]
+    return matches
 
 
 def _object_at(cib: Cib, element: Element) -> Object | None:
@@ -55,19 +64,21 @@ def _object_at(cib: Cib, element: Element) -> Object | None:
 
     Return None for a node, or if the element is not where objects of its kind belong.
     """
-    found = object_of(element)
-    if found is None or found.keyword == "node":
+    obj = object_of(element)
+    if obj is None or obj.keyword == "node":
         return None
     configuration = cib.configuration
-    top, holder = element, element.getparent()
-    while holder is not None and holder.getparent() is not configuration:
-        top, holder = holder, holder.getparent()
-    if holder is None:
+    top, ancestor = element, element.getparent()
+    while ancestor is not None and ancestor.getparent() is not configuration:
+        top, ancestor = ancestor, ancestor.getparent()
+    if ancestor is None:
         return None
-    stands = (
-        element.tag in _RESOURCES if holder.tag == "resources" else top is element and found.kind.section == holder.tag
+    is_in_own_section = (
+        element.tag in _RESOURCE_AND_TEMPLATE_TAGS
+        if ancestor.tag == "resources"
+        else top is element and obj.kind.section == ancestor.tag
     )
-    return found if stands else None
+    return obj if is_in_own_section else None
 
 
 def name_for(kind: ObjectKind, element: Element) -> str:
@@ -79,26 +90,33 @@ def name_for(kind: ObjectKind, element: Element) -> str:
     return (element.get("uname") if kind.keyword == "node" else None) or element.get("id") or ""
 
 
-def existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None:
+def find_existing(cib: Cib, kind: ObjectKind, element: Element) -> Object | None:
     """Return the existing object that `element` refers to or collides with, or None.
 
     Nodes, ACL users and groups, and all other objects form three separate namespaces.
     """
     name = name_for(kind, element)
     if kind.keyword == "node":
-        return _node(cib, name, element.get("id") or "")
-    return next((each for each in named(cib, name) if (each.keyword in _APART) == (kind.keyword in _APART)), None)
+        return _find_node(cib, name, element.get("id") or "")
+    return next(
+        (
+            obj
+            for obj in objects_with_id(cib, name)
+            if (obj.keyword in _ACL_SUBJECT_KEYWORDS) == (kind.keyword in _ACL_SUBJECT_KEYWORDS)
+        ),
+        None,
+    )
 
 
-def _node(cib: Cib, name: str, id: str) -> Object | None:
+def _find_node(cib: Cib, name: str, id: str) -> Object | None:
     """Find a node by its name, or else by its id.
 
     A saved configuration may contain the node ids of another cluster. Raises LanguageError if the name and the id
     belong to different nodes.
     """
-    nodes = [each for node in cib.configuration.iterfind("nodes/node") if (each := object_of(node)) is not None]
-    by_name = next((each for each in nodes if same(each.id, name)), None)
-    by_id = next((each for each in nodes if each.element.get("id") == id), None)
+    nodes = [obj for node in cib.configuration.iterfind("nodes/node") if (obj := object_of(node)) is not None]
+    by_name = next((obj for obj in nodes if is_same_name(obj.id, name)), None)
+    by_id = next((obj for obj in nodes if obj.element.get("id") == id), None)
     if by_name is not None and by_id is not None and by_name is not by_id:
         raise LanguageError(
             f"the node {name} has the id {by_name.element.get('id')} here, and {id} is {by_id.id}",
@@ -107,12 +125,12 @@ def _node(cib: Cib, name: str, id: str) -> Object | None:
     return by_name or by_id
 
 
-def other_name(old: Object, element: Element) -> list[str]:
+def name_mismatch_notes(old: Object, element: Element) -> list[str]:
     """Return a note if `element` matched the node `old` by its id but gives it a different name."""
-    given = element.get("uname")
-    if old.keyword != "node" or not given or same(given, old.id):
+    uname = element.get("uname")
+    if old.keyword != "node" or not uname or is_same_name(uname, old.id):
         return []
-    return [f"there is no node {given}: {element.get('id')} is {old.id}, which was changed"]
+    return [f"there is no node {uname}: {element.get('id')} is {old.id}, which was changed"]
 
 
 def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[str]]:
@@ -121,29 +139,29 @@ def insert(cib: Cib, kind: ObjectKind, element: Element) -> tuple[Object, list[s
     If this raises LanguageError, nothing has been changed.
     """
     name = name_for(kind, element)
-    old = existing(cib, kind, element)
+    old = find_existing(cib, kind, element)
     if old is not None:
-        if kind.keyword not in MERGED or old.kind != kind:
-            change = (
+        if kind.keyword not in MERGED_KEYWORDS or old.kind != kind:
+            alternative = (
                 f"add to it with `modgroup {name} add MEMBER`"
                 if old.keyword == "group"
                 else f"change it with `edit {name}`"
             )
             raise LanguageError(
-                f"there is a {old.keyword} with the id {name} already", remedy=f"choose another id, or {change}"
+                f"there is a {old.keyword} with the id {name} already", remedy=f"choose another id, or {alternative}"
             )
         merge(cib, old.element, element)
-        return old, other_name(old, element)
+        return old, name_mismatch_notes(old, element)
     check_id(kind, name)
-    notes = _take_members(cib, element, name, renames=True)
-    kinds.assign(element, kinds.Taken(cib.ids(), name))
-    _place(cib, kind, element)
-    found = object_of(element)
-    assert found is not None
-    return found, notes
+    notes = _adopt_members(cib, element, name, renames=True)
+    kinds.assign_ids(element, kinds.UsedIds(cib.ids(), name))
+    _attach(cib, kind, element)
+    obj = object_of(element)
+    assert obj is not None
+    return obj, notes
 
 
-def _place(cib: Cib, kind: ObjectKind, element: Element) -> None:
+def _attach(cib: Cib, kind: ObjectKind, element: Element) -> None:
     configuration = cib.configuration
     if kind.keyword == "fencing_topology":
         old = configuration.find("fencing-topology")
@@ -166,30 +184,30 @@ def replace(cib: Cib, old: Object, element: Element, kind: ObjectKind) -> Object
             f"{old.id} is a {old.keyword} and cannot become a {kind.keyword}", remedy=f"delete {old.id} first"
         )
     resources = cib.configuration.find("resources")
-    before = members(old.element) if old.element.tag in CONTAINERS else []
-    _take_members(cib, element, old.id, renames=False)
+    old_members = members(old.element) if old.element.tag in CONTAINERS else []
+    _adopt_members(cib, element, old.id, renames=False)
     kept = set(members(element))
-    for member in before:
+    for member in old_members:
         if member not in kept and resources is not None:
-            resources.append(detached(member))
+            resources.append(detach(member))
     parent = old.element.getparent()
     assert parent is not None
     if old.keyword == "node":
         element.set("id", old.element.get("id") or old.id)
         element.set("uname", old.id)  # A line can change a node's attributes, but not its identity.
-    known = {each.text for each in element.iterchildren(etree.Comment)}
+    comment_texts = {new_comment.text for new_comment in element.iterchildren(etree.Comment)}
     for comment in old.element.iterchildren(etree.Comment):
-        if comment.text not in known:
-            known.add(comment.text)
+        if comment.text not in comment_texts:
+            comment_texts.add(comment.text)
             element.insert(0, etree.Comment(comment.text))
     cib.unindex_subtree(old.element)
     parent.replace(old.element, element)
     cib.index_subtree(element)
-    kinds.assign(element, kinds.Taken(cib.ids()))
+    kinds.assign_ids(element, kinds.UsedIds(cib.ids()))
     cib.index_subtree(element)  # Index again to include the ids that were just assigned.
-    found = object_of(element)
-    assert found is not None
-    return found
+    obj = object_of(element)
+    assert obj is not None
+    return obj
 
 
 def merge(cib: Cib, old: Element, new: Element) -> None:
@@ -208,68 +226,72 @@ def merge(cib: Cib, old: Element, new: Element) -> None:
                 old.append(child)
             else:
                 _merge_pairs(target, child)
-    kinds.assign(old, kinds.Taken(cib.ids()))
+    kinds.assign_ids(old, kinds.UsedIds(cib.ids()))
     cib.index_subtree(old)
 
 
 def _merge_pairs(old: Element, new: Element) -> None:
-    known: dict[str | None, Element] = {}
+    pairs_by_name: dict[str | None, Element] = {}
     for pair in old.iterchildren("nvpair"):
-        known.setdefault(pair.get("name"), pair)
+        pairs_by_name.setdefault(pair.get("name"), pair)
     for child in list(new):
         if child.tag == "nvpair" and (name := child.get("name")) is not None:
-            if (target := known.get(name)) is not None:
+            if (target := pairs_by_name.get(name)) is not None:
                 if child.get("value") is not None:
                     target.set("value", child.get("value") or "")
                 continue
-            known[name] = child
+            pairs_by_name[name] = child
         old.append(child)
 
 
-def _take_members(cib: Cib, element: Element, name: str, *, renames: bool) -> list[str]:
+def _adopt_members(cib: Cib, element: Element, name: str, *, renames: bool) -> list[str]:
     """Replace the parser's member placeholders in `element` with the resources themselves, and return notes.
 
     With `renames`, the members' constraints are changed to refer to the container `name`.
     """
-    marks = [child for child in element if child.tag == MEMBER]
-    found = [_member(cib, element, mark.get("id") or "", name) for mark in marks]
+    placeholders = [child for child in element if child.tag == MEMBER]
+    resources = [_require_member(cib, element, placeholder.get("id") or "", name) for placeholder in placeholders]
     notes: list[str] = []
-    for mark, member in zip(marks, found, strict=True):
+    for placeholder, member in zip(placeholders, resources, strict=True):
         if renames:
-            for constraint in _referring(cib, member.id):
+            for constraint in _referring_constraints(cib, member.id):
                 notes += rename_references([constraint], member.id, name)
         cib.unindex_subtree(member.element)
-        element.replace(mark, detached(member.element))
-    for constraint in _referring(cib, name) if renames else ():
-        name_once(constraint, name)
+        element.replace(placeholder, detach(member.element))
+    for constraint in _referring_constraints(cib, name) if renames else ():
+        deduplicate_references(constraint, name)
     return notes
 
 
-def _member(cib: Cib, container: Element, name: str, into: str) -> Object:
-    found = next((each for each in named(cib, name) if each.element.tag in RESOURCE_TAGS), None)
-    return member_for(cib.configuration, container, found, name, into)
+def _require_member(cib: Cib, container: Element, name: str, into: str) -> Object:
+    resource = next((obj for obj in objects_with_id(cib, name) if obj.element.tag in RESOURCE_TAGS), None)
+    return require_joinable(cib.configuration, container, resource, name, into)
 
 
-def _referring(cib: Cib, name: str) -> Iterator[Element]:
+def _referring_constraints(cib: Cib, name: str) -> Iterator[Element]:
     """Yield the constraints that refer to the resource `name`, in document order.
 
     The caller may change or remove each constraint when it is yielded, because it is reindexed afterwards.
     """
-    home = cib.configuration.find("constraints")
-    if home is None:
+    constraints_section = cib.configuration.find("constraints")
+    if constraints_section is None:
         return
-    tops = {top for each in cib.references().get(name, ()) if (top := _child_of(home, each)) is not None}
-    found = [each for each in tops if each.tag in CONSTRAINT_TAGS and refers_to(each, name)]
-    for constraint in sorted(found, key=home.index) if len(found) > 1 else found:
+    candidates = {
+        top
+        for referrer in cib.references().get(name, ())
+        if (top := _child_of(constraints_section, referrer)) is not None
+    }
+    matches = [candidate for candidate in candidates if candidate.tag in CONSTRAINT_TAGS and refers_to(candidate, name)]
+    for constraint in sorted(matches, key=constraints_section.index) if len(matches) > 1 else matches:
         cib.unindex_subtree(constraint)
         yield constraint
         if constraint.getparent() is not None:
             cib.index_subtree(constraint)
 
 
-def _child_of(home: Element, element: Element) -> Element | None:
+def _child_of(ancestor: Element, element: Element) -> Element | None:
     """Return the child of `ancestor` that is or contains `element`, or None."""
-    current, above = element, element.getparent()
-    while above is not None and above is not home:
-        current, above = above, above.getparent()
-    return current if above is home else None
+    current, parent = element, element.getparent()
+    while parent is not None and parent is not ancestor:
+        current, parent = parent, parent.getparent()
+    return current if parent is ancestor else None

@@ -63,7 +63,7 @@ class Session:
         self.quits = False
         # Asks the user a question. It is set only if there is a terminal.
         self.ask: Callable[[str], str] | None = None
-        self._home = dict(call.environ)  # The environment at startup, before the session selected a shadow CIB.
+        self._base_environ = dict(call.environ)  # The environment at startup, before the session selected a shadow CIB.
         self._backend: Backend | None = None
         self._staged: StagedCib | None = None
 
@@ -86,7 +86,7 @@ class Session:
 
         Raises OSError if it cannot be read, and CommandFailed if it is not text.
         """
-        return text_from(self.call.read_file(name), "standard input" if name == "-" else name)
+        return decode_text(self.call.read_file(name), "standard input" if name == "-" else name)
 
     def reopen(self) -> None:
         """Close the backend so that its next use opens it again.
@@ -99,7 +99,7 @@ class Session:
 
     def use_shadow(self, name: str | None) -> None:
         """Make later commands work on the shadow CIB `name`, or on the cluster if `name` is None."""
-        environ = {k: v for k, v in self._home.items() if k != "CIB_shadow"}
+        environ = {k: v for k, v in self._base_environ.items() if k != "CIB_shadow"}
         if name is not None:
             environ["CIB_shadow"] = name
             environ.pop("CIB_file", None)
@@ -128,20 +128,20 @@ class Session:
 
     @property
     def has_staged_changes(self) -> bool:
-        return self._staged is not None and self._staged.changed
+        return self._staged is not None and self._staged.has_changes
 
     def close(self) -> None:
         self.reopen()
 
-    def say(self, text: str = "") -> None:
+    def print_text(self, text: str = "") -> None:
         """Print one or more lines of the command's result on standard output."""
         self.call.print(text)
 
-    def tell(self, text: str) -> None:
+    def print_line(self, text: str) -> None:
         """Print exactly one result line, escaping any line breaks in the untrusted names or values that it contains."""
         self.call.line(text)
 
-    def document(self, text: str) -> None:
+    def print_verbatim(self, text: str) -> None:
         """Print text unchanged, because it may be saved and loaded again."""
         self.call.out.write(f"{text}\n")
 
@@ -160,7 +160,7 @@ class Session:
         """
         self.call.error(f"NOTE: {text}")
 
-    def warn_aside(self, text: str) -> None:
+    def warn_stderr(self, text: str) -> None:
         """Print a warning that is not part of the result on standard error."""
         self.call.error(f"WARNING: {text}")
 
@@ -170,8 +170,8 @@ class Session:
         `line` overrides the current line number.
         """
         number = self.line if line is None else line
-        place = f"line {number}: " if number and (self.options.batch or line is not None) else ""
-        self.call.error(f"ERROR: {place}{text}")
+        prefix = f"line {number}: " if number and (self.options.batch or line is not None) else ""
+        self.call.error(f"ERROR: {prefix}{text}")
         return 1
 
     def confirm(self, question: str, *, default: bool = False) -> bool:
@@ -198,7 +198,7 @@ class Session:
 
     def command(self, name: str, *args: str, stdin: bytes = b"") -> int:
         """Run a cluster command (`crm_mon`, ...) with this session's streams, and return its exit code."""
-        call = self.call.derived(name, list(args))
+        call = self.call.for_command(name, list(args))
         call.read_input = lambda: stdin
         code = self._execute(call)
         self.reopen()
@@ -208,29 +208,29 @@ class Session:
         """Run a cluster command like `command`, but return the shell's exit code: 0, or 1 on any failure."""
         return 0 if self.command(name, *args) == 0 else 1
 
-    def output_of(self, name: str, *args: str, stdin: bytes = b"", at_home: bool = False) -> tuple[int, str, str]:
+    def output_of(self, name: str, *args: str, stdin: bytes = b"", on_base_cib: bool = False) -> tuple[int, str, str]:
         """Run a cluster command like `command`, and return its exit code, standard output and standard error.
 
         With `on_base_cib`, it gets the session's original environment, and so the cluster or file behind the shadow
         CIB. `CIB_shadow` still names the shadow CIB in use.
         """
         out, err = io.StringIO(), io.StringIO()
-        call = self.call.derived(name, list(args), out=out, err=err)
-        if at_home:
-            call.environ = {**self._home, "CIB_shadow": self.call.environ.get("CIB_shadow", "")}
+        call = self.call.for_command(name, list(args), out=out, err=err)
+        if on_base_cib:
+            call.environ = {**self._base_environ, "CIB_shadow": self.call.environ.get("CIB_shadow", "")}
         call.read_input = lambda: stdin
         code = self._execute(call)
         self.reopen()
         return code, out.getvalue(), err.getvalue()
 
 
-def text_from(data: bytes, source: str) -> str:
+def decode_text(data: bytes, source: str) -> str:
     """Decode the contents of a file. Raises CommandFailed if they are not text.
 
     Invalid UTF-8 is not refused here, because it may be inside a comment.
     """
     try:
-        return saved_text.decoded(data, errors="surrogateescape")
+        return saved_text.decode_text(data, errors="surrogateescape")
     except saved_text.NotText as error:
         raise CommandFailed(Exit.DATAERR, f"{source}: {error}; {in_words(saved_text.REMEDY)}") from None
 

@@ -30,9 +30,9 @@ from .language.kinds import (
 from .language.lexer import LanguageError
 from .language.lexer import did_you_mean as did_you_mean
 
-_REFERENCES = ("rsc", "with-rsc", "first", "then")
+_REFERENCE_ATTRIBUTES = ("rsc", "with-rsc", "first", "then")
 # For these kinds of object, a further line is merged into the existing object.
-MERGED = ("node", "property", "rsc_defaults", "op_defaults")
+MERGED_KEYWORDS = ("node", "property", "rsc_defaults", "op_defaults")
 
 
 def find(configuration: Element, name: str) -> Object | None:
@@ -41,33 +41,33 @@ def find(configuration: Element, name: str) -> Object | None:
     A node matches by its name or its id. A resource takes precedence over a node of the same name.
     """
     node = None
-    for found in objects(configuration):
-        if found.keyword == "node":
-            if name in (found.id, found.element.get("id")):
-                node = node or found
-        elif found.id == name:
-            return found
+    for obj in objects(configuration):
+        if obj.keyword == "node":
+            if name in (obj.id, obj.element.get("id")):
+                node = node or obj
+        elif obj.id == name:
+            return obj
     return node
 
 
 def suggestion(configuration: Element, name: str, tags: Iterable[str] = ()) -> str:
     """Return `; did you mean x?` for a misspelled id, or "". `tags` limits the candidates to those element types."""
-    wanted = tuple(tags)
-    known = [each.id for each in objects(configuration) if not wanted or each.element.tag in wanted]
-    return did_you_mean(name, known)
+    allowed_tags = tuple(tags)
+    candidates = [obj.id for obj in objects(configuration) if not allowed_tags or obj.element.tag in allowed_tags]
+    return did_you_mean(name, candidates)
 
 
 def require(configuration: Element, name: str, tags: Iterable[str] = ()) -> Object:
-    found = find(configuration, name)
-    if found is None:
+    obj = find(configuration, name)
+    if obj is None:
         raise LanguageError(f"there is no object {name}{suggestion(configuration, name, tags)}")
-    return found
+    return obj
 
 
 def section(configuration: Element, name: str) -> Element:
     """Return the named section of the configuration, creating it if it is missing."""
-    found = configuration.find(name)
-    return found if found is not None else etree.SubElement(configuration, name)
+    element = configuration.find(name)
+    return element if element is not None else etree.SubElement(configuration, name)
 
 
 def check_id(kind: ObjectKind, name: str) -> None:
@@ -80,7 +80,7 @@ def check_id(kind: ObjectKind, name: str) -> None:
         )
 
 
-def detached(element: Element) -> Element:
+def detach(element: Element) -> Element:
     """Remove `element` from its parent, if it has one, and return it."""
     parent = element.getparent()
     if parent is not None:
@@ -88,49 +88,55 @@ def detached(element: Element) -> Element:
     return element
 
 
-def member_for(configuration: Element, container: Element, member: Object | None, name: str, into: str) -> Object:
+def require_joinable(
+    configuration: Element, container: Element, member: Object | None, name: str, container_id: str
+) -> Object:
     """Return `member`, the result of looking up `name`, if it can join the container. Raises LanguageError otherwise."""
     allowed = ("primitive",) if container.tag in ("group", "bundle") else ("primitive", "group")
     if member is None:
-        raise LanguageError(f"{into}: there is no resource {name}{suggestion(configuration, name, RESOURCE_TAGS)}")
-    if member.element.tag not in allowed:
-        raise LanguageError(f"{into}: {name} is a {member.keyword}; a {container.tag} takes {' or '.join(allowed)}")
-    parent = member.element.getparent()
-    holder = object_of(parent) if parent is not None and parent.tag in CONTAINERS else None
-    if holder is not None and holder.id != into:
         raise LanguageError(
-            f"{into}: {name} is in the {holder.keyword} {holder.id} already",
-            remedy=f"take it out there first, or name {holder.id} here",
+            f"{container_id}: there is no resource {name}{suggestion(configuration, name, RESOURCE_TAGS)}"
+        )
+    if member.element.tag not in allowed:
+        raise LanguageError(
+            f"{container_id}: {name} is a {member.keyword}; a {container.tag} takes {' or '.join(allowed)}"
+        )
+    parent = member.element.getparent()
+    current_container = object_of(parent) if parent is not None and parent.tag in CONTAINERS else None
+    if current_container is not None and current_container.id != container_id:
+        raise LanguageError(
+            f"{container_id}: {name} is in the {current_container.keyword} {current_container.id} already",
+            remedy=f"take it out there first, or name {current_container.id} here",
         )
     return member
 
 
 def constraints(configuration: Element) -> Iterator[Element]:
-    found = configuration.find("constraints")
-    if found is not None:
-        yield from found.iterchildren(*CONSTRAINT_TAGS)
+    constraints_section = configuration.find("constraints")
+    if constraints_section is not None:
+        yield from constraints_section.iterchildren(*CONSTRAINT_TAGS)
 
 
 def refers_to(constraint: Element, name: str) -> bool:
-    return any(constraint.get(a) == name for a in _REFERENCES) or any(
+    return any(constraint.get(a) == name for a in _REFERENCE_ATTRIBUTES) or any(
         ref.get("id") == name for ref in constraint.iter("resource_ref")
     )
 
 
-def rename_references(named: Iterable[Element], old: str, new: str, *, sets: bool = True) -> list[str]:
+def rename_references(candidates: Iterable[Element], old: str, new: str, *, sets: bool = True) -> list[str]:
     """Rename a resource in the given constraints, and return notes. With `sets`, also rename it in resource sets."""
     notes = []
-    for constraint in named:
-        found = False
-        for attribute in _REFERENCES:
+    for constraint in candidates:
+        modified = False
+        for attribute in _REFERENCE_ATTRIBUTES:
             if constraint.get(attribute) == old:
                 constraint.set(attribute, new)
-                found = True
+                modified = True
         for reference in constraint.iter("resource_ref") if sets else ():
             if reference.get("id") == old:
                 reference.set("id", new)
-                found = True
-        if found:
+                modified = True
+        if modified:
             notes.append(f"modified {_label(constraint)} from {old} to {new}")
     return notes
 
@@ -140,18 +146,22 @@ def _label(constraint: Element) -> str:
     return f"{kind.keyword if kind else constraint.tag}:{constraint.get('id')}"
 
 
-def name_once(constraint: Element, name: str) -> None:
+def deduplicate_references(constraint: Element, name: str) -> None:
     """Keep only the last reference to `name` in a constraint, after a container has replaced several of its members.
 
     A constraint that now relates the resource only to itself is removed.
     """
-    references = [each for each in constraint.iter("resource_ref") if each.get("id") == name]
+    references = [candidate for candidate in constraint.iter("resource_ref") if candidate.get("id") == name]
     for reference in references[:-1]:
         _drop_reference(reference)
-    simple = [constraint.get(attribute) for attribute in _REFERENCES if constraint.get(attribute) is not None]
-    home = constraint.getparent()
-    if home is not None and ((len(simple) == 2 and simple[0] == simple[1]) or _is_pointless(constraint)):
-        home.remove(constraint)
+    direct_references = [
+        constraint.get(attribute) for attribute in _REFERENCE_ATTRIBUTES if constraint.get(attribute) is not None
+    ]
+    parent = constraint.getparent()
+    if parent is not None and (
+        (len(direct_references) == 2 and direct_references[0] == direct_references[1]) or _is_pointless(constraint)
+    ):
+        parent.remove(constraint)
     elif references[1:]:
         _simplify(constraint)
 
@@ -160,23 +170,23 @@ def _drop_reference(reference: Element) -> None:
     """Remove a reference from its resource set. A set with one resource left loses `sequential`, and an empty set is
     removed.
     """
-    holder = reference.getparent()
-    assert holder is not None
-    holder.remove(reference)
-    if len(holder) == 1 and "sequential" in holder.attrib:
-        del holder.attrib["sequential"]
-    if not len(holder):
-        home = holder.getparent()
-        if home is not None:
-            home.remove(holder)
+    resource_set = reference.getparent()
+    assert resource_set is not None
+    resource_set.remove(reference)
+    if len(resource_set) == 1 and "sequential" in resource_set.attrib:
+        del resource_set.attrib["sequential"]
+    if not len(resource_set):
+        constraint = resource_set.getparent()
+        if constraint is not None:
+            constraint.remove(resource_set)
 
 
 def _is_pointless(constraint: Element) -> bool:
     """Return True if a set constraint has no resource left, or is a colocation or order with only one."""
-    if any(constraint.get(a) is not None for a in (*_REFERENCES, "rsc-pattern")):
+    if any(constraint.get(a) is not None for a in (*_REFERENCE_ATTRIBUTES, "rsc-pattern")):
         return False
-    left = len(list(constraint.iter("resource_ref")))
-    return left == 0 or (left == 1 and constraint.tag in ("rsc_colocation", "rsc_order"))
+    remaining = len(list(constraint.iter("resource_ref")))
+    return remaining == 0 or (remaining == 1 and constraint.tag in ("rsc_colocation", "rsc_order"))
 
 
 def _simplify(constraint: Element) -> None:
@@ -192,19 +202,19 @@ def _simplify(constraint: Element) -> None:
     if (
         names is None
         or len(references) != 2
-        or any(each.get(a) for each in sets for a in ("sequential", "require-all"))
+        or any(resource_set.get(a) for resource_set in sets for a in ("sequential", "require-all"))
     ):
         return
     if len(sets) == 1 and constraint.tag == "rsc_colocation":
         references.reverse()
     for attribute, reference in zip(names[:2], references, strict=True):
-        holder = reference.getparent()
+        parent_set = reference.getparent()
         constraint.set(attribute, reference.get("id") or "")
-        role = holder.get(names[2]) if holder is not None else None
+        role = parent_set.get(names[2]) if parent_set is not None else None
         if role is not None:
             constraint.set(f"{attribute}-{names[2]}", role)
-    for each in sets:
-        constraint.remove(each)
+    for resource_set in sets:
+        constraint.remove(resource_set)
 
 
 def rename(configuration: Element, old: str, new: str) -> list[str]:
@@ -212,44 +222,44 @@ def rename(configuration: Element, old: str, new: str) -> list[str]:
 
     ACL permissions that refer to the object are not updated, and can block the change.
     """
-    found = require(configuration, old)
-    if found.keyword == "node":
+    obj = require(configuration, old)
+    if obj.keyword == "node":
         raise LanguageError(f"{old} is a node; nodes cannot be renamed here")
     if find(configuration, new) is not None or new in kinds.taken_ids(configuration):
         raise LanguageError(f"the id {new} is in use already")
-    check_id(found.kind, new)
-    found.element.set("id", new)
-    _rename_parts(configuration, found.element, old, new)
+    check_id(obj.kind, new)
+    obj.element.set("id", new)
+    _rename_derived_ids(configuration, obj.element, old, new)
     notes = rename_references(constraints(configuration), old, new)
-    _rename_moves(configuration, old, new)
+    _rename_move_constraints(configuration, old, new)
     for reference in configuration.iterfind("tags/tag/obj_ref"):
         if reference.get("id") == old:
             reference.set("id", new)
     for element in configuration.iterfind("resources//primitive"):
-        if found.element.tag == "template" and element.get("template") == old:
+        if obj.element.tag == "template" and element.get("template") == old:
             element.set("template", new)
     for level in configuration.iterfind("fencing-topology/fencing-level"):
         devices = (level.get("devices") or "").split(",")
         if old in devices:
-            level.set("devices", ",".join(new if each == old else each for each in devices))
+            level.set("devices", ",".join(new if device == old else device for device in devices))
             notes.append(f"modified fencing_topology from {old} to {new}")
     return notes
 
 
-def _rename_parts(configuration: Element, element: Element, old: str, new: str) -> None:
+def _rename_derived_ids(configuration: Element, element: Element, old: str, new: str) -> None:
     """Rename the child ids that were derived from the old id, so that a later object with that name can use them."""
-    taken = kinds.taken_ids(configuration)
-    changed: dict[str, str] = {}
+    used_ids = kinds.taken_ids(configuration)
+    new_ids: dict[str, str] = {}
     for part in _parts(element):
-        own = part.get("id") or ""
-        if own.startswith(f"{old}-"):
-            changed[own] = kinds.unique(f"{new}{own[len(old) :]}", taken)
-            part.set("id", changed[own])
-            taken.add(changed[own])
-    for reference in configuration.iter(etree.Element) if changed else ():
+        part_id = part.get("id") or ""
+        if part_id.startswith(f"{old}-"):
+            new_ids[part_id] = kinds.unique_id(f"{new}{part_id[len(old) :]}", used_ids)
+            part.set("id", new_ids[part_id])
+            used_ids.add(new_ids[part_id])
+    for reference in configuration.iter(etree.Element) if new_ids else ():
         for attribute in ("id-ref", "reference"):
-            if (id := reference.get(attribute)) in changed:
-                reference.set(attribute, changed[id])
+            if (id := reference.get(attribute)) in new_ids:
+                reference.set(attribute, new_ids[id])
 
 
 def _parts(element: Element) -> Iterator[Element]:
@@ -262,25 +272,25 @@ def _parts(element: Element) -> Iterator[Element]:
             yield from _parts(child)
 
 
-def _rename_moves(configuration: Element, old: str, new: str) -> None:
+def _rename_move_constraints(configuration: Element, old: str, new: str) -> None:
     """Rename the `cli-prefer-` and `cli-ban-` constraints of a renamed resource.
 
     `crm resource move`, `ban` and `clear` find these constraints by ids that are derived from the resource's id.
     """
-    taken = kinds.taken_ids(configuration)
+    used_ids = kinds.taken_ids(configuration)
     for constraint in constraints(configuration):
         id = constraint.get("id") or ""
         ban, prefer = f"cli-ban-{old}-on-", f"cli-prefer-{old}"
         if constraint.get("rsc") != new or not (id == prefer or id.startswith(ban)):
             continue
-        for each in constraint.iter(etree.Element):
-            own = each.get("id") or ""
-            if own.startswith(ban):
-                own = f"cli-ban-{new}-on-{own[len(ban) :]}"
-            elif own.startswith("cli-prefer-") and own.endswith(f"-{old}"):
-                own = f"{own[: -len(old)]}{new}"
-            if own and own not in taken:
-                each.set("id", own)
+        for element in constraint.iter(etree.Element):
+            element_id = element.get("id") or ""
+            if element_id.startswith(ban):
+                element_id = f"cli-ban-{new}-on-{element_id[len(ban) :]}"
+            elif element_id.startswith("cli-prefer-") and element_id.endswith(f"-{old}"):
+                element_id = f"{element_id[: -len(old)]}{new}"
+            if element_id and element_id not in used_ids:
+                element.set("id", element_id)
 
 
 def delete(configuration: Element, names: Iterable[str]) -> list[str]:
@@ -288,11 +298,11 @@ def delete(configuration: Element, names: Iterable[str]) -> list[str]:
 
     Raises LanguageError for an unknown name, in which case nothing is changed.
     """
-    chosen = [require(configuration, name) for name in dict.fromkeys(names)]
+    selected = [require(configuration, name) for name in dict.fromkeys(names)]
     notes: list[str] = []
-    for found in chosen:
-        if found.element.getparent() is not None and _is_below(configuration, found.element):
-            notes += _remove(configuration, found, {each.id for each in chosen})
+    for obj in selected:
+        if obj.element.getparent() is not None and _is_below(configuration, obj.element):
+            notes += _remove(configuration, obj, {selected_obj.id for selected_obj in selected})
     return notes
 
 
@@ -300,9 +310,9 @@ def _is_below(configuration: Element, element: Element) -> bool:
     return any(parent is configuration for parent in element.iterancestors())
 
 
-def _remove(configuration: Element, found: Object, chosen: set[str]) -> list[str]:
+def _remove(configuration: Element, obj: Object, selected_ids: set[str]) -> list[str]:
     """Remove one object and whatever cannot exist without it, and return notes."""
-    element = found.element
+    element = obj.element
     notes: list[str] = []
     parent = element.getparent()
     if parent is not None and parent.tag in CLONES:  # A clone cannot exist without its resource.
@@ -313,21 +323,21 @@ def _remove(configuration: Element, found: Object, chosen: set[str]) -> list[str
     assert parent is not None
     parent.remove(element)
     if element.tag in RESOURCE_TAGS:
-        notes += _hanging(configuration, found.id)
+        notes += _remove_dangling_references(configuration, obj.id)
         if parent.tag in ("group", "bundle") and not members(parent):
-            holder = object_of(parent)
-            if holder is not None:
-                notes += _remove(configuration, holder, chosen)
+            dependent = object_of(parent)
+            if dependent is not None:
+                notes += _remove(configuration, dependent, selected_ids)
     elif element.tag == "template":
         for user in list(configuration.iterfind("resources//primitive")):
-            if user.get("template") == found.id:
-                holder = object_of(user)
-                if holder is not None:
-                    notes.append(f"hanging primitive:{holder.id} deleted")
-                    notes += _remove(configuration, holder, chosen)
-        notes += _hanging(configuration, found.id)
-    elif found.keyword != "node":
-        notes += _untag(configuration, found.id)
+            if user.get("template") == obj.id:
+                dependent = object_of(user)
+                if dependent is not None:
+                    notes.append(f"hanging primitive:{dependent.id} deleted")
+                    notes += _remove(configuration, dependent, selected_ids)
+        notes += _remove_dangling_references(configuration, obj.id)
+    elif obj.keyword != "node":
+        notes += _untag(configuration, obj.id)
     return notes
 
 
@@ -337,21 +347,21 @@ def _dissolve(configuration: Element, container: Element, *, keep: bool = False)
     The first member inherits the container's constraints, while resource sets just lose the container. With `keep`, the
     empty container is left for the caller to remove.
     """
-    inside = members(container)
+    member_elements = members(container)
     name = container.get("id") or ""
     notes: list[str] = []
-    if inside:
-        notes += rename_references(constraints(configuration), name, inside[0].get("id") or "", sets=False)
-    home = section(configuration, "resources")
-    for member in inside:
-        home.append(detached(member))
+    if member_elements:
+        notes += rename_references(constraints(configuration), name, member_elements[0].get("id") or "", sets=False)
+    resources_section = section(configuration, "resources")
+    for member in member_elements:
+        resources_section.append(detach(member))
     if not keep:
-        detached(container)
-        notes += _hanging(configuration, name)
+        detach(container)
+        notes += _remove_dangling_references(configuration, name)
     return notes
 
 
-def _hanging(configuration: Element, name: str) -> list[str]:
+def _remove_dangling_references(configuration: Element, name: str) -> list[str]:
     """Remove the deleted resource `name` from tags and constraints, and return notes.
 
     A constraint is deleted if it names the resource directly or has too few resources left. Otherwise it is only
@@ -364,8 +374,8 @@ def _hanging(configuration: Element, name: str) -> list[str]:
         for reference in list(constraint.iter("resource_ref")):
             if reference.get("id") == name:
                 _drop_reference(reference)
-        if any(constraint.get(attribute) == name for attribute in _REFERENCES) or _is_pointless(constraint):
-            detached(constraint)
+        if any(constraint.get(attribute) == name for attribute in _REFERENCE_ATTRIBUTES) or _is_pointless(constraint):
+            detach(constraint)
             notes.append(f"hanging {_label(constraint)} deleted")
             notes += _untag(configuration, constraint.get("id") or "")
         else:
@@ -382,9 +392,9 @@ def _untag(configuration: Element, name: str) -> list[str]:
             if reference.get("id") == name:
                 tag.remove(reference)
         if not len(tag):
-            home = tag.getparent()
-            if home is not None:
-                home.remove(tag)
+            parent = tag.getparent()
+            if parent is not None:
+                parent.remove(tag)
             notes.append(f"hanging tag:{tag.get('id')} deleted")
     return notes
 
@@ -405,31 +415,36 @@ def erase_nodes(configuration: Element) -> None:
         section(configuration, "nodes").remove(child)
 
 
-def group_of(configuration: Element, name: str) -> Element:
-    found = find(configuration, name)
-    if found is None:
+def require_group(configuration: Element, name: str) -> Element:
+    obj = find(configuration, name)
+    if obj is None:
         raise LanguageError(f"there is no group {name}{suggestion(configuration, name, ('group',))}")
-    if found.element.tag != "group":
-        raise LanguageError(f"{name} is a {found.keyword}, not a group")
-    return found.element
+    if obj.element.tag != "group":
+        raise LanguageError(f"{name} is a {obj.keyword}, not a group")
+    return obj.element
 
 
 def group_add(configuration: Element, name: str, member: str, *, before: str | None, after: str | None) -> None:
-    group = group_of(configuration, name)
-    present = {each.get("id") or "": each for each in members(group)}
+    group = require_group(configuration, name)
+    present = {member_element.get("id") or "": member_element for member_element in members(group)}
     if member in present:
         raise LanguageError(f"{member} is in {name} already")
-    beside = before or after
-    if beside is not None and beside not in present:
+    neighbor = before or after
+    if neighbor is not None and neighbor not in present:
         members_text = ", ".join(present)
         raise LanguageError(
-            f"{beside} is not in {name}, whose members are {members_text}{did_you_mean(beside, present)}"
+            f"{neighbor} is not in {name}, whose members are {members_text}{did_you_mean(neighbor, present)}"
         )
     resource = next(
-        (each for each in objects(configuration) if each.id == member and each.element.tag in RESOURCE_TAGS), None
+        (
+            candidate
+            for candidate in objects(configuration)
+            if candidate.id == member and candidate.element.tag in RESOURCE_TAGS
+        ),
+        None,
     )
-    found = member_for(configuration, group, resource, member, name)
-    element = detached(found.element)
+    obj = require_joinable(configuration, group, resource, member, name)
+    element = detach(obj.element)
     if before is not None:
         present[before].addprevious(element)
     elif after is not None:
@@ -441,14 +456,14 @@ def group_add(configuration: Element, name: str, member: str, *, before: str | N
 
 
 def group_remove(configuration: Element, name: str, member: str) -> None:
-    group = group_of(configuration, name)
-    inside = members(group)
-    found = next((each for each in inside if each.get("id") == member), None)
-    if found is None:
-        names = [each.get("id") or "" for each in inside]
+    group = require_group(configuration, name)
+    member_elements = members(group)
+    element = next((candidate for candidate in member_elements if candidate.get("id") == member), None)
+    if element is None:
+        names = [member_element.get("id") or "" for member_element in member_elements]
         raise LanguageError(
             f"{member} is not in {name}, whose members are {', '.join(names)}{did_you_mean(member, names)}"
         )
-    if len(inside) == 1:
+    if len(member_elements) == 1:
         raise LanguageError(f"{member} is the only member of {name}", remedy=f"delete the group: `delete {name}`")
-    section(configuration, "resources").append(detached(found))
+    section(configuration, "resources").append(detach(element))

@@ -14,7 +14,7 @@ from quorate.core.scheduler.facts.failcounts import strip_instance
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model.cib.digests import parameters_digest
 from quorate.model.graph import Action, ActionKind, Graph, Synapse
-from quorate.model.values import add_scores, parse_score, score_text
+from quorate.model.values import add_scores, format_score, parse_score
 
 FEATURE_SET = "3.20.0"
 # the UUID that simulated operation histories use, so that their entries sort together with ours
@@ -68,80 +68,82 @@ class Execution:
         self,
         root: etree._Element,
         ws: WorkingSet,
-        say: Callable[[str], None],
+        print_line: Callable[[str], None],
         failures: tuple[FailedAction, ...] = (),
         now: int = 0,
     ) -> None:
-        self.root, self.ws, self.say, self.failures, self.now = root, ws, say, failures, now
+        self.root, self.ws, self.print_line, self.failures, self.now = root, ws, print_line, failures, now
         status = root.find("status")
         if status is None:
             status = etree.SubElement(root, "status")
         self.status = status
-        self.known = {rsc.id for rsc in ws.all_resources} | {rsc.history_id for rsc in ws.all_resources}
+        self.resource_ids = {rsc.id for rsc in ws.all_resources} | {rsc.history_id for rsc in ws.all_resources}
         self.call_id = 0
         # What was executed, one entry per event: XML tag, XML attributes, and the line for the text output.
         self.events: list[tuple[str, dict[str, str], str]] = []
 
-    def _tell(self, tag: str, text: str, **attributes: str | None) -> None:
+    def _report_event(self, tag: str, text: str, **attributes: str | None) -> None:
         self.events.append((tag, {name: value for name, value in attributes.items() if value is not None}, text))
-        self.say(f"  * {text}")
+        self.print_line(f"  * {text}")
 
     def run(self, graph: Graph) -> bool:
         """Execute the synapses in passes until none is ready. Return whether the whole graph completed without a
         failure.
         """
-        done: set[int] = set()
+        completed: set[int] = set()
         failed = False
         waiting: list[Synapse] = list(graph.synapses)
         progress = True
         while waiting and progress:
             progress = False
-            later: list[Synapse] = []
+            still_waiting: list[Synapse] = []
             for synapse in waiting:
-                if all(number in done for number in synapse.inputs):
+                if all(action_id in completed for action_id in synapse.inputs):
                     progress = True
                     for action in synapse.actions:
-                        if self._act(action):
-                            done.add(action.id)
+                        if self._execute_action(action):
+                            completed.add(action.id)
                         else:
                             failed = True
                 else:
-                    later.append(synapse)
-            waiting = later
+                    still_waiting.append(synapse)
+            waiting = still_waiting
         return not waiting and not failed
 
-    def _act(self, action: Action) -> bool:
+    def _execute_action(self, action: Action) -> bool:
         """Simulate one action, and return whether it succeeded."""
         if action.kind is ActionKind.PSEUDO:
-            where = f" on {action.node}" if action.node else ""
-            self._tell("pseudo_action", f"Pseudo action:   {action.key}{where}", node=action.node, task=action.key)
+            node_suffix = f" on {action.node}" if action.node else ""
+            self._report_event(
+                "pseudo_action", f"Pseudo action:   {action.key}{node_suffix}", node=action.node, task=action.key
+            )
             return True
         if action.operation == "stonith":
             self._fence(action)
             return True
         if action.kind is ActionKind.CLUSTER:
-            about = f" for {action.resource}" if action.resource else ""
-            where = f" on {action.node}" if action.node else ""
-            self._tell(
+            resource_suffix = f" for {action.resource}" if action.resource else ""
+            node_suffix = f" on {action.node}" if action.node else ""
+            self._report_event(
                 "cluster_action",
-                f"Cluster action:  {action.operation}{about}{where}",
+                f"Cluster action:  {action.operation}{resource_suffix}{node_suffix}",
                 task=action.operation,
                 id=action.resource,
                 node=action.node,
             )
             return True
-        return self._resource(action)
+        return self._execute_resource_action(action)
 
-    def _resource(self, action: Action) -> bool:
+    def _execute_resource_action(self, action: Action) -> bool:
         assert action.resource is not None and action.node is not None
         task = action.operation
         interval = action.attributes.get("CRM_meta_interval", "0")
-        shown = action.resource if action.resource in self.known else history_name(action)
+        display_name = action.resource if action.resource in self.resource_ids else history_name(action)
         suffix = f"={interval}" if interval != "0" else ""
-        self._tell(
+        self._report_event(
             "rsc_action",
-            f"Resource action: {shown:<15} {task}{suffix} on {action.node}",
-            resource=shown,
+            f"Resource action: {display_name:<15} {task}{suffix} on {action.node}",
+            resource=display_name,
             op=task,
             node=action.node,
             interval=interval if interval != "0" else None,
@@ -149,18 +151,18 @@ class Execution:
         if task in ("notify", "meta-data", "delete"):
             return True
         rc = int(action.attributes.get("CRM_meta_op_target_rc", "0"))
-        target = rc
+        target_rc = rc
         ok = True
         for failure in self.failures:
             if failure.node.lower() == action.node.lower() and failure.key in (
                 action.key,
                 f"{action.resource}_{task}_{interval}",
-                f"{shown}_{task}_{interval}",
-                f"{strip_instance(shown)}_{task}_{interval}",
+                f"{display_name}_{task}_{interval}",
+                f"{strip_instance(display_name)}_{task}_{interval}",
             ):
                 rc, ok = failure.rc, False
-                self.say(f"Pretending action {action.id} failed with rc={rc}")
-        self.record(action.node, action, rc, target, ok, "" if ok else "User-injected result")
+                self.print_line(f"Pretending action {action.id} failed with rc={rc}")
+        self.record_result(action.node, action, rc, target_rc, ok, "" if ok else "User-injected result")
         return ok
 
     def _node_state(self, name: str) -> etree._Element:
@@ -200,7 +202,7 @@ class Execution:
         element.set("type", action.resource_type or "")
         return element
 
-    def record(self, node: str, action: Action, rc: int, target: int, ok: bool, reason: str) -> None:
+    def record_result(self, node: str, action: Action, rc: int, target_rc: int, ok: bool, reason: str) -> None:
         """Record the action's result in the operation history of `node`. A failure also gets a `last_failure` entry and
         raises the fail count.
         """
@@ -226,7 +228,7 @@ class Execution:
             )
             if op.get("id") in identifiers or pending:
                 element.remove(op)
-        key = f"{self.call_id}:-1:{target}:{UUID}"
+        key = f"{self.call_id}:-1:{target_rc}:{UUID}"
         for identifier in identifiers:
             op = etree.SubElement(
                 element,
@@ -267,13 +269,13 @@ class Execution:
             attributes = etree.SubElement(transient, "instance_attributes", {"id": f"status-{state.get('id')}"})
         suffix = f"{name if ':' in name else strip_instance(name)}#{task}_{interval}"
         identifier = state.get("id") or node
-        for key, counts in ((f"fail-count-{suffix}", True), (f"last-failure-{suffix}", False)):
+        for key, is_counter in ((f"fail-count-{suffix}", True), (f"last-failure-{suffix}", False)):
             pair = next((pair for pair in attributes if pair.get("name") == key), None)
             if pair is None:
                 pair = etree.SubElement(attributes, "nvpair", {"id": f"status-{state.get('id')}-{key}", "name": key})
-            value = score_text(add_scores(parse_score(pair.get("value"), 0) or 0, 1)) if counts else str(self.now)
+            value = format_score(add_scores(parse_score(pair.get("value"), 0) or 0, 1)) if is_counter else str(self.now)
             pair.set("value", value)
-            self._tell(
+            self._report_event(
                 "inject_attr",
                 f"Injecting attribute {key}={value} into /node_state '{identifier}'",
                 name=key,
@@ -287,7 +289,7 @@ class Execution:
         attributes.
         """
         operation = action.attributes.get("CRM_meta_stonith_action", "reboot")
-        self._tell("fencing_action", f"Fencing {action.node} ({operation})", target=action.node, op=operation)
+        self._report_event("fencing_action", f"Fencing {action.node} ({operation})", target=action.node, op=operation)
         if operation == "on" or action.node is None:
             return
         state = self._node_state(action.node)

@@ -20,19 +20,19 @@ from .execution import Execution, FailedAction
 
 _INJECTION = lazy_pattern(r"^(.+)_([a-z_-]{1,64}?)_(\d+)@([^=@]+)=(\d{1,9})$")
 # Option -> (XML action, message template).
-_NODE = {
+_NODE_EVENTS = {
     "node-up": ("Online", "Bringing node {} online"),
     "node-down": ("Offline", "Taking node {} offline"),
     "node-fail": ("Failing", "Failing node {}"),
 }
 # Option -> (ticket attribute, its new value, XML action, message template).
-_TICKET = {
+_TICKET_EVENTS = {
     "ticket-grant": ("granted", "true", "Granting", "Granting ticket {}"),
     "ticket-revoke": ("granted", "false", "Revoking", "Revoking ticket {}"),
     "ticket-standby": ("standby", "true", "Standby", "Making ticket {} standby"),
     "ticket-activate": ("standby", "false", "Activating", "Activating ticket {}"),
 }
-ORDER = ("quorum", "watchdog", *_NODE, *_TICKET, "op-inject")
+ORDER = ("quorum", "watchdog", *_NODE_EVENTS, *_TICKET_EVENTS, "op-inject")
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -61,42 +61,42 @@ def inject(items: Iterable[tuple[str, str]], root: etree._Element, now: int) -> 
     """Apply all events among the options `items` to `root`, and return them. Raises CommandFailed for an unknown node
     or resource.
     """
-    told: list[Event] = []
+    events: list[Event] = []
     for key, value in sorted(
         ((key, value) for key, value in items if key in ORDER), key=lambda item: ORDER.index(item[0])
     ):
         if key == "quorum":
             root.set("have-quorum", value)
-            told.append(Event("", {"quorum": value}, f"Setting quorum: {value}"))
+            events.append(Event("", {"quorum": value}, f"Setting quorum: {value}"))
         elif key == "watchdog":
-            _watchdog(root, value)
-            told.append(Event("", {"watchdog": value}, f"Setting watchdog: {value}"))
-        elif key in _NODE:
-            _node(root, key, value)
-            action, text = _NODE[key]
-            told.append(Event("modify_node", {"action": action, "node": value}, text.format(value)))
-        elif key in _TICKET:
-            name, wanted, action, text = _TICKET[key]
-            _ticket(root, value, name, wanted)
-            told.append(Event("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
+            _inject_watchdog(root, value)
+            events.append(Event("", {"watchdog": value}, f"Setting watchdog: {value}"))
+        elif key in _NODE_EVENTS:
+            _inject_node_event(root, key, value)
+            action, text = _NODE_EVENTS[key]
+            events.append(Event("modify_node", {"action": action, "node": value}, text.format(value)))
+        elif key in _TICKET_EVENTS:
+            name, new_value, action, text = _TICKET_EVENTS[key]
+            _inject_ticket_state(root, value, name, new_value)
+            events.append(Event("modify_ticket", {"action": action, "ticket": value}, text.format(value)))
         else:
-            told += _operation(root, value, now)
-    return told
+            events += _inject_operation(root, value, now)
+    return events
 
 
-def _status(root: etree._Element) -> etree._Element:
+def _status_section(root: etree._Element) -> etree._Element:
     status = root.find("status")
     return etree.SubElement(root, "status") if status is None else status
 
 
-def _watchdog(root: etree._Element, value: str) -> None:
+def _inject_watchdog(root: etree._Element, value: str) -> None:
     config = root.find("configuration/crm_config")
     if config is not None:
         block = etree.SubElement(config, "cluster_property_set", {"id": "simulated-watchdog", "score": "INFINITY"})
         etree.SubElement(block, "nvpair", {"id": "simulated-have-watchdog", "name": "have-watchdog", "value": value})
 
 
-def _node(root: etree._Element, key: str, name: str) -> None:
+def _inject_node_event(root: etree._Element, key: str, name: str) -> None:
     """Change a node's state as the option `key` requests.
 
     node-up: the node is an online member.
@@ -105,11 +105,11 @@ def _node(root: etree._Element, key: str, name: str) -> None:
 
     node-fail: the node was lost unexpectedly, and its resources may still be running.
     """
-    state = _state(root, name)
+    state = _node_state(root, name)
     if state is None:
         if key != "node-up":
             raise CommandFailed(Exit.NOSUCH, f"--{key}: there is no node '{name}'")
-        state = etree.SubElement(_status(root), "node_state", {"id": name, "uname": name})
+        state = etree.SubElement(_status_section(root), "node_state", {"id": name, "uname": name})
     if key == "node-up":
         _configure_node(root, state.get("id") or name, name)
     down = key == "node-down"
@@ -134,9 +134,9 @@ def _configure_node(root: etree._Element, identifier: str, name: str) -> None:
         etree.SubElement(nodes, "node", {"id": identifier, "uname": name})
 
 
-def _state(root: etree._Element, name: str) -> etree._Element | None:
+def _node_state(root: etree._Element, name: str) -> etree._Element | None:
     """Return the node's `node_state` element, creating it for a configured node. Return None for an unknown node."""
-    status = _status(root)
+    status = _status_section(root)
     for element in status.iterfind("node_state"):
         if element.get("uname") == name:
             return element
@@ -146,8 +146,8 @@ def _state(root: etree._Element, name: str) -> etree._Element | None:
     return None
 
 
-def _ticket(root: etree._Element, identifier: str, name: str, value: str) -> None:
-    status = _status(root)
+def _inject_ticket_state(root: etree._Element, identifier: str, name: str, value: str) -> None:
+    status = _status_section(root)
     tickets = status.find("tickets")
     if tickets is None:
         tickets = etree.SubElement(status, "tickets")
@@ -157,7 +157,7 @@ def _ticket(root: etree._Element, identifier: str, name: str, value: str) -> Non
     state.set(name, value)
 
 
-def _operation(root: etree._Element, text: str, now: int) -> list[Event]:
+def _inject_operation(root: etree._Element, text: str, now: int) -> list[Event]:
     """Record the operation result that `--op-inject` specifies in `text`, and return the resulting events."""
     failure = parse_failure(text)
     match = _INJECTION.match(text)
@@ -182,6 +182,8 @@ def _operation(root: etree._Element, text: str, now: int) -> list[Event]:
         resource_type=rsc.agent_type,
     )
     expected = 7 if task == "monitor" and not interval else 0
-    execution.record(failure.node, action, failure.rc, expected, failure.rc == expected, "Simulated action result")
+    execution.record_result(
+        failure.node, action, failure.rc, expected, failure.rc == expected, "Simulated action result"
+    )
     spec = Event("inject_spec", {"spec": text}, f"Injecting {text} into the configuration")
     return [spec, *(Event(tag, attributes, line) for tag, attributes, line in execution.events)]

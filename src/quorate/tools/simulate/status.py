@@ -12,59 +12,59 @@ from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, 
 from quorate.tools.monitor import xml as monitor_xml
 from quorate.tools.monitor.options import ShownParts
 from quorate.tools.monitor.status import ClusterStatus
-from quorate.tools.monitor.text import _attributes, _histories, _nodes, _resources
+from quorate.tools.monitor.text import _resource_writer, _write_attributes, _write_histories, _write_nodes
 from quorate.tools.monitor.words import Lines
 
 
-def _shown(sections: set[str]) -> ShownParts:
+def _display_options(sections: set[str]) -> ShownParts:
     return ShownParts(sections=sections, inactive=True, fence_level=0)
 
 
 def add_elements(root: etree._Element, ws: WorkingSet, now: int, sections: set[str], tag: str) -> None:
     """Add the cluster status as XML to `root`, under a new element named `tag`."""
-    status = ClusterStatus(ws=ws, now=now, reply=None, shown=_shown({*sections, "failures"}))
-    holder = etree.SubElement(root, tag)
-    monitor_xml.fill(holder, status)
+    status = ClusterStatus(ws=ws, now=now, reply=None, shown=_display_options({*sections, "failures"}))
+    container = etree.SubElement(root, tag)
+    monitor_xml.fill(container, status)
     # the summary only says that there is no DC, and the schema does not allow it here
-    if (summary := holder.find("summary")) is not None:
-        holder.remove(summary)
+    if (summary := container.find("summary")) is not None:
+        container.remove(summary)
 
 
-def lines(ws: WorkingSet, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
+def format_status(ws: WorkingSet, now: int, sections: set[str], title: str, *, with_notices: bool) -> Iterator[str]:
     """Yield the cluster status as lines of text.
 
     `sections` is a subset of "nodes", "resources", "attributes" and "failcounts". With `with_notices`, notices about
     disabled, blocked and unmanaged resources come first.
     """
     if with_notices:
-        yield from _notices(ws)
-    status = ClusterStatus(ws=ws, now=now, reply=None, shown=_shown(sections))
+        yield from _format_notices(ws)
+    status = ClusterStatus(ws=ws, now=now, reply=None, shown=_display_options(sections))
     yield f"{title}:"
-    told = False
+    needs_separator = False
     for section in ("nodes", "resources", "attributes", "failcounts"):
         if section not in sections:
             continue
-        found = Lines()
+        output = Lines()
         if section == "nodes":
-            _nodes(status, found)
+            _write_nodes(status, output)
         elif section == "resources":
-            _resources(status, found).write_list()
+            _resource_writer(status, output).write_list()
         elif section == "attributes":
-            _attributes(status, found)
+            _write_attributes(status, output)
         else:
-            _histories(status, found)
-        if not found.lines:
+            _write_histories(status, output)
+        if not output.lines:
             continue
-        if told:
+        if needs_separator:
             yield ""
-        told = True
-        for line in found.lines:
+        needs_separator = True
+        for line in output.lines:
             yield f"  {'* ' if not line.startswith(' ') else ''}{line}" if line else ""
 
 
-def _notices(ws: WorkingSet) -> Iterator[str]:
-    counts = [_count(rsc) for rsc in ws.resources]
-    instances, disabled, blocked = (sum(one[at] for one in counts) for at in range(3))
+def _format_notices(ws: WorkingSet) -> Iterator[str]:
+    counts = [_count_instances(rsc) for rsc in ws.resources]
+    instances, disabled, blocked = (sum(count[column] for count in counts) for column in range(3))
     if ws.maintenance_mode:
         yield ""
         yield "              *** Resource management is DISABLED ***"
@@ -75,7 +75,7 @@ def _notices(ws: WorkingSet) -> Iterator[str]:
         yield ""
 
 
-def _count(rsc: Resource) -> tuple[int, int, int]:
+def _count_instances(rsc: Resource) -> tuple[int, int, int]:
     """Return the number of primitive instances in a resource as (total, disabled, blocked)."""
     if rsc.kind is ResourceVariant.BUNDLE and rsc.bundle is not None:
         parts = [
@@ -84,12 +84,12 @@ def _count(rsc: Resource) -> tuple[int, int, int]:
             for part in (replica.ip, replica.child, replica.container, replica.remote)
             if part is not None
         ]
-        found = [_count(part) for part in parts]
+        counts = [_count_instances(part) for part in parts]
     elif rsc.children:
-        found = [_count(child) for child in rsc.children]
+        counts = [_count_instances(child) for child in rsc.children]
     elif rsc.removed and rsc.role <= Role.STOPPED:
         return 0, 0, 0
     else:
         disabled = rsc.target_role is Role.STOPPED or rsc.target_role is Role.UNPROMOTED and rsc.top.promotable
         return 1, int(disabled), int(rsc.blocked)
-    return sum(one[0] for one in found), sum(one[1] for one in found), sum(one[2] for one in found)
+    return sum(count[0] for count in counts), sum(count[1] for count in counts), sum(count[2] for count in counts)

@@ -25,52 +25,52 @@ class Timetable:
     def __init__(self, graph: Graph, ws: WorkingSet) -> None:
         self._runs: list[tuple[str, str, int, int]] = []  # resource, operation, start time, end time
         durations = _durations(ws)
-        over: dict[int, int] = {}
+        end_ms: dict[int, int] = {}
         waiting = list(graph.synapses)
         while ready := [
-            synapse for synapse in waiting if all(each in over for each in synapse.inputs)
+            synapse for synapse in waiting if all(input_id in end_ms for input_id in synapse.inputs)
         ]:  # synapses in a dependency loop never become ready
             for synapse in ready:
-                at = max((over[each] for each in synapse.inputs), default=0)
+                start_ms = max((end_ms[input_id] for input_id in synapse.inputs), default=0)
                 for action in synapse.actions:
-                    over[action.id] = at + _duration(action, durations)
+                    end_ms[action.id] = start_ms + _duration_ms(action, durations)
                     if (
                         action.resource is not None and action.kind is ActionKind.RESOURCE
                     ):  # a group's own actions are only ordering points
-                        self._runs.append((action.resource, action.operation, at, over[action.id]))
-            passed = {synapse.id for synapse in ready}
-            waiting = [synapse for synapse in waiting if synapse.id not in passed]
+                        self._runs.append((action.resource, action.operation, start_ms, end_ms[action.id]))
+            finished_ids = {synapse.id for synapse in ready}
+            waiting = [synapse for synapse in waiting if synapse.id not in finished_ids]
 
-    def first_beginnings(self, operations: Collection[str]) -> dict[str, int]:
+    def first_start_times(self, operations: Collection[str]) -> dict[str, int]:
         """Return, for each resource, the time at which the first of its `operations` starts."""
-        found: dict[str, int] = {}
-        for resource, operation, at, _ in self._runs:
+        times: dict[str, int] = {}
+        for resource, operation, start_ms, _ in self._runs:
             if operation in operations:
-                found[resource] = min(at, found.get(resource, at))
-        return found
+                times[resource] = min(start_ms, times.get(resource, start_ms))
+        return times
 
-    def last_ends(self, operations: Collection[str]) -> dict[str, int]:
+    def last_end_times(self, operations: Collection[str]) -> dict[str, int]:
         """Return, for each resource, the time at which the last of its `operations` finishes."""
-        found: dict[str, int] = {}
-        for resource, operation, _, at in self._runs:
+        times: dict[str, int] = {}
+        for resource, operation, _, end_ms in self._runs:
             if operation in operations:
-                found[resource] = max(at, found.get(resource, 0))
-        return found
+                times[resource] = max(end_ms, times.get(resource, 0))
+        return times
 
 
 def _durations(ws: WorkingSet) -> dict[tuple[str, str], int]:
     """Return the longest recorded duration in milliseconds for each resource and operation."""
-    found: dict[tuple[str, str], int] = {}
+    durations: dict[tuple[str, str], int] = {}
     for resource in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         for record in resource.iterchildren("lrm_rsc_op"):
-            spent = record.get("exec-time") or ""
-            if spent.isdecimal():
+            exec_time = record.get("exec-time") or ""
+            if exec_time.isdecimal():
                 key = (resource.get("id") or "", record.get("operation") or "")
-                found[key] = max(found.get(key, 0), int(spent))
-    return found
+                durations[key] = max(durations.get(key, 0), int(exec_time))
+    return durations
 
 
-def _duration(action: Action, durations: Mapping[tuple[str, str], int]) -> int:
+def _duration_ms(action: Action, durations: Mapping[tuple[str, str], int]) -> int:
     if action.kind is ActionKind.RESOURCE:
         return durations.get((action.resource or "", action.operation), ASSUMED_MS)
     return FENCING_MS if action.operation == "stonith" else 0

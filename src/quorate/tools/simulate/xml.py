@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from lxml import etree
 
 from quorate.core.scheduler.pipeline import Schedule
-from quorate.core.scheduler.working_set import Room, WorkingSet
+from quorate.core.scheduler.working_set import UtilizationRecord, WorkingSet
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence
 from quorate.model.words import in_words
@@ -27,30 +27,30 @@ _ROLES = ("Promoted", "Unpromoted", "Started", "Stopped")
 
 def add_modifications(root: Element, events: Iterable[Event]) -> None:
     """Add a `modifications` element for the injected events, if there are any."""
-    holder: Element | None = None
+    parent: Element | None = None
     for event in events:
-        if holder is None:
-            holder = etree.SubElement(root, "modifications")
+        if parent is None:
+            parent = etree.SubElement(root, "modifications")
         if event.tag:
-            etree.SubElement(holder, event.tag, event.attributes)
+            etree.SubElement(parent, event.tag, event.attributes)
         else:
             for name, value in event.attributes.items():
-                holder.set(name, value)
+                parent.set(name, value)
 
 
-def add_scores(root: Element, done: Schedule, scores: bool, utilization: bool) -> None:
+def add_scores(root: Element, result: Schedule, scores: bool, utilization: bool) -> None:
     """Add the allocation scores, the utilization, or both. At least one of `scores` and `utilization` must be true."""
     names = {(True, False): "allocations", (False, True): "utilizations", (True, True): "allocations_utilizations"}
-    holder = etree.SubElement(root, names[scores, utilization])
-    for line in in_sequence(done):
+    parent = etree.SubElement(root, names[scores, utilization])
+    for line in scores_and_utilization(result):
         if isinstance(line, str):
-            _score(holder, line)
+            _add_score(parent, line)
         elif line.resource is None:
-            _amounts(etree.SubElement(holder, "capacity", {"node": line.node, "comment": line.comment}), line)
+            _add_amounts(etree.SubElement(parent, "capacity", {"node": line.node, "comment": line.comment}), line)
         else:
-            _amounts(
+            _add_amounts(
                 etree.SubElement(
-                    holder,
+                    parent,
                     "utilization",
                     {"resource": line.resource, "node": line.node, "function": "pcmk__assign_resource"},
                 ),
@@ -58,55 +58,57 @@ def add_scores(root: Element, done: Schedule, scores: bool, utilization: bool) -
             )
 
 
-def in_sequence(done: Schedule) -> Iterator[str | Room]:
+def scores_and_utilization(result: Schedule) -> Iterator[str | UtilizationRecord]:
     """Yield the score lines and the utilization entries, merged in the order in which the scheduler produced them."""
-    rooms = iter(done.rooms)
-    room = next(rooms, None)
-    for position, line in enumerate([*done.scores, None]):
-        while room is not None and (line is None or room.position <= position):
-            yield room
-            room = next(rooms, None)
+    entries = iter(result.rooms)
+    entry = next(entries, None)
+    for position, line in enumerate([*result.scores, None]):
+        while entry is not None and (line is None or entry.position <= position):
+            yield entry
+            entry = next(entries, None)
         if line is not None:
             yield line
 
 
-def _amounts(element: Element, room: Room) -> None:
+def _add_amounts(element: Element, entry: UtilizationRecord) -> None:
     """Add a child element for each utilization attribute whose name is a valid XML tag."""
-    for name, value in room.amounts:
+    for name, value in entry.amounts:
         if re.fullmatch(r"[A-Za-z_][\w.-]*", name):
             etree.SubElement(element, name).text = str(value)
 
 
-def _score(holder: Element, line: str) -> None:
+def _add_score(parent: Element, line: str) -> None:
     """Convert a line with an allocation or promotion score to an element. Other lines are ignored."""
     match = _SCORE.match(line)
     if match is not None:
         etree.SubElement(
-            holder,
+            parent,
             "node_weight",
             {"function": match["function"] or "", "node": match["node"], "score": match["score"], "id": match["id"]},
         )
         return
     match = _PROMOTION.match(line)
     if match is not None:
-        element = etree.SubElement(holder, "promotion_score", {"id": match["id"], "score": match["score"]})
+        element = etree.SubElement(parent, "promotion_score", {"id": match["id"], "score": match["score"]})
         if match["node"]:
             element.set("node", match["node"])
 
 
 def add_actions(root: Element, ws: WorkingSet) -> None:
     """Add the transition summary as an `actions` element."""
-    holder = etree.SubElement(root, "actions")
+    parent = etree.SubElement(root, "actions")
     for fencing in simulate_summary.node_changes(ws):
-        told = {name: in_words(field) for name, field in fencing.fields.items() if isinstance(field, (Sentence, str))}
-        element = etree.SubElement(holder, "node_action", {"task": f"Fence ({told['action']})", "node": told["node"]})
-        if "reason" in told:
-            element.set("reason", told["reason"])
+        fields = {name: in_words(field) for name, field in fencing.fields.items() if isinstance(field, (Sentence, str))}
+        element = etree.SubElement(
+            parent, "node_action", {"task": f"Fence ({fields['action']})", "node": fields["node"]}
+        )
+        if "reason" in fields:
+            element.set("reason", fields["reason"])
     for change in simulate_summary.resource_changes(ws):
         element = etree.SubElement(
-            holder, "rsc_action", {"action": change.verb.strip().lower(), "resource": change.resource}
+            parent, "rsc_action", {"action": change.verb.strip().lower(), "resource": change.resource}
         )
-        for name, value in places(change.verb.strip().lower(), change.details.strip()):
+        for name, value in detail_attributes(change.verb.strip().lower(), change.details.strip()):
             element.set(name, value)
         reason = change.reason.strip()
         blocked = reason.endswith("(blocked)")
@@ -117,23 +119,23 @@ def add_actions(root: Element, ws: WorkingSet) -> None:
             element.set("blocked", "true")
 
 
-def places(action: str, details: str) -> list[tuple[str, str]]:
+def detail_attributes(action: str, details: str) -> list[tuple[str, str]]:
     """Convert the details of a summary line to XML attributes: the roles, and either the node or the source and
     destination.
     """
     left, arrow, right = details.partition(" -> ")
     role, node = _role_and_node(left)
-    found = [("role", role)] if role else []
+    attributes = [("role", role)] if role else []
     if not arrow:
-        stays = action in ("reload", "restart", "demote", "promote", "re-promote") and action != "recover"
-        return [*found, ("source" if stays else "node", node)]
+        stays_on_node = action in ("reload", "restart", "demote", "promote", "re-promote") and action != "recover"
+        return [*attributes, ("source" if stays_on_node else "node", node)]
     next_role, target = _role_and_node(right)
     if not node:  # "Unpromoted -> Promoted node1"
-        return [*found, ("next-role", next_role), ("source", target)]
-    found.append(("source", node))
+        return [*attributes, ("next-role", next_role), ("source", target)]
+    attributes.append(("source", node))
     if next_role:
-        found.append(("next-role", next_role))
-    return [*found, ("dest", target)]
+        attributes.append(("next-role", next_role))
+    return [*attributes, ("dest", target)]
 
 
 def _role_and_node(text: str) -> tuple[str, str]:
@@ -143,6 +145,6 @@ def _role_and_node(text: str) -> tuple[str, str]:
 
 def add_transition(root: Element, events: Iterable[tuple[str, dict[str, str], str]]) -> None:
     """Add a `transition` element with a child for each event of the simulated execution."""
-    holder = etree.SubElement(root, "transition")
+    parent = etree.SubElement(root, "transition")
     for tag, attributes, _ in events:
-        etree.SubElement(holder, tag, attributes)
+        etree.SubElement(parent, tag, attributes)

@@ -22,14 +22,14 @@ from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import CommandFailed, Exit
 from ..history.difference import difference
-from ..history.restore import foreseen
+from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..peer_requests import ask_peers, keep_secret
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
-from ..staging import echo, is_agreed, show_change
-from .layout import give
-from .wanted import refused
+from ..staging import ask_confirmation, echo, show_change
+from .layout import stage_parameter
+from .wanted import refusal
 
 _INITIATOR = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
 _USER = lazy_pattern(r"[!-~]{1,255}")
@@ -37,129 +37,137 @@ _PASSWORD = lazy_pattern(r"[!-~]{12,255}")  # what the VolumeFront agent accepts
 _HOST = lazy_pattern(r"[@*?A-Za-z0-9][*?A-Za-z0-9_.-]{0,252}")
 
 
-def shown(state: SetState) -> list[str]:
+def format_access(state: SetState) -> list[str]:
     """Return one line per volume that says which clients may use it."""
     lines = []
-    for volume in state.each.volumes:
-        who = ", ".join(volume.clients) or "every machine that reaches the controllers"
-        lines.append(f"{volume.name}: {who}{f', with the password of {volume.user}' if volume.user else ''}")
-    return lines + [f"{share.name}: {share.clients or 'every machine'}" for share in state.each.shares]
+    for volume in state.storage_set.volumes:
+        clients = ", ".join(volume.clients) or "every machine that reaches the controllers"
+        lines.append(f"{volume.name}: {clients}{f', with the password of {volume.user}' if volume.user else ''}")
+    return lines + [f"{share.name}: {share.clients or 'every machine'}" for share in state.storage_set.shares]
 
 
-def let_in(call: Invocation, state: SetState, chosen: Sequence[str], *, dry_run: bool, yes: bool) -> int:
+def set_allowed_clients(call: Invocation, state: SetState, clients: Sequence[str], *, dry_run: bool, yes: bool) -> int:
     """Restrict a set to `clients`, and return the exit code.
 
     For iSCSI, an empty list allows all clients. For NFS, the list must hold exactly one network or host.
     """
-    name, shares = state.each.name, state.each.shares
+    name, shares = state.storage_set.name, state.storage_set.shares
     if shares:
-        if len(chosen) != 1:
-            raise refused(
+        if len(clients) != 1:
+            raise refusal(
                 f"the files of {name} are exported to one network or machine: quorate storage clients {name} 10.0.1.0/24"
             )
-        network, before = _network(chosen[0]), {share.clients for share in shares}
-        former = before.pop() if len(before) == 1 else ""
-        return _change(
+        network, old_networks = _parse_clientspec(clients[0]), {share.clients for share in shares}
+        old_clients = old_networks.pop() if len(old_networks) == 1 else ""
+        return _apply_change(
             call,
-            _all([share.export for share in shares], "clientspec", network),
-            _back(name, former),
+            _parameter_setter([share.export for share in shares], "clientspec", network),
+            _format_undo_hint(name, old_clients),
             dry_run=dry_run,
             yes=yes,
         )
-    _check_fronts(state)
-    wrong = next((each for each in chosen if _INITIATOR.fullmatch(each.lower()) is None), None)
-    if wrong is not None:
-        raise refused(f"{wrong!r} is no iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi")
-    names = " ".join(sorted({each.lower() for each in chosen}))
-    lists = {volume.clients for volume in state.each.volumes}
-    former = " ".join(lists.pop()) or "--all" if len(lists) == 1 else ""
-    fronts = [volume.front for volume in state.each.volumes]
-    return _change(call, _all(fronts, "clients", names), _back(name, former), dry_run=dry_run, yes=yes)
+    _check_has_iscsi_volumes(state)
+    invalid_name = next((client for client in clients if _INITIATOR.fullmatch(client.lower()) is None), None)
+    if invalid_name is not None:
+        raise refusal(f"{invalid_name!r} is no iSCSI name; a client has its name in /etc/iscsi/initiatorname.iscsi")
+    names = " ".join(sorted({client.lower() for client in clients}))
+    client_lists = {volume.clients for volume in state.storage_set.volumes}
+    old_clients = " ".join(client_lists.pop()) or "--all" if len(client_lists) == 1 else ""
+    exports = [volume.front for volume in state.storage_set.volumes]
+    return _apply_change(
+        call,
+        _parameter_setter(exports, "clients", names),
+        _format_undo_hint(name, old_clients),
+        dry_run=dry_run,
+        yes=yes,
+    )
 
 
-def _all(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib], None]:
+def _parameter_setter(resources: Sequence[str], name: str, value: str) -> Callable[[StagedCib], None]:
     """Return a function that sets one parameter on all `resources` in a staged CIB."""
 
     def change(staged: StagedCib) -> None:
         for resource in resources:
-            give(staged, resource, name, value)
+            stage_parameter(staged, resource, name, value)
 
     return change
 
 
-def _network(text: str) -> str:
+def _parse_clientspec(text: str) -> str:
     """Validate and normalize a client for exportfs: a network, an address, or a host name, which may contain * and ?."""
     try:
         return str(ipaddress.ip_network(text))
     except ValueError:
         if _HOST.fullmatch(text) is None or text.replace(".", "").isdecimal():
-            raise refused(f"{text!r} is no network: give it like 10.0.1.0/24") from None
+            raise refusal(f"{text!r} is no network: give it like 10.0.1.0/24") from None
         return text
 
 
-def _back(name: str, former: str) -> list[str]:
-    return [f"To take it back: quorate storage clients {name} {former}"] if former else []
+def _format_undo_hint(name: str, old_clients: str) -> list[str]:
+    return [f"To take it back: quorate storage clients {name} {old_clients}"] if old_clients else []
 
 
-def _check_fronts(state: SetState) -> None:
-    if not state.each.volumes:
-        raise refused(f"{state.each.name} exports nothing by iSCSI or NFS", Exit.CONFIG)
+def _check_has_iscsi_volumes(state: SetState) -> None:
+    if not state.storage_set.volumes:
+        raise refusal(f"{state.storage_set.name} exports nothing by iSCSI or NFS", Exit.CONFIG)
 
 
-def ask_for_password(call: Invocation, state: SetState, user: str, *, dry_run: bool, yes: bool) -> int:
+def set_chap_credentials(call: Invocation, state: SetState, user: str, *, dry_run: bool, yes: bool) -> int:
     """Set the CHAP user and password of a set's iSCSI volumes. An empty `user` removes them.
 
     The password is stored as a secret on the nodes, not in the CIB. It is stored before the CIB refers to it.
     """
-    if state.each.shares:
-        raise refused(f"passwords are for iSCSI; {state.each.name} exports files by NFS")
-    _check_fronts(state)
-    fronts = [volume.front for volume in state.each.volumes]
+    if state.storage_set.shares:
+        raise refusal(f"passwords are for iSCSI; {state.storage_set.name} exports files by NFS")
+    _check_has_iscsi_volumes(state)
+    exports = [volume.front for volume in state.storage_set.volumes]
     if user and (_USER.fullmatch(user) is None or user == "NULL"):
-        raise refused(f"{user!r} cannot be the name for CHAP: letters, digits and signs without blanks")
-    value = _typed(call) if user and not dry_run else ""
+        raise refusal(f"{user!r} cannot be the name for CHAP: letters, digits and signs without blanks")
+    password = _read_password(call) if user and not dry_run else ""
 
     def change(staged: StagedCib) -> None:
-        for front in fronts:
-            give(staged, front, "user", user)
-            give(staged, front, "password", MARK if user else "")
+        for export in exports:
+            stage_parameter(staged, export, "user", user)
+            stage_parameter(staged, export, "password", MARK if user else "")
 
-    def keep() -> None:
-        for front in fronts:
-            _keep(call, Secret(resource=front, parameter="password", value=value, changed_at=0))
+    def store_password() -> None:
+        for export in exports:
+            _store_secret(call, Secret(resource=export, parameter="password", value=password, changed_at=0))
 
-    after = [
+    final_notes = [
         f"Now {'give each client the password' if user else 'take the password from each client'}, and let it log in anew by one "
         "controller after the other. Until then, it cannot connect again if it loses a connection."
     ]
-    return _change(call, change, after, dry_run=dry_run, yes=yes, first=keep if user else None)
+    return _apply_change(
+        call, change, final_notes, dry_run=dry_run, yes=yes, before_commit=store_password if user else None
+    )
 
 
-def _typed(call: Invocation) -> str:
+def _read_password(call: Invocation) -> str:
     """Prompt for the password, or read it from stdin if there is no terminal, and validate it."""
     if sys.stdin.isatty():
-        value = str(click.prompt("Password", hide_input=True, confirmation_prompt=True))
+        password = str(click.prompt("Password", hide_input=True, confirmation_prompt=True))
     else:
         try:
-            value = secret_in(call.read_input())
+            password = secret_in(call.read_input())
         except NotText as error:
-            raise refused(f"standard input: {error}", Exit.DATAERR) from None
-    if _PASSWORD.fullmatch(value) is None:
-        raise refused("the password must have 12 to 255 letters, digits and signs without blanks", Exit.DATAERR)
-    return value
+            raise refusal(f"standard input: {error}", Exit.DATAERR) from None
+    if _PASSWORD.fullmatch(password) is None:
+        raise refusal("the password must have 12 to 255 letters, digits and signs without blanks", Exit.DATAERR)
+    return password
 
 
-def _keep(call: Invocation, secret: Secret) -> None:
+def _store_secret(call: Invocation, secret: Secret) -> None:
     """Store a secret on the nodes, and warn about each node that did not get it.
 
     Raises CommandFailed if no node stored it, or if a node reports it as superseded.
     """
     outcome = keep_secret(call.environ, secret)
     failed = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
-    if dropped := [
+    if superseded := [
         f"{node}: {answer.problem}" for node, answer in outcome.answers.items() if answer.reason == SUPERSEDED
     ]:
-        raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(dropped)}")
+        raise CommandFailed(Exit.ERROR, f"the password could not be stored: {'; '.join(superseded)}")
     if outcome.problem or len(failed) == len(outcome.answers):
         raise CommandFailed(
             Exit.ERROR, f"the password could not be stored: {outcome.problem or next(iter(failed.values()))}"
@@ -168,29 +176,31 @@ def _keep(call: Invocation, secret: Secret) -> None:
         click.echo(f"warning: {node} has no password yet, and gets it when it comes back: {failed[node]}", err=True)
 
 
-def copy_password(call: Invocation, staged: StagedCib, front: str, new: str) -> None:
+def copy_password(call: Invocation, staged: StagedCib, source_export: str, target_export: str) -> None:
     """Copy the password of one iSCSI export resource to another, such as that of a newly added volume. Do nothing if it
     has no password.
     """
-    beside = staged.cib.find_id(front)
-    if beside is None or written_parameters(beside).get("password") != MARK:
+    source = staged.cib.find_id(source_export)
+    if source is None or written_parameters(source).get("password") != MARK:
         return
     node = ask_peers(call.environ, courier.AllSecrets(), ()).node
-    answer = ask_peers(call.environ, courier.ReadSecret(resource=front, parameter="password"), (node,)).answers[node]
+    answer = ask_peers(call.environ, courier.ReadSecret(resource=source_export, parameter="password"), (node,)).answers[
+        node
+    ]
     if answer.problem:
         raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it anew: quorate storage password NAME")
     value = decode_msgpack(answer.data, str)
-    _keep(call, Secret(resource=new, parameter="password", value=value, changed_at=0))
+    _store_secret(call, Secret(resource=target_export, parameter="password", value=value, changed_at=0))
 
 
-def _change(
+def _apply_change(
     call: Invocation,
     change: Callable[[StagedCib], None],
-    after: Sequence[str],
+    final_notes: Sequence[str],
     *,
     dry_run: bool,
     yes: bool,
-    first: Callable[[], None] | None = None,
+    before_commit: Callable[[], None] | None = None,
 ) -> int:
     """Stage a change, show it, ask for confirmation, and commit it.
 
@@ -201,22 +211,22 @@ def _change(
     try:
         staged = session.staged
         change(staged)
-        if not staged.changed and first is None:
+        if not staged.has_changes and before_commit is None:
             click.echo("Nothing to do: it is so already")
             return Exit.OK
-        show_change(difference(staged.original, staged.cib), foreseen(staged.cib, call.now()))
+        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
-        if not yes and not is_agreed():
+        if not yes and not ask_confirmation():
             return Exit.ERROR
-        if first is not None:
+        if before_commit is not None:
             if not session.live:
-                raise refused(
+                raise refusal(
                     "a password is stored in a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
                 )
-            first()
+            before_commit()
         staged.commit()
     finally:
         session.close()
-    echo(["Done", *after])
+    echo(["Done", *final_notes])
     return Exit.OK

@@ -11,125 +11,136 @@ from collections.abc import Iterator, Mapping, Sequence
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
-from .create import ask_agent
-from .wanted import device_of, refused
-from .works import Devices, Work
+from .create import validate_with_agent
+from .wanted import parse_device_path, refusal
+from .works import Devices, Step
 
-_GROWING = ("raid4", "raid5", "raid6")
+_GROWABLE_LEVELS = ("raid4", "raid5", "raid6")
 
 
-def replaced(
+def plan_replacement(
     state: SetState, old: str, new: str, devices: Devices, environ: Mapping[str, str]
-) -> tuple[list[Work], list[str]]:
+) -> tuple[list[Step], list[str]]:
     """Return the steps that replace a disk, and the notes to print afterwards. Raises CommandFailed."""
-    array, path = state.each.name, f"/dev/{state.each.name}"
-    if old not in state.each.disks:
-        raise refused(f"{old} is no disk of {array}; it has {' '.join(state.each.disks)}", Exit.NOSUCH)
-    words = devices.member(array, old)
-    is_spare = "in_sync" in words and devices.member(array, new) == ["spare"] and not devices.missing(array)
+    array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
+    if old not in state.storage_set.disks:
+        raise refusal(f"{old} is no disk of {array}; it has {' '.join(state.storage_set.disks)}", Exit.NOSUCH)
+    old_flags = devices.member_flags(array, old)
+    is_spare = (
+        "in_sync" in old_flags
+        and devices.member_flags(array, new) == ["spare"]
+        and not devices.missing_disk_count(array)
+    )
     if not is_spare:
-        _check_new(state, [new], devices, environ)
-    add = [] if is_spare else list(_adding(array, new, devices))
-    if "in_sync" in words:
-        then = [f"The data is copied to {new}. Until that is done, {old} stays in use: leave it in its place.", _SEE]
-        return [*add, Work(("mdadm", path, "--replace", old, "--with", new))], then
-    if not devices.missing(array):
-        raise refused(
+        _check_new_disks(state, [new], devices, environ)
+    add_steps = [] if is_spare else list(_add_disk_steps(array, new, devices))
+    if "in_sync" in old_flags:
+        final_notes = [
+            f"The data is copied to {new}. Until that is done, {old} stays in use: leave it in its place.",
+            _STATUS_HINT,
+        ]
+        return [*add_steps, Step(("mdadm", path, "--replace", old, "--with", new))], final_notes
+    if not devices.missing_disk_count(array):
+        raise refusal(
             f"{array} is whole without {old}, so there is nothing to replace; add a spare: quorate storage spare {array} {new}"
         )
-    gone = [Work(("mdadm", path, "--remove", old), may_stay=True)] if words and old != new else []
-    return [*gone, *add], [f"{new} is being rebuilt. You can take {old} out.", _SEE]
+    remove_steps = [Step(("mdadm", path, "--remove", old), skip_undo=True)] if old_flags and old != new else []
+    return [*remove_steps, *add_steps], [f"{new} is being rebuilt. You can take {old} out.", _STATUS_HINT]
 
 
-_SEE = "`quorate storage status` shows when it has ended."
+_STATUS_HINT = "`quorate storage status` shows when it has ended."
 
 
-def spare(state: SetState, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Work], list[str]]:
+def plan_spare(state: SetState, new: str, devices: Devices, environ: Mapping[str, str]) -> tuple[list[Step], list[str]]:
     """Return the steps that add a spare disk, and the notes to print afterwards. Raises CommandFailed."""
-    _check_new(state, [new], devices, environ)
-    after = f"If a disk of {state.each.name} fails, {new} takes its place."
-    return list(_adding(state.each.name, new, devices)), [after]
+    _check_new_disks(state, [new], devices, environ)
+    note = f"If a disk of {state.storage_set.name} fails, {new} takes its place."
+    return list(_add_disk_steps(state.storage_set.name, new, devices)), [note]
 
 
-def _adding(array: str, disk: str, devices: Devices) -> Iterator[Work]:
+def _add_disk_steps(array: str, disk: str, devices: Devices) -> Iterator[Step]:
     """Yield the steps that add a disk. A disk that was replaced earlier is still in the array as faulty, so it is
     removed first.
     """
-    if "faulty" in devices.member(array, disk):
-        yield Work(("mdadm", f"/dev/{array}", "--remove", disk), may_stay=True)
-    yield Work(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
+    if "faulty" in devices.member_flags(array, disk):
+        yield Step(("mdadm", f"/dev/{array}", "--remove", disk), skip_undo=True)
+    yield Step(("mdadm", f"/dev/{array}", "--add", disk), ("mdadm", f"/dev/{array}", "--remove", disk))
 
 
-def grown(
+def plan_growth(
     state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]
-) -> tuple[list[Work], list[str]]:
+) -> tuple[list[Step], list[str]]:
     """Return the steps that grow an array, and the notes to print afterwards.
 
     md cannot reshape an array that has a partial parity log (PPL), so the log is disabled during the reshape. If `new`
     is empty, return the remaining steps of an interrupted command.
     """
-    array, path = state.each.name, f"/dev/{state.each.name}"
-    if devices.array(array, "level") not in _GROWING:
-        raise refused(f"{array} is no RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
-    if state.each.journal:
-        raise refused(f"{array} has a write cache, and Linux cannot add disks to such an array", Exit.CONFIG)
-    policy = devices.array(array, "consistency_policy")
-    wants_log = (
-        policy in ("ppl", "resync") and devices.array(array, "level") == "raid5"
+    array, path = state.storage_set.name, f"/dev/{state.storage_set.name}"
+    if devices.md_attribute(array, "level") not in _GROWABLE_LEVELS:
+        raise refusal(f"{array} is no RAID 5 or 6, so more disks would not make it larger", Exit.CONFIG)
+    if state.storage_set.journal:
+        raise refusal(f"{array} has a write cache, and Linux cannot add disks to such an array", Exit.CONFIG)
+    policy = devices.md_attribute(array, "consistency_policy")
+    needs_ppl = (
+        policy in ("ppl", "resync") and devices.md_attribute(array, "level") == "raid5"
     )  # the other policy, a bitmap, would take the place of the log
-    after = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
-    is_growing = devices.array(array, "reshape_position").isdecimal()
+    final_notes = [f"{array} is larger. Give the new space to a volume: quorate storage extend {array} VOLUME +SIZE"]
+    is_growing = devices.md_attribute(array, "reshape_position").isdecimal()
     if is_growing and new:
-        raise refused(f"{array} is still growing; let that end first: quorate storage grow {array}", Exit.UNSAFE)
-    if not is_growing and (devices.missing(array) or devices.array(array, "sync_action") not in ("idle", "check")):
-        raise refused(
+        raise refusal(f"{array} is still growing; let that end first: quorate storage grow {array}", Exit.UNSAFE)
+    if not is_growing and (
+        devices.missing_disk_count(array) or devices.md_attribute(array, "sync_action") not in ("idle", "check")
+    ):
+        raise refusal(
             f"{array} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle",
             Exit.UNSAFE,
         )
     if not new:
-        return list(_ending(path, adds_log=wants_log and policy != "ppl")), [f"{array} has the space of all its disks."]
-    _check_new(state, new, devices, environ)
-    count = int(devices.array(array, "raid_disks").split()[0]) + len(new)
-    works = [work for disk in new for work in _adding(array, disk, devices)]
+        return list(_finish_reshape_steps(path, enable_ppl=needs_ppl and policy != "ppl")), [
+            f"{array} has the space of all its disks."
+        ]
+    _check_new_disks(state, new, devices, environ)
+    count = int(devices.md_attribute(array, "raid_disks").split()[0]) + len(new)
+    steps = [step for disk in new for step in _add_disk_steps(array, disk, devices)]
     if policy == "ppl":
-        works.append(Work(_policy(path, "resync"), _policy(path, "ppl")))
-    works.append(Work(("mdadm", "--grow", path, f"--raid-devices={count}")))
-    return [*works, *_ending(path, adds_log=wants_log)], after
+        steps.append(Step(_set_policy_command(path, "resync"), _set_policy_command(path, "ppl")))
+    steps.append(Step(("mdadm", "--grow", path, f"--raid-devices={count}")))
+    return [*steps, *_finish_reshape_steps(path, enable_ppl=needs_ppl)], final_notes
 
 
-def _policy(path: str, name: str) -> tuple[str, ...]:
+def _set_policy_command(path: str, name: str) -> tuple[str, ...]:
     return ("mdadm", "--grow", path, f"--consistency-policy={name}")
 
 
-def _ending(path: str, *, adds_log: bool) -> Iterator[Work]:
+def _finish_reshape_steps(path: str, *, enable_ppl: bool) -> Iterator[Step]:
     """Yield the steps that follow the start of a reshape. They can be repeated, on whichever controller runs the set by
     then.
     """
     # exit code 1: the reshape has already finished
-    yield Work(("sh", "-c", 'mdadm --wait "$0" || [ $? = 1 ]', path))
-    if adds_log:
-        yield Work(_policy(path, "ppl"))
-    yield Work(("pvresize", path))
+    yield Step(("sh", "-c", 'mdadm --wait "$0" || [ $? = 1 ]', path))
+    if enable_ppl:
+        yield Step(_set_policy_command(path, "ppl"))
+    yield Step(("pvresize", path))
 
 
-def _is_in(array: str, disk: str, devices: Devices) -> bool:
-    words = devices.member(array, disk)
-    return bool(words) and "faulty" not in words
+def _is_working_member(array: str, disk: str, devices: Devices) -> bool:
+    flags = devices.member_flags(array, disk)
+    return bool(flags) and "faulty" not in flags
 
 
-def _check_new(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
+def _check_new_disks(state: SetState, new: Sequence[str], devices: Devices, environ: Mapping[str, str]) -> None:
     """Check disks that are about to join an array. The resource agent checks that each is suitable and not in use."""
     for disk in new:
-        name = devices.kernel_name(device_of(disk))
+        name = devices.kernel_name(parse_device_path(disk))
         if not name:
-            raise refused(
+            raise refusal(
                 f"there is no disk {disk} on this controller; both controllers must see every disk of a set",
                 Exit.NOSUCH,
             )
-        if new.count(disk) > 1 or _is_in(state.each.name, disk, devices):
-            raise refused(
-                f"{disk} is in {state.each.name} already" if new.count(disk) == 1 else f"{disk} is given twice",
+        if new.count(disk) > 1 or _is_working_member(state.storage_set.name, disk, devices):
+            raise refusal(
+                f"{disk} is in {state.storage_set.name} already" if new.count(disk) == 1 else f"{disk} is given twice",
                 Exit.EXISTS,
             )
-    present = [disk for disk in state.each.disks if _is_in(state.each.name, disk, devices)]
-    ask_agent(state.each.name, [*present, *new], state.each.journal, environ)
+    present = [disk for disk in state.storage_set.disks if _is_working_member(state.storage_set.name, disk, devices)]
+    validate_with_agent(state.storage_set.name, [*present, *new], state.storage_set.journal, environ)

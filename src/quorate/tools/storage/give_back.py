@@ -16,7 +16,7 @@ from lxml import etree
 from quorate.core.scheduler import WorkingSet, schedule
 from quorate.core.scheduler.working_set import Node
 from quorate.model.ids import SECOND
-from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
+from quorate.tools.monitor.storage_sets import SetLocation, SetState, states
 
 from ..backends import Backend
 from ..commands import constraints, resources
@@ -29,39 +29,39 @@ from ..staging import echo
 # is one sentence that includes the remedy.
 
 
-STEPS = ("stop", "start", "demote", "promote")
+MOVE_OPERATIONS = ("stop", "start", "demote", "promote")
 
 
-def troubles(ws: WorkingSet, state: SetState) -> list[str]:
+def find_problems(ws: WorkingSet, state: SetState) -> list[str]:
     """Return the reasons why a set cannot be given back, or an empty list. If the home node is unavailable, nothing
     else is checked.
     """
-    name, home = state.each.name, state.each.home
+    name, home = state.storage_set.name, state.storage_set.home
     match state.whereabouts:
-        case Whereabouts.HOMELESS:
+        case SetLocation.HOMELESS:
             return [
-                f"{name} has no home; give it one: crm configure location {name}-home {state.each.resource} 100: CONTROLLER"
+                f"{name} has no home; give it one: crm configure location {name}-home {state.storage_set.resource} 100: CONTROLLER"
             ]
-        case Whereabouts.STOPPED | Whereabouts.UNKNOWN | Whereabouts.TWICE:
+        case SetLocation.STOPPED | SetLocation.UNKNOWN | SetLocation.TWICE:
             return [
-                f"{name} cannot be given back: it {'is ' if state.whereabouts is Whereabouts.UNKNOWN else ''}{state.sentence}"
+                f"{name} cannot be given back: it {'is ' if state.whereabouts is SetLocation.UNKNOWN else ''}{state.sentence}"
             ]
         case _:
             pass
     node = ws.node_by_name.get(home)
     if node is None:
         return [
-            f"{name} belongs to {home}, and there is no such node; correct {state.each.resource}'s location constraint"
+            f"{name} belongs to {home}, and there is no such node; correct {state.storage_set.resource}'s location constraint"
         ]
-    absent = list(_of_node(node))
+    node_problems = list(_node_problems(node))
     return (
-        absent
-        or [*_of_ports(state, node), *_of_disks(state), *_of_history(ws, state, node)]
-        or list(_refused(ws, state))
+        node_problems
+        or [*_network_problems(state, node), *_disk_problems(state), *_past_failure_problems(ws, state, node)]
+        or list(_scheduler_problems(ws, state))
     )
 
 
-def _of_node(home: Node) -> Iterator[str]:
+def _node_problems(home: Node) -> Iterator[str]:
     name = home.name
     if not home.online or home.unclean:
         yield f"{name} is not in the cluster; start it there first: systemctl enable --now quorate (without systemd: quorate run)"
@@ -75,7 +75,7 @@ def _of_node(home: Node) -> Iterator[str]:
         yield f"{name} is being stopped"
 
 
-def _of_ports(state: SetState, home: Node) -> Iterator[str]:
+def _network_problems(state: SetState, home: Node) -> Iterator[str]:
     """Yield problems with the home node's network ports and with its iSCSI paths to the volumes."""
     for port, links in state.ports.items():
         match links.get(home.name):
@@ -86,45 +86,49 @@ def _of_ports(state: SetState, home: Node) -> Iterator[str]:
             case True:
                 pass
     for volume, paths in state.paths.items():
-        own = next((path for path in paths if path.node == home.name), None)
-        if own is None:
+        home_path = next((path for path in paths if path.node == home.name), None)
+        if home_path is None:
             yield f"{home.name} does not pass on the volume {volume} yet, so its clients would lose their path; see `crm_mon` for its front"
-        elif own.worry:
-            yield f"{home.name} does not pass on the volume {volume}: {own.worry}"
+        elif home_path.worry:
+            yield f"{home.name} does not pass on the volume {volume}: {home_path.worry}"
 
 
-def _of_disks(state: SetState) -> Iterator[str]:
+def _disk_problems(state: SetState) -> Iterator[str]:
     """Yield the problem that the agent's monitor reports, if any. The monitor checks the RAID and the mirror of the
     write cache.
     """
     if state.worry is None:
-        yield f"nobody has looked at the RAID {state.each.name} since it was started on {state.node}; wait for its monitor"
+        yield f"nobody has looked at the RAID {state.storage_set.name} since it was started on {state.node}; wait for its monitor"
     elif state.worry:
         yield f"{state.worry}; wait until that is over, or mend it"
 
 
-def _of_history(ws: WorkingSet, state: SetState, home: Node) -> Iterator[str]:
-    if fail_count(home, state.each.resource, ws.cib.get("crm_feature_set"))[0]:
-        own = [each for each in ws.failures if each.node is home and each.history_id == state.each.resource]
-        reasons = [each.exit_reason for each in own if each.exit_reason]
-        why = f" ({reasons[-1]})" if reasons else ""
+def _past_failure_problems(ws: WorkingSet, state: SetState, home: Node) -> Iterator[str]:
+    if fail_count(home, state.storage_set.resource, ws.cib.get("crm_feature_set"))[0]:
+        failures = [
+            failure
+            for failure in ws.failures
+            if failure.node is home and failure.history_id == state.storage_set.resource
+        ]
+        reasons = [failure.exit_reason for failure in failures if failure.exit_reason]
+        detail = f" ({reasons[-1]})" if reasons else ""
         yield (
-            f"{state.each.name} has failed on {home.name} before{why}; mend that, then forget it: "
-            f"crm resource cleanup {state.each.resource} {home.name}"
+            f"{state.storage_set.name} has failed on {home.name} before{detail}; mend that, then forget it: "
+            f"crm resource cleanup {state.storage_set.resource} {home.name}"
         )
 
 
-def _refused(ws: WorkingSet, state: SetState) -> Iterator[str]:
+def _scheduler_problems(ws: WorkingSet, state: SetState) -> Iterator[str]:
     """Yield a problem if the scheduler would not move the set for another reason: a ban, maintenance, or fencing that
     must come first.
     """
-    after = planned(ws, state)
-    resource = after.resource_by_id[state.each.resource]
-    if resource.assigned is None or resource.assigned.name != state.each.home or not resource.managed:
-        yield f"the cluster would not move {state.each.name} to {state.each.home}; see why: quorate explain {state.each.resource}"
+    simulated = simulate_give_back(ws, state)
+    resource = simulated.resource_by_id[state.storage_set.resource]
+    if resource.assigned is None or resource.assigned.name != state.storage_set.home or not resource.managed:
+        yield f"the cluster would not move {state.storage_set.name} to {state.storage_set.home}; see why: quorate explain {state.storage_set.resource}"
 
 
-def planned(ws: WorkingSet, state: SetState) -> WorkingSet:
+def simulate_give_back(ws: WorkingSet, state: SetState) -> WorkingSet:
     """Return the scheduler's result if the set were told to move home.
 
     The trial constraint replaces any constraint left by an earlier move. Bans still apply.
@@ -132,130 +136,143 @@ def planned(ws: WorkingSet, state: SetState) -> WorkingSet:
     root = copy.deepcopy(ws.cib)
     section = root.find("configuration/constraints")
     assert section is not None  # a set's home is defined by a constraint, so the section exists
-    for former in [each for each in section if each.get("id") == f"cli-prefer-{state.each.resource}"]:
-        section.remove(former)
-    wish = {"id": "cli-prefer-trial", "rsc": state.each.resource, "node": state.each.home, "score": "INFINITY"}
-    etree.SubElement(section, "rsc_location", wish)
-    after = schedule(root, ws.now).working_set
-    assert after is not None
-    return after
+    for old_move in [
+        constraint for constraint in section if constraint.get("id") == f"cli-prefer-{state.storage_set.resource}"
+    ]:
+        section.remove(old_move)
+    trial_constraint = {
+        "id": "cli-prefer-trial",
+        "rsc": state.storage_set.resource,
+        "node": state.storage_set.home,
+        "score": "INFINITY",
+    }
+    etree.SubElement(section, "rsc_location", trial_constraint)
+    simulated = schedule(root, ws.now).working_set
+    assert simulated is not None
+    return simulated
 
 
-def expected_ms(ws: WorkingSet, state: SetState) -> int | None:
+def expected_pause_ms(ws: WorkingSet, state: SetState) -> int | None:
     """Estimate how long clients would wait, from how long the operations last took on either node. Return None if
     nothing is recorded.
 
     If no stop is recorded, it is assumed to take as long as the start, and vice versa.
     """
     longest: dict[tuple[str, str], int] = {}
-    names = {state.each.resource, *(volume.front for volume in state.each.volumes)}
+    names = {state.storage_set.resource, *(volume.front for volume in state.storage_set.volumes)}
     for entry in ws.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         name = (entry.get("id") or "").partition(":")[0]
-        for each in entry.iterfind("lrm_rsc_op") if name in names else ():
-            took, step = each.get("exec-time") or "", each.get("operation") or ""
-            if step in STEPS and took.isdecimal() and each.get("rc-code") == "0":
-                longest[name, step] = max(longest.get((name, step), 0), int(took))
-    own = state.each.resource
-    start, stop = longest.get((own, "start")), longest.get((own, "stop"))
+        for record in entry.iterfind("lrm_rsc_op") if name in names else ():
+            exec_time, operation = record.get("exec-time") or "", record.get("operation") or ""
+            if operation in MOVE_OPERATIONS and exec_time.isdecimal() and record.get("rc-code") == "0":
+                longest[name, operation] = max(longest.get((name, operation), 0), int(exec_time))
+    resource = state.storage_set.resource
+    start, stop = longest.get((resource, "start")), longest.get((resource, "stop"))
     if start is None and stop is None:
         return None
-    fronts = [longest.get((volume.front, step), 0) for volume in state.each.volumes for step in ("demote", "promote")]
-    return (start or stop or 0) + (stop or start or 0) + sum(fronts)
+    export_times_ms = [
+        longest.get((volume.front, operation), 0)
+        for volume in state.storage_set.volumes
+        for operation in ("demote", "promote")
+    ]
+    return (start or stop or 0) + (stop or start or 0) + sum(export_times_ms)
 
 
 WAIT_MS = 600_000
-LEFT_SECONDS = 900  # the move constraint expires after this time, even if the command was killed
+CONSTRAINT_LIFETIME_SECONDS = 900  # the move constraint expires after this time, even if the command was killed
 Clock = Callable[[], int]
 
 
-def give_back(backend: Backend, name: str | None, wall: Clock, *, dry_run: bool) -> int:
+def give_back(backend: Backend, name: str | None, wall_clock: Clock, *, dry_run: bool) -> int:
     """Move a set to its home controller. If `name` is None, move all sets that are not at home.
 
     Raises CommandFailed; sets that have not been moved by then stay where they are.
     """
-    ws = resources.look(backend, wall())
-    chosen = _chosen(ws, name)
-    if not chosen:
+    ws = resources.load_working_set(backend, wall_clock())
+    selected = _select_sets(ws, name)
+    if not selected:
         click.echo(f"Nothing to do: {name or 'every set'} is at home")
         return Exit.OK
-    against = [text for each in chosen for text in troubles(ws, each)]
-    if against:
-        raise CommandFailed(Exit.UNSAFE, "\n".join([*dict.fromkeys(against), "nothing was changed"]))
+    problems = [text for state in selected for text in find_problems(ws, state)]
+    if problems:
+        raise CommandFailed(Exit.UNSAFE, "\n".join([*dict.fromkeys(problems), "nothing was changed"]))
     if dry_run:
-        for each in chosen:
-            _announce(ws, each)
-            echo([f"  {line}" for line in simulate_summary.lines(planned(ws, each))])
+        for state in selected:
+            _announce(ws, state)
+            echo([f"  {line}" for line in simulate_summary.format_summary(simulate_give_back(ws, state))])
         return Exit.OK
     if not backend.live:
         raise CommandFailed(Exit.DISCONNECT, "A set goes home in a running cluster only; CIB_file or CIB_shadow is set")
-    for each in chosen:
-        _announce(ws, each)
-        _move(backend, each, wall)
+    for state in selected:
+        _announce(ws, state)
+        _move_home(backend, state, wall_clock)
     return Exit.OK
 
 
-def _chosen(ws: WorkingSet, name: str | None) -> list[SetState]:
+def _select_sets(ws: WorkingSet, name: str | None) -> list[SetState]:
     """Return the sets that are not at home: all of them, or only the one called `name`."""
-    found = states(ws)
+    set_states = states(ws)
     if name is None:
-        return [each for each in found if each.whereabouts is not Whereabouts.HOME]
-    chosen = [each for each in found if name in (each.each.name, each.each.resource)]
-    if not chosen:
-        known = ", ".join(each.each.name for each in found) or "none"
-        raise CommandFailed(Exit.NOSUCH, f"there is no storage set {name}; there are: {known}")
-    return [each for each in chosen if each.whereabouts is not Whereabouts.HOME]
+        return [state for state in set_states if state.whereabouts is not SetLocation.HOME]
+    matches = [state for state in set_states if name in (state.storage_set.name, state.storage_set.resource)]
+    if not matches:
+        set_names = ", ".join(state.storage_set.name for state in set_states) or "none"
+        raise CommandFailed(Exit.NOSUCH, f"there is no storage set {name}; there are: {set_names}")
+    return [state for state in matches if state.whereabouts is not SetLocation.HOME]
 
 
 def _announce(ws: WorkingSet, state: SetState) -> None:
     """Print where a set will move and how long its clients will wait. Warn if open NFS files could get the node fenced."""
-    took_ms = expected_ms(ws, state)
-    if any(not share.keeper for share in state.each.shares):
-        why = f"if a client has a file open, {state.each.name} cannot leave {state.node}, and {state.node} is fenced"
-        click.echo(f"warning: {why}; `quorate doctor` shows what to add", err=True)
-    known = (
+    pause_ms = expected_pause_ms(ws, state)
+    if any(not share.keeper for share in state.storage_set.shares):
+        detail = f"if a client has a file open, {state.storage_set.name} cannot leave {state.node}, and {state.node} is fenced"
+        click.echo(f"warning: {detail}; `quorate doctor` shows what to add", err=True)
+    estimate = (
         ""
-        if took_ms is None
-        else f"for about {max(1, round(took_ms / 1000))} s, as long as its steps took the last time"
+        if pause_ms is None
+        else f"for about {max(1, round(pause_ms / 1000))} s, as long as its steps took the last time"
     )
-    pause = known or "for some seconds"
-    click.echo(f"{state.each.name} goes from {state.node} to {state.each.home}; its clients wait {pause}")
+    pause = estimate or "for some seconds"
+    click.echo(f"{state.storage_set.name} goes from {state.node} to {state.storage_set.home}; its clients wait {pause}")
 
 
-def _move(backend: Backend, state: SetState, wall: Clock) -> None:
+def _move_home(backend: Backend, state: SetState, wall_clock: Clock) -> None:
     """Move one set home and wait for it. The constraint is removed in any case, after which the set stays where it is."""
-    name, home, resource = state.each.name, state.each.home, state.each.resource
-    began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-    ws = resources.look(backend, wall())
+    name, home, resource = state.storage_set.name, state.storage_set.home, state.storage_set.resource
+    start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+    ws = resources.load_working_set(backend, wall_clock())
     try:
-        constraints.move(backend, ws, resources.require(ws, resource), home, until=wall() + LEFT_SECONDS)
-        is_home = resources.wait_for(backend, lambda now, _: _has_arrived(now, name), WAIT_MS, wall)
+        constraints.move(
+            backend, ws, resources.require(ws, resource), home, until=wall_clock() + CONSTRAINT_LIFETIME_SECONDS
+        )
+        is_home = resources.wait_for(backend, lambda now, _: _has_arrived(now, name), WAIT_MS, wall_clock)
     finally:
         constraints.clear(backend, ws, resource, node=home)
-    took_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - began) / SECOND
+    elapsed_s = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
     if not is_home:
-        raise CommandFailed(Exit.ERROR, _failure(resources.look(backend, wall()), name, home))
-    click.echo(f"{name} is on {home} again, after {took_s:.1f} s")
+        raise CommandFailed(Exit.ERROR, _format_failure(resources.load_working_set(backend, wall_clock()), name, home))
+    click.echo(f"{name} is on {home} again, after {elapsed_s:.1f} s")
 
 
 def _has_arrived(ws: WorkingSet, name: str) -> bool:
     """Return whether a set runs at home and the optimal path of each of its volumes leads there."""
-    state = next((each for each in states(ws) if each.each.name == name), None)
-    if state is None or state.whereabouts is not Whereabouts.HOME or state.task:
+    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
+    if state is None or state.whereabouts is not SetLocation.HOME or state.task:
         return False
     return all(any(path.is_best and path.node == state.node for path in paths) for paths in state.paths.values())
 
 
-def _failure(ws: WorkingSet, name: str, home: str) -> str:
-    state = next((each for each in states(ws) if each.each.name == name), None)
+def _format_failure(ws: WorkingSet, name: str, home: str) -> str:
+    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
     if state is None:
         return f"{name} is no longer configured"
-    mine = {state.each.resource, *(volume.front for volume in state.each.volumes)}
+    resource_ids = {state.storage_set.resource, *(volume.front for volume in state.storage_set.volumes)}
     reasons = [
-        each.exit_reason
-        for each in ws.failures
-        if each.node.name == home and each.history_id in mine and each.exit_reason
+        failure.exit_reason
+        for failure in ws.failures
+        if failure.node.name == home and failure.history_id in resource_ids and failure.exit_reason
     ]
-    why = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.each.resource}"
-    if state.whereabouts is Whereabouts.HOME:
-        return f"{name} is on {home} again, but its volumes are not served from there yet{why}"
-    return f"{name} could not be given back to {home} and is {state.sentence}{why}"
+    detail = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.storage_set.resource}"
+    if state.whereabouts is SetLocation.HOME:
+        return f"{name} is on {home} again, but its volumes are not served from there yet{detail}"
+    return f"{name} could not be given back to {home} and is {state.sentence}{detail}"

@@ -15,34 +15,36 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from lxml import etree
 
-from quorate.model.cib.nvpairs import find_pairs, resource_place, sanitize_id
+from quorate.model.cib.nvpairs import find_pairs, resource_location, sanitize_id
 from quorate.model.storage_sets import Storage, strict_name
 
 from ..shell.configuration import StagedCib
-from .wanted import Export, Volume, Wanted
+from .wanted import Export, SetRequest, Volume
 
-PORT, STAY, HOME = 1000, 200, 100
+PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
 # Delay before a port counts as failed if its clients have another path. They switch paths first, and so do not wait for
 # both paths.
-PATIENCE_SECONDS = 15
-LOOK_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
-STEP_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
+PORT_GRACE_SECONDS = 15
+MONITOR_TIMEOUT_SECONDS = 60  # a monitor that a busy controller delays must not cause a failover
+ACTION_TIMEOUT_SECONDS = 120  # for all other actions: a failed start moves the set, and a failed stop leads to fencing
 SERVER_CHARS_MAX = 64  # the maximum length of a host name
 Line = list[str]  # one crm shell command, split into words
 
 
-def group_of(name: str) -> str:
+def volume_group_name(name: str) -> str:
     """Return the name of the set's volume group. It must differ from the array's name, which the array's device already
     uses.
     """
     return f"v{name}"
 
 
-def device(name: str, volume: str) -> str:
-    return f"/dev/mapper/{group_of(name)}-{volume.replace('-', '--')}"
+def volume_device(name: str, volume: str) -> str:
+    return f"/dev/mapper/{volume_group_name(name)}-{volume.replace('-', '--')}"
 
 
-def lines(wanted: Wanted, storage: Storage, nodes: Sequence[str], serials: Mapping[str, str], fsid: int) -> list[Line]:
+def set_definition(
+    request: SetRequest, storage: Storage, nodes: Sequence[str], serials: Mapping[str, str], fsid: int
+) -> list[Line]:
     """Return the crm shell commands that define a new set.
 
     `nodes` are the two controllers. `serials` holds a globally unique serial number for each iSCSI volume. `fsid` is
@@ -50,39 +52,41 @@ def lines(wanted: Wanted, storage: Storage, nodes: Sequence[str], serials: Mappi
     """
     claims = {node: storage.controllers.get(node) or f"c{number}" for number, node in enumerate(nodes, 1)}
     monitors = {port.interface: port for port in storage.monitored}
-    found = [line for node in nodes if node not in storage.controllers for line in _claim(claims[node], node)]
-    found += [line for port in wanted.ports if port not in monitors for line in _port(port, wanted.export)]
-    attributes = [monitors[port].attribute if port in monitors else f"port-{port}" for port in wanted.ports]
-    found += _set(wanted, list(claims.values()), attributes)
-    match wanted.export:
+    commands = [line for node in nodes if node not in storage.controllers for line in _claim_lines(claims[node], node)]
+    commands += [
+        line for port in request.ports if port not in monitors for line in _port_monitor_lines(port, request.export)
+    ]
+    attributes = [monitors[port].attribute if port in monitors else f"port-{port}" for port in request.ports]
+    commands += _array_lines(request, list(claims.values()), attributes)
+    match request.export:
         case Export.ISCSI:
-            for place, volume in enumerate(wanted.volumes):
-                found += _front(wanted, volume, serials[volume.name], place, nodes)
+            for index, volume in enumerate(request.volumes):
+                commands += _new_iscsi_export_lines(request, volume, serials[volume.name], index, nodes)
         case Export.NFS:
-            found += _files(wanted, nodes, fsid)
+            commands += _nfs_group_lines(request, nodes, fsid)
         case Export.DRBD:
-            found += _mirrors(wanted)
-    return found
+            commands += _drbd_lines(request)
+    return commands
 
 
-def _claim(name: str, node: str) -> Iterator[Line]:
+def _claim_lines(name: str, node: str) -> Iterator[Line]:
     yield [
         "primitive",
         name,
         "ocf:heartbeat:makeRAID",
         "params",
         f"controller={node}",
-        *_every("monitor", 10, LOOK_SECONDS),
-        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        *_recurring_op("monitor", 10, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
         "meta",
         "resource-stickiness=0",
     ]
-    yield ["location", f"{name}-home", name, f"{HOME}:", node]
+    yield ["location", f"{name}-home", name, f"{HOME_SCORE}:", node]
 
 
-def _port(interface: str, export: Export) -> Iterator[Line]:
+def _port_monitor_lines(interface: str, export: Export) -> Iterator[Line]:
     """Yield the monitor of a network port. It checks only the link, because a port without traffic has not failed."""
-    patience = [f"patience={PATIENCE_SECONDS}"] if export is Export.ISCSI else []
+    patience = [f"patience={PORT_GRACE_SECONDS}"] if export is Export.ISCSI else []
     yield [
         "primitive",
         f"enp-{interface}",
@@ -91,58 +95,66 @@ def _port(interface: str, export: Export) -> Iterator[Line]:
         f"interface={interface}",
         f"name=port-{interface}",
         *patience,
-        *_every("monitor", 2, LOOK_SECONDS),
-        *_once(start=60, stop=60),
+        *_recurring_op("monitor", 2, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=60, stop=60),
     ]
     yield ["clone", f"ports-{interface}", f"enp-{interface}", "meta", "interleave=true"]
 
 
-def _set(wanted: Wanted, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[Line]:
+def _array_lines(request: SetRequest, claims: Sequence[str], attributes: Sequence[str]) -> Iterator[Line]:
     """Yield the array resource and its constraints.
 
     An array with a write cache is monitored more often. The monitor disables a cache that has lost its mirror, and
     until it does, acknowledged writes exist in only one copy.
     """
-    name = wanted.name
-    journal = [f"journal={wanted.journal}"] if wanted.journal else []
+    name = request.name
+    journal = [f"journal={request.journal}"] if request.journal else []
     yield [
         "primitive",
         name,
         "ocf:heartbeat:makeRAID",
         "params",
         f"set={name}",
-        f"disks={' '.join(wanted.disks)}",
+        f"disks={' '.join(request.disks)}",
         *journal,
-        *_every("monitor", 2 if wanted.journal else 10, LOOK_SECONDS),
-        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        *_recurring_op("monitor", 2 if request.journal else 10, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
         "meta",
-        f"resource-stickiness={STAY}",
+        f"resource-stickiness={STICKINESS}",
     ]
-    yield ["location", f"{name}-home", name, f"{HOME}:", wanted.home]
+    yield ["location", f"{name}-home", name, f"{HOME_SCORE}:", request.home]
     if (
         attributes
         # a port that was not checked yet counts as up; otherwise the controller that checks first would get the set
     ):
         rules = [
-            word for each in attributes for word in ("rule", f"{PORT}:", "not_defined", each, "or", each, "ne", "0")
+            word
+            for attribute in attributes
+            for word in ("rule", f"{PORT_SCORE}:", "not_defined", attribute, "or", attribute, "ne", "0")
         ]
         yield ["location", f"{name}-port", name, *rules]
     for claim in claims:  # not Mandatory: the set would be restarted whenever the claim fails back
         yield ["order", f"{name}-after-{claim}", "Optional:", claim, name]
 
 
-def _front(wanted: Wanted, volume: Volume, serial: str, place: int, nodes: Sequence[str]) -> Iterator[Line]:
+def _new_iscsi_export_lines(
+    request: SetRequest, volume: Volume, serial: str, index: int, nodes: Sequence[str]
+) -> Iterator[Line]:
     """Return the iSCSI export of a volume of a new set. The ids of the first volume (`index` 0) contain only the set's
     name.
     """
-    name = wanted.name if place == 0 else f"{wanted.name}-{volume.name}"
-    told = ";".join(f"{node}:{','.join(addresses)}" for node, addresses in sorted(wanted.portals.items()))
-    return front(
-        wanted.name, volume.name, serial, name, [*([f"portals={told}"] if told else []), *naming(volume.name, *nodes)]
+    name = request.name if index == 0 else f"{request.name}-{volume.name}"
+    portals = ";".join(f"{node}:{','.join(addresses)}" for node, addresses in sorted(request.portals.items()))
+    return iscsi_export_lines(
+        request.name,
+        volume.name,
+        serial,
+        name,
+        [*([f"portals={portals}"] if portals else []), *strict_names_parameter(volume.name, *nodes)],
     )
 
 
-def naming(*names: str) -> list[str]:
+def strict_names_parameter(*names: str) -> list[str]:
     """Return `strict_names=true` if any of these parts of an iSCSI target name is not in strict form already.
 
     This is for new exports only. Existing exports keep the target names that their clients know.
@@ -150,7 +162,9 @@ def naming(*names: str) -> list[str]:
     return [] if all(strict_name(name) == name for name in names) else ["strict_names=true"]
 
 
-def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) -> Iterator[Line]:
+def iscsi_export_lines(
+    array: str, volume: str, serial: str, id_suffix: str, extra_parameters: Sequence[str]
+) -> Iterator[Line]:
     """Yield the promotable `VolumeFront` clone that exports a volume by iSCSI, and its constraints.
 
     `id_suffix` makes the ids unique. Each action of the agent waits for in-flight I/O from the other controller to
@@ -158,88 +172,90 @@ def front(array: str, volume: str, serial: str, name: str, more: Sequence[str]) 
     """
     yield [
         "primitive",
-        f"front-{name}",
+        f"front-{id_suffix}",
         "ocf:quorate:VolumeFront",
         "params",
         f"set={array}",
         f"volume={volume}",
         f"serial={serial}",
-        *more,
-        *_every("monitor", 10, LOOK_SECONDS),
+        *extra_parameters,
+        *_recurring_op("monitor", 10, MONITOR_TIMEOUT_SECONDS),
         "role=Promoted",
-        *_every("monitor", 11, LOOK_SECONDS),
+        *_recurring_op("monitor", 11, MONITOR_TIMEOUT_SECONDS),
         "role=Unpromoted",
-        *_once(**dict.fromkeys(("start", "stop", "promote", "demote", "notify"), STEP_SECONDS)),
+        *_op_timeouts(**dict.fromkeys(("start", "stop", "promote", "demote", "notify"), ACTION_TIMEOUT_SECONDS)),
     ]
     yield [
         "clone",
-        f"cache-{name}",
-        f"front-{name}",
+        f"cache-{id_suffix}",
+        f"front-{id_suffix}",
         "meta",
         "promotable=true",
         "clone-max=2",
         "notify=true",
         "interleave=true",
     ]
-    yield ["order", f"{name}-then-front", "Mandatory:", f"{array}:start", f"cache-{name}:promote"]
-    yield ["colocation", f"front-where-{name}", "inf:", f"cache-{name}:Promoted", array]
+    yield ["order", f"{id_suffix}-then-front", "Mandatory:", f"{array}:start", f"cache-{id_suffix}:promote"]
+    yield ["colocation", f"front-where-{id_suffix}", "inf:", f"cache-{id_suffix}:Promoted", array]
 
 
-def _files(wanted: Wanted, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
+def _nfs_group_lines(request: SetRequest, nodes: Sequence[str], fsid: int) -> Iterator[Line]:
     """Yield the resource group of an NFS set, and its constraints.
 
     The virtual IP starts last and stops first, so no client reaches a server without its files. The resource that holds
     the NFS client state sits between the file systems and the exports: the file systems cannot be unmounted until it
     has stopped, and clients reclaim their locks only after it has started.
     """
-    name = wanted.name
-    mounts = [mount(name, volume.name, wanted.file_system) for volume in wanted.volumes]
-    server = clients(f"clients-{name}", [directory(name, volume.name) for volume in wanted.volumes], nodes)
+    name = request.name
+    mounts = [filesystem_line(name, volume.name, request.file_system) for volume in request.volumes]
+    client_state = nfs_clients_line(
+        f"clients-{name}", [mount_point(name, volume.name) for volume in request.volumes], nodes
+    )
     exports = [
-        export(name, volume.name, wanted.clients, "rw,sync", number)
-        for number, volume in enumerate(wanted.volumes, fsid)
+        nfs_export_line(name, volume.name, request.clients, "rw,sync", number)
+        for number, volume in enumerate(request.volumes, fsid)
     ]
-    members = [*mounts, server, *exports, _address(wanted, f"VIP-{wanted.number}")]
+    members = [*mounts, client_state, *exports, _virtual_ip_line(request, f"VIP-{request.number}")]
     yield from members
     yield ["group", f"nas-{name}", *(line[1] for line in members)]
     yield ["order", f"{name}-then-nas", "Mandatory:", name, f"nas-{name}"]
     yield ["colocation", f"nas-where-{name}", "inf:", f"nas-{name}", name]
 
 
-def mount(name: str, volume: str, file_system: str) -> Line:
+def filesystem_line(name: str, volume: str, file_system: str) -> Line:
     return [
         "primitive",
         f"fs-{name}-{volume}",
         "ocf:heartbeat:Filesystem",
         "params",
-        f"device={device(name, volume)}",
-        f"directory={directory(name, volume)}",
+        f"device={volume_device(name, volume)}",
+        f"directory={mount_point(name, volume)}",
         f"fstype={file_system}",
-        *_every("monitor", 20, LOOK_SECONDS),
-        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        *_recurring_op("monitor", 20, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
     ]
 
 
-def export(name: str, volume: str, clients: str, options: str, fsid: int) -> Line:
+def nfs_export_line(name: str, volume: str, clients: str, options: str, fsid: int) -> Line:
     return [
         "primitive",
         f"export-{name}-{volume}",
         "ocf:heartbeat:exportfs",
         "params",
-        f"directory={directory(name, volume)}",
+        f"directory={mount_point(name, volume)}",
         f"clientspec={clients}",
         f"options={options}",
         f"fsid={fsid}",
-        *_every("monitor", 10, LOOK_SECONDS),
-        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        *_recurring_op("monitor", 10, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
     ]
 
 
-def directory(name: str, volume: str) -> str:
+def mount_point(name: str, volume: str) -> str:
     return f"/srv/{name}/{volume}"
 
 
-def clients(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line:
+def nfs_clients_line(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line:
     """Return the resource that holds the state of NFS clients. The servers on both controllers use one name, built from
     the node names.
     """
@@ -251,22 +267,22 @@ def clients(name: str, directories: Sequence[str], nodes: Sequence[str]) -> Line
         "params",
         f"directories={' '.join(directories)}",
         f"server={server}",
-        *_every("monitor", 5, LOOK_SECONDS),
-        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        *_recurring_op("monitor", 5, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
     ]
 
 
-def _mirrors(wanted: Wanted) -> Iterator[Line]:
+def _drbd_lines(request: SetRequest) -> Iterator[Line]:
     """Yield the resources of a set that is exported by DRBD.
 
     The DRBD peer is another cluster. This cluster runs a single instance on the set's node, behind a virtual IP that
     moves with the set.
     """
-    name, address = wanted.name, f"drbd-{wanted.number}"
-    yield _address(wanted, address)
+    name, address = request.name, f"drbd-{request.number}"
+    yield _virtual_ip_line(request, address)
     yield ["order", f"{name}-then-{address}", "Mandatory:", name, address]
     yield ["colocation", f"{address}-where-{name}", "inf:", address, name]
-    for volume in wanted.volumes:
+    for volume in request.volumes:
         mirror = f"mirror-{name}-{volume.name}"
         yield [
             "primitive",
@@ -274,11 +290,11 @@ def _mirrors(wanted: Wanted) -> Iterator[Line]:
             "ocf:linbit:drbd",
             "params",
             f"drbd_resource={volume.name}",
-            *_every("monitor", 20, LOOK_SECONDS),
+            *_recurring_op("monitor", 20, MONITOR_TIMEOUT_SECONDS),
             "role=Promoted",
-            *_every("monitor", 30, LOOK_SECONDS),
+            *_recurring_op("monitor", 30, MONITOR_TIMEOUT_SECONDS),
             "role=Unpromoted",
-            *_once(start=240, **dict.fromkeys(("stop", "promote", "demote", "notify"), STEP_SECONDS)),
+            *_op_timeouts(start=240, **dict.fromkeys(("stop", "promote", "demote", "notify"), ACTION_TIMEOUT_SECONDS)),
         ]
         yield [
             "clone",
@@ -294,52 +310,56 @@ def _mirrors(wanted: Wanted) -> Iterator[Line]:
         yield ["colocation", f"{mirror}-where-{address}", "inf:", mirror, address]
 
 
-def _address(wanted: Wanted, name: str) -> Line:
-    assert wanted.address is not None
-    card = [f"nic={wanted.ports[0]}"] if len(wanted.ports) == 1 else []
-    place = [f"ip={wanted.address.ip}", f"cidr_netmask={wanted.address.network.prefixlen}"]
+def _virtual_ip_line(request: SetRequest, name: str) -> Line:
+    assert request.address is not None
+    nic = [f"nic={request.ports[0]}"] if len(request.ports) == 1 else []
+    address_parameters = [f"ip={request.address.ip}", f"cidr_netmask={request.address.network.prefixlen}"]
     return [
         "primitive",
         name,
         "ocf:heartbeat:IPaddr2",
         "params",
-        *place,
-        *card,
-        *_every("monitor", 10, LOOK_SECONDS),
-        *_once(start=STEP_SECONDS, stop=STEP_SECONDS),
+        *address_parameters,
+        *nic,
+        *_recurring_op("monitor", 10, MONITOR_TIMEOUT_SECONDS),
+        *_op_timeouts(start=ACTION_TIMEOUT_SECONDS, stop=ACTION_TIMEOUT_SECONDS),
     ]
 
 
-def _every(name: str, seconds: int, timeout: int = 0) -> Line:
+def _recurring_op(name: str, seconds: int, timeout: int = 0) -> Line:
     return ["op", name, f"interval={seconds}s", *([f"timeout={timeout}s"] if timeout else [])]
 
 
-def _once(**timeouts: int) -> Line:
+def _op_timeouts(**timeouts: int) -> Line:
     return [word for name, seconds in timeouts.items() for word in ("op", name, f"timeout={seconds}s")]
 
 
 _PARAMETERS = "instance_attributes"
 
 
-def give(staged: StagedCib, resource: str, name: str, value: str) -> None:
+def stage_parameter(staged: StagedCib, resource: str, name: str, value: str) -> None:
     """Set a resource parameter in a staged configuration. An empty `value` removes it.
 
     If the parameter appears in several attribute sets, which rules choose between, it is changed in all of them.
     """
     cib = staged.cib
-    place = resource_place(cib, resource, _PARAMETERS)
-    found = find_pairs(cib, place, name)
-    for pair in found:
+    location = resource_location(cib, resource, _PARAMETERS)
+    existing_pairs = find_pairs(cib, location, name)
+    for pair in existing_pairs:
         if value:
             pair.set("value", value)
         elif (parent := pair.getparent()) is not None:
             parent.remove(pair)
-    if value and not found:
-        holder = cib.find_id(resource)
-        assert holder is not None  # `resource_place` has found it
-        pairs = next((each for each in holder.iterchildren(_PARAMETERS) if each.find("rule") is None), None)
-        if pairs is None:
-            pairs = etree.Element(_PARAMETERS, id=place.set_id)
-            holder.insert(0, pairs)
-        etree.SubElement(pairs, "nvpair", id=sanitize_id(f"{pairs.get('id')}-{name}"), name=name, value=value)
+    if value and not existing_pairs:
+        element = cib.find_id(resource)
+        assert element is not None  # `resource_location` has found it
+        attribute_set = next(
+            (candidate for candidate in element.iterchildren(_PARAMETERS) if candidate.find("rule") is None), None
+        )
+        if attribute_set is None:
+            attribute_set = etree.Element(_PARAMETERS, id=location.set_id)
+            element.insert(0, attribute_set)
+        etree.SubElement(
+            attribute_set, "nvpair", id=sanitize_id(f"{attribute_set.get('id')}-{name}"), name=name, value=value
+        )
     cib.touch()

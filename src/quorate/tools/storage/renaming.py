@@ -15,121 +15,132 @@ import click
 
 from quorate.core.scheduler import WorkingSet
 from quorate.model.storage_sets import MOVE, StorageSet, storage_of
-from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
+from quorate.tools.monitor.storage_sets import SetLocation, SetState, states
 
 from ..commands import resources
 from ..commands.parameters import ParameterChange
 from ..failure import CommandFailed, Exit
 from ..history.difference import difference
-from ..history.restore import foreseen
+from ..history.restore import preview_actions
 from ..invocation import Invocation
 from ..shell import structure
 from ..shell.configuration import StagedCib
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
-from ..staging import echo, is_agreed, show_change
+from ..staging import ask_confirmation, echo, show_change
 from . import admission, layout, volumes
-from .ending import WAIT_MS, bound_to, stopped
-from .layout import give
-from .wanted import refused, set_of
+from .ending import WAIT_MS, resources_stopped, with_dependents
+from .layout import stage_parameter
+from .wanted import parse_set_name, refusal
 from .works import Devices
 
-_SETTLED = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
+_IDLE_SYNC_ACTIONS = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
 
 
 def rename(call: Invocation, state: SetState, new: str, devices: Devices, *, dry_run: bool, yes: bool) -> int:
     """Rename a set, and restore the old name if it does not start. The set must run on this controller. Raises
     CommandFailed.
     """
-    old = state.each.name
-    _check(state, set_of(new), devices)
+    old = state.storage_set.name
+    _check_can_rename(state, parse_set_name(new), devices)
     session = Session(call)
     try:
         staged = session.staged
-        if storage_of(staged.cib.root).named(new) is not None:
-            raise refused(f"there is a set {new} already; `quorate storage status` shows it", Exit.EXISTS)
-        _stage(staged, old, new)
-        show_change(difference(staged.original, staged.cib), foreseen(staged.cib, call.now()))
+        if storage_of(staged.cib.root).find_set(new) is not None:
+            raise refusal(f"there is a set {new} already; `quorate storage status` shows it", Exit.EXISTS)
+        _stage_rename(staged, old, new)
+        show_change(difference(staged.original, staged.cib), preview_actions(staged.cib, call.now()))
         if dry_run:
             return Exit.OK
-        if not yes and not is_agreed():
+        if not yes and not ask_confirmation():
             return Exit.ERROR
-        if not _carried_out(call, session, old, new):
-            why = _reason(resources.look(session.backend, call.now()), new)
-            goes_on = _carried_out(call, session, new, old)
-            told = "and runs" if goes_on else f"and does not run either; see why: quorate explain {old}"
-            raise CommandFailed(Exit.ERROR, f"{new} did not start{why}\nthe set is called {old} again, {told}")
+        if not _apply_rename(call, session, old, new):
+            reason = _format_failure_reason(resources.load_working_set(session.backend, call.now()), new)
+            is_running = _apply_rename(call, session, new, old)
+            outcome = "and runs" if is_running else f"and does not run either; see why: quorate explain {old}"
+            raise CommandFailed(Exit.ERROR, f"{new} did not start{reason}\nthe set is called {old} again, {outcome}")
     finally:
         session.close()
-    kept = "They mount the same directories" if state.each.shares else "The names of its iSCSI targets are the same"
-    echo(["Done", f"Clients go on as before. {kept}.", f"To take it back: quorate storage rename {new} {old}"])
+    unchanged_note = (
+        "They mount the same directories" if state.storage_set.shares else "The names of its iSCSI targets are the same"
+    )
+    echo(
+        ["Done", f"Clients go on as before. {unchanged_note}.", f"To take it back: quorate storage rename {new} {old}"]
+    )
     return Exit.OK
 
 
-def _check(state: SetState, new: str, devices: Devices) -> None:
-    name = state.each.name
+def _check_can_rename(state: SetState, new: str, devices: Devices) -> None:
+    name = state.storage_set.name
     if new == name:
-        raise refused(f"{name} is its name already")
-    if not state.each.exported:
-        raise refused(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
-    if state.whereabouts is Whereabouts.AWAY:
-        raise refused(
+        raise refusal(f"{name} is its name already")
+    if not state.storage_set.exported_names:
+        raise refusal(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
+    if state.whereabouts is SetLocation.AWAY:
+        raise refusal(
             f"{name} {state.sentence}: it would go home now. Do that first: quorate storage give-back {name}",
             Exit.UNSAFE,
         )
-    if devices.missing(name) or devices.array(name, "sync_action") not in _SETTLED:
-        raise refused(
+    if devices.missing_disk_count(name) or devices.md_attribute(name, "sync_action") not in _IDLE_SYNC_ACTIONS:
+        raise refusal(
             f"{name} lacks a disk, or md repairs it: wait until `cat /proc/mdstat` shows it whole and idle", Exit.UNSAFE
         )
-    if devices.array(new, "array_state") not in ("", "clear"):
-        raise refused(f"this controller has another array that is called {new}", Exit.EXISTS)
+    if devices.md_attribute(new, "array_state") not in ("", "clear"):
+        raise refusal(f"this controller has another array that is called {new}", Exit.EXISTS)
     volumes.check_can_stop(state)
 
 
-def _stage(staged: StagedCib, old: str, new: str) -> None:
-    each = storage_of(staged.cib.root).named(old)
-    if each is None:
-        raise refused(f"{old} is not in the configuration any more", Exit.NOSUCH)
-    give(staged, each.resource, "set", new)
-    give(staged, each.resource, "former", old)
-    for volume in each.volumes:
-        give(staged, volume.front, "set", new)
-        give(staged, volume.front, "known_as", "" if volume.known_as == f"{new}-{volume.name}" else volume.known_as)
-    _follow_group(staged, layout.group_of(old), layout.group_of(new))
+def _stage_rename(staged: StagedCib, old: str, new: str) -> None:
+    storage_set = storage_of(staged.cib.root).find_set(old)
+    if storage_set is None:
+        raise refusal(f"{old} is not in the configuration any more", Exit.NOSUCH)
+    stage_parameter(staged, storage_set.resource, "set", new)
+    stage_parameter(staged, storage_set.resource, "former", old)
+    for volume in storage_set.volumes:
+        stage_parameter(staged, volume.front, "set", new)
+        stage_parameter(
+            staged, volume.front, "known_as", "" if volume.known_as == f"{new}-{volume.name}" else volume.known_as
+        )
+    _rename_volume_group(staged, layout.volume_group_name(old), layout.volume_group_name(new))
     try:
-        for id, other in _new_ids(staged, each, new).items():
-            structure.rename(staged.configuration, id, other)
+        for id, new_id in _new_ids(staged, storage_set, new).items():
+            structure.rename(staged.configuration, id, new_id)
     except LanguageError as error:
-        raise refused(str(error), Exit.EXISTS) from None
+        raise refusal(str(error), Exit.EXISTS) from None
     staged.cib.touch()
 
 
-def _follow_group(staged: StagedCib, old: str, new: str) -> None:
+def _rename_volume_group(staged: StagedCib, old: str, new: str) -> None:
     """Replace the volume group's name in every parameter that contains it, including those of user-defined resources."""
     for pair in staged.configuration.iterfind("resources//instance_attributes/nvpair"):
         value = pair.get("value") or ""
         if value == old:
             pair.set("value", new)
-        for begin in ("/dev/mapper/{}-", "/dev/{}/"):
-            if value.startswith(begin.format(old)):
-                pair.set("value", begin.format(new) + value.removeprefix(begin.format(old)))
+        for prefix in ("/dev/mapper/{}-", "/dev/{}/"):
+            if value.startswith(prefix.format(old)):
+                pair.set("value", prefix.format(new) + value.removeprefix(prefix.format(old)))
 
 
-def _new_ids(staged: StagedCib, each: StorageSet, new: str) -> dict[str, str]:
+def _new_ids(staged: StagedCib, storage_set: StorageSet, new: str) -> dict[str, str]:
     """Return a map from old to new id for those of the set's resources and constraints whose id contains the set's
     name.
     """
-    own = [each.resource, *(id for volume in each.volumes for id in (volume.front, volume.clone))]
-    own += [
-        id for share in each.shares for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)
+    resource_ids = [
+        storage_set.resource,
+        *(id for volume in storage_set.volumes for id in (volume.front, volume.clone)),
     ]
-    bound = [
+    resource_ids += [
+        id
+        for share in storage_set.shares
+        for id in (share.mount, share.export, share.group, share.keeper, *share.addresses)
+    ]
+    constraint_ids = [
         constraint.get("id") or ""
         for constraint in structure.constraints(staged.configuration)
-        if any(id and structure.refers_to(constraint, id) for id in own)
+        if any(id and structure.refers_to(constraint, id) for id in resource_ids)
     ]
-    ids = dict.fromkeys(id for id in (*own, *bound) if id and not id.startswith(MOVE))
-    return {id: other for id in ids if (other := _new_id(id, each.name, new)) != id}
+    ids = dict.fromkeys(id for id in (*resource_ids, *constraint_ids) if id and not id.startswith(MOVE))
+    return {id: new_id for id in ids if (new_id := _new_id(id, storage_set.name, new)) != id}
 
 
 def _new_id(id: str, old: str, new: str) -> str:
@@ -141,37 +152,37 @@ def _new_id(id: str, old: str, new: str) -> str:
     return "-".join(parts)
 
 
-def _take_back(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
+def _revert_target_roles(staged: StagedCib, changes: Sequence[ParameterChange]) -> None:
     """Revert, in the staged configuration, the changes that stopped the set, so that it starts with the commit."""
     for change in changes:
         pair = staged.cib.find_id(change.id)
-        holder = pair.getparent() if pair is not None else None
-        if pair is None or holder is None:
+        attribute_set = pair.getparent() if pair is not None else None
+        if pair is None or attribute_set is None:
             continue
         if change.former is not None:
             pair.set("value", change.former)
             continue
-        holder.remove(pair)
-        if not len(holder) and (parent := holder.getparent()) is not None:
-            parent.remove(holder)
+        attribute_set.remove(pair)
+        if not len(attribute_set) and (parent := attribute_set.getparent()) is not None:
+            parent.remove(attribute_set)
     staged.cib.touch()
 
 
-def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool:
+def _apply_rename(call: Invocation, session: Session, old: str, new: str) -> bool:
     """Stop a set and commit its new name. Return whether it serves clients again. Raises CommandFailed if nothing was
     changed.
     """
     staged = session.staged
     staged.refresh()
-    each = storage_of(staged.original.root).named(old)
-    names = bound_to(staged.original.root, each.resource) if each is not None else []
-    with stopped(session, names, call.now) as changes:
+    storage_set = storage_of(staged.original.root).find_set(old)
+    names = with_dependents(staged.original.root, storage_set.resource) if storage_set is not None else []
+    with resources_stopped(session, names, call.now) as changes:
         staged.refresh()
-        for volume in each.volumes if each is not None else ():
-            if (front := _new_id(volume.front, old, new)) != volume.front:
-                admission.copy_password(call, staged, volume.front, front)
-        _take_back(staged, changes)
-        _stage(staged, old, new)
+        for volume in storage_set.volumes if storage_set is not None else ():
+            if (new_export := _new_id(volume.front, old, new)) != volume.front:
+                admission.copy_password(call, staged, volume.front, new_export)
+        _revert_target_roles(staged, changes)
+        _stage_rename(staged, old, new)
         staged.commit()
     click.echo(f"Waiting until {new} runs")
     return resources.wait_for(session.backend, lambda ws, _: _is_served(ws, new), WAIT_MS, call.now)
@@ -179,10 +190,10 @@ def _carried_out(call: Invocation, session: Session, old: str, new: str) -> bool
 
 def _is_served(ws: WorkingSet, name: str) -> bool:
     """Return whether the set is running and clients can reach all its volumes."""
-    state = next((each for each in states(ws) if each.each.name == name), None)
+    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
     if (
         state is None
-        or state.whereabouts not in (Whereabouts.HOME, Whereabouts.AWAY, Whereabouts.HOMELESS)
+        or state.whereabouts not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.HOMELESS)
         or state.task
     ):
         return False
@@ -191,15 +202,17 @@ def _is_served(ws: WorkingSet, name: str) -> bool:
     )
 
 
-def _reason(ws: WorkingSet, name: str) -> str:
+def _format_failure_reason(ws: WorkingSet, name: str) -> str:
     """Return ": " and the last exit reason of the set's failed resources, or "" if there is none."""
-    state = next((each for each in states(ws) if each.each.name == name), None)
+    state = next((candidate for candidate in states(ws) if candidate.storage_set.name == name), None)
     if state is None:
         return ""
-    own = {
-        state.each.resource,
-        *(volume.front for volume in state.each.volumes),
-        *(share.mount for share in state.each.shares),
+    resource_ids = {
+        state.storage_set.resource,
+        *(volume.front for volume in state.storage_set.volumes),
+        *(share.mount for share in state.storage_set.shares),
     }
-    reasons = [each.exit_reason for each in ws.failures if each.history_id in own and each.exit_reason]
+    reasons = [
+        failure.exit_reason for failure in ws.failures if failure.history_id in resource_ids and failure.exit_reason
+    ]
     return f": {reasons[-1]}" if reasons else ""

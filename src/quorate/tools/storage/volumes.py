@@ -20,64 +20,82 @@ from ..shell.configuration import StagedCib
 from ..shell.structure import group_add
 from . import layout
 from .create import free_fsid
-from .layout import give
-from .wanted import SERIAL_BYTES, Volume, refused
-from .works import Devices, Work
+from .layout import stage_parameter
+from .wanted import SERIAL_BYTES, Volume, refusal
+from .works import Devices, Step
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
 # The parameters that a new iSCSI export copies from an existing export of the same set.
-_KEPT = ("portals", "inner", "target", "group", "hold_limit", "client_silence", "clients", "user", "password")
+_INHERITED_PARAMETERS = (
+    "portals",
+    "inner",
+    "target",
+    "group",
+    "hold_limit",
+    "client_silence",
+    "clients",
+    "user",
+    "password",
+)
 
 
-def extended(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Work], list[str]]:
+def plan_extension(state: SetState, volume: str, size: str, devices: Devices) -> tuple[list[Step], list[str]]:
     """Return the steps that extend a volume, and the notes to print afterwards. Raises CommandFailed."""
     if _SIZE.fullmatch(size) is None:
-        raise refused(f"{size!r} is no size: give the new one like 600G, or what is to be added like +100G")
-    group = layout.group_of(state.each.name)
+        raise refusal(f"{size!r} is no size: give the new one like 600G, or what is to be added like +100G")
+    group = layout.volume_group_name(state.storage_set.name)
     if volume in ("", ".", "..") or "/" in volume or not devices.kernel_name(f"/dev/{group}/{volume}"):
-        raise refused(f"{state.each.name} has no volume {volume}".rstrip(), Exit.NOSUCH)
-    place = devices.mounted_at(f"/dev/{group}/{volume}")
-    grow = ("lvextend", *(["--resizefs"] if place else []), "--size", size, f"{group}/{volume}")
-    after = (
-        [f"The file system at {place} has the new size."]
-        if place
+        raise refusal(f"{state.storage_set.name} has no volume {volume}".rstrip(), Exit.NOSUCH)
+    mount_point = devices.mount_point(f"/dev/{group}/{volume}")
+    command = ("lvextend", *(["--resizefs"] if mount_point else []), "--size", size, f"{group}/{volume}")
+    final_notes = (
+        [f"The file system at {mount_point} has the new size."]
+        if mount_point
         else [
             "Clients are given the new size within 30 s. Then type this on each client: iscsiadm -m node "
             "--rescan; multipathd resize map NAME"
         ]
     )
-    return [Work(("pvresize", f"/dev/{state.each.name}"), may_stay=True), Work(grow)], after
+    return [Step(("pvresize", f"/dev/{state.storage_set.name}"), skip_undo=True), Step(command)], final_notes
 
 
-def added(state: SetState, volume: Volume, devices: Devices) -> list[Work]:
+def plan_creation(state: SetState, volume: Volume, devices: Devices) -> list[Step]:
     """Return the steps that create a logical volume.
 
     There are none if it already exists: it was removed from the configuration earlier, and comes back with its data.
     """
-    if volume.name in state.each.exported:
-        raise refused(f"{state.each.name} exports a volume {volume.name} already", Exit.EXISTS)
-    if not state.each.exported:
-        raise refused(
-            f"{state.each.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only",
+    if volume.name in state.storage_set.exported_names:
+        raise refusal(f"{state.storage_set.name} exports a volume {volume.name} already", Exit.EXISTS)
+    if not state.storage_set.exported_names:
+        raise refusal(
+            f"{state.storage_set.name} exports nothing by iSCSI or NFS, and volumes can be added to such sets only",
             Exit.CONFIG,
         )
-    group = layout.group_of(state.each.name)
+    group = layout.volume_group_name(state.storage_set.name)
     if devices.kernel_name(f"/dev/{group}/{volume.name}"):
         return []
     size = ("--size", volume.size) if volume.size else ("--extents", "100%FREE")
     create = ("lvcreate", "--yes", "--name", volume.name, *size, group)
-    return [Work(create, ("lvremove", "--yes", f"{group}/{volume.name}"))]
+    return [Step(create, ("lvremove", "--yes", f"{group}/{volume.name}"))]
 
 
-def front(state: SetState, volume: Volume, beside: Element, nodes: Sequence[str]) -> list[layout.Line]:
+def iscsi_export_definition(
+    state: SetState, volume: Volume, sibling_export: Element, nodes: Sequence[str]
+) -> list[layout.Line]:
     """Return the crm shell commands that export a new volume by iSCSI. `sibling_export` is the export resource of
     another volume of the set.
     """
-    given: Mapping[str, str] = written_parameters(beside)
-    more = [f"{name}={given[name]}" for name in _KEPT if given.get(name)] + layout.naming(volume.name, *nodes)
+    parameters: Mapping[str, str] = written_parameters(sibling_export)
+    extra_parameters = [
+        f"{name}={parameters[name]}" for name in _INHERITED_PARAMETERS if parameters.get(name)
+    ] + layout.strict_names_parameter(volume.name, *nodes)
     return list(
-        layout.front(
-            state.each.name, volume.name, secrets.token_hex(SERIAL_BYTES), f"{state.each.name}-{volume.name}", more
+        layout.iscsi_export_lines(
+            state.storage_set.name,
+            volume.name,
+            secrets.token_hex(SERIAL_BYTES),
+            f"{state.storage_set.name}-{volume.name}",
+            extra_parameters,
         )
     )
 
@@ -87,42 +105,55 @@ def front(state: SetState, volume: Volume, beside: Element, nodes: Sequence[str]
 
 
 # a single step, so nothing stays mounted
-_OPEN = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
+_CHMOD_SCRIPT = 'mount "$0" "$1" && chmod 777 "$1"; code=$?; umount "$1"; exit $code'
 
 
-def prepared(state: SetState, volume: Volume, kind: str) -> list[Work]:
+def plan_file_system(state: SetState, volume: Volume, fstype: str) -> list[Step]:
     """Return the steps that create the file system of a new volume. All users of the clients may create files in it."""
-    device, place = layout.device(state.each.name, volume.name), layout.directory(state.each.name, volume.name)
-    steps = [("mkfs", "-t", kind, device), ("mkdir", "-p", place), ("sh", "-c", _OPEN, device, place)]
-    return [Work(step, may_stay=True) for step in steps]
+    device, mount_point = (
+        layout.volume_device(state.storage_set.name, volume.name),
+        layout.mount_point(state.storage_set.name, volume.name),
+    )
+    steps = [
+        ("mkfs", "-t", fstype, device),
+        ("mkdir", "-p", mount_point),
+        ("sh", "-c", _CHMOD_SCRIPT, device, mount_point),
+    ]
+    return [Step(step, skip_undo=True) for step in steps]
 
 
-def kind_of(staged: StagedCib, share: Share) -> str:
-    return _given(staged, share.mount).get("fstype") or "ext4"
+def file_system_type(staged: StagedCib, share: Share) -> str:
+    return _resource_parameters(staged, share.mount).get("fstype") or "ext4"
 
 
-def stage(staged: StagedCib, state: SetState, volume: Volume) -> None:
+def stage_nfs_volume(staged: StagedCib, state: SetState, volume: Volume) -> None:
     """Stage the file system and the NFS export of a new volume, with the same settings as the set's last volume."""
-    name, beside = state.each.name, state.each.shares[-1]
-    exported, number = _given(staged, beside.export), free_fsid(staged.configuration)
-    mount = layout.mount(name, volume.name, kind_of(staged, beside))
-    export = layout.export(name, volume.name, exported.get("clientspec", ""), exported.get("options", ""), number)
-    for line, after in ((mount, beside.mount), (export, beside.export)):
+    name, sibling = state.storage_set.name, state.storage_set.shares[-1]
+    export_parameters, fsid = _resource_parameters(staged, sibling.export), free_fsid(staged.configuration)
+    mount = layout.filesystem_line(name, volume.name, file_system_type(staged, sibling))
+    export = layout.nfs_export_line(
+        name, volume.name, export_parameters.get("clientspec", ""), export_parameters.get("options", ""), fsid
+    )
+    for line, after in ((mount, sibling.mount), (export, sibling.export)):
         staged.create(line)
-        group_add(staged.configuration, beside.group, line[1], before=None, after=after)
+        group_add(staged.configuration, sibling.group, line[1], before=None, after=after)
     staged.cib.touch()
-    _tell_keeper(staged, beside, lambda places: [*places, layout.directory(name, volume.name)])
+    _update_client_state_directories(
+        staged, sibling, lambda directories: [*directories, layout.mount_point(name, volume.name)]
+    )
 
 
-def removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedCib], None]]:
+def plan_nfs_removal(state: SetState, share: Share) -> tuple[list[str], Callable[[StagedCib], None]]:
     """Return the resources to stop and remove for an NFS volume, and a function that stages the rest of the change."""
-    if len(state.each.shares) == 1:
-        name = state.each.name
-        raise refused(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
+    if len(state.storage_set.shares) == 1:
+        name = state.storage_set.name
+        raise refusal(f"{share.name} is the last volume of {name}: remove the set, quorate storage delete {name}")
     check_can_stop(state)
 
     def change(staged: StagedCib) -> None:
-        _tell_keeper(staged, share, lambda places: [place for place in places if place != share.directory])
+        _update_client_state_directories(
+            staged, share, lambda directories: [directory for directory in directories if directory != share.directory]
+        )
 
     return [share.export, share.mount], change
 
@@ -133,22 +164,26 @@ def check_can_stop(state: SetState) -> None:
     Without an `NfsClients` resource, a file system that a client is using could not be unmounted, and the controller
     would be fenced.
     """
-    if any(not share.keeper for share in state.each.shares):
-        why = f"while a client has a file open, the files of {state.each.name} cannot be stopped, and the controller would be fenced"
-        raise refused(f"{why}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE)
+    if any(not share.keeper for share in state.storage_set.shares):
+        reason = f"while a client has a file open, the files of {state.storage_set.name} cannot be stopped, and the controller would be fenced"
+        raise refusal(
+            f"{reason}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE
+        )
 
 
-def _tell_keeper(staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]) -> None:
+def _update_client_state_directories(
+    staged: StagedCib, share: Share, change: Callable[[Sequence[str]], Collection[str]]
+) -> None:
     """Apply `change` to the directory list of the `NfsClients` resource, which holds the NFS client state and must know
     all directories.
     """
     if share.keeper:
-        places = change(_given(staged, share.keeper).get("directories", "").split())
-        give(staged, share.keeper, "directories", " ".join(places))
+        directories = change(_resource_parameters(staged, share.keeper).get("directories", "").split())
+        stage_parameter(staged, share.keeper, "directories", " ".join(directories))
 
 
-def _given(staged: StagedCib, resource: str) -> dict[str, str]:
-    found: Element | None = staged.cib.find_id(resource)
-    if found is None:
-        raise refused(f"{resource} is not in the configuration any more", Exit.NOSUCH)
-    return written_parameters(found)
+def _resource_parameters(staged: StagedCib, resource: str) -> dict[str, str]:
+    element: Element | None = staged.cib.find_id(resource)
+    if element is None:
+        raise refusal(f"{resource} is not in the configuration any more", Exit.NOSUCH)
+    return written_parameters(element)

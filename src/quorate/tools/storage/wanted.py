@@ -41,7 +41,7 @@ class Volume(msgspec.Struct, frozen=True, kw_only=True):
     size: str = ""  # in lvcreate's format; "" means all remaining space
 
 
-class Wanted(msgspec.Struct, frozen=True, kw_only=True):
+class SetRequest(msgspec.Struct, frozen=True, kw_only=True):
     """A requested storage set: a RAID array on disks that two controllers share, with its volumes and exports."""
 
     name: str
@@ -69,107 +69,107 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
         return self.name.removeprefix("md")
 
 
-def refused(text: str, code: int = Exit.USAGE) -> CommandFailed:
+def refusal(text: str, code: int = Exit.USAGE) -> CommandFailed:
     """Return the error to raise when a command is refused before it has changed anything."""
     return CommandFailed(code, f"{text}; nothing was changed")
 
 
-def set_of(name: str) -> str:
+def parse_set_name(name: str) -> str:
     if _SET.fullmatch(name) is None:
-        raise refused(f"{name!r} cannot be the name of a set: it is called as its RAID, md and a number, as in md11")
+        raise refusal(f"{name!r} cannot be the name of a set: it is called as its RAID, md and a number, as in md11")
     return name
 
 
-def words_of(given: Iterable[str]) -> tuple[str, ...]:
+def split_values(values: Iterable[str]) -> tuple[str, ...]:
     """Return the items of an option that may be repeated, or given once as a list separated by commas or spaces."""
-    return tuple(word for text in given for word in text.replace(",", " ").split())
+    return tuple(word for text in values for word in text.replace(",", " ").split())
 
 
-def disks_of(given: Iterable[str]) -> tuple[str, ...]:
-    disks = words_of(given)
+def parse_disks(values: Iterable[str]) -> tuple[str, ...]:
+    disks = split_values(values)
     if len(disks) < 2:
-        raise refused("a set needs two disks at least: --disks /dev/disk/by-id/A,/dev/disk/by-id/B")
+        raise refusal("a set needs two disks at least: --disks /dev/disk/by-id/A,/dev/disk/by-id/B")
     if len(disks) > DISKS_MAX:
-        raise refused(f"a set has {DISKS_MAX} disks at most, and {len(disks)} are given")
+        raise refusal(f"a set has {DISKS_MAX} disks at most, and {len(disks)} are given")
     for disk in disks:
-        device_of(disk)
-    if twice := next((disk for disk in disks if disks.count(disk) > 1), None):
-        raise refused(f"the disk {twice} is given twice")
+        parse_device_path(disk)
+    if duplicate := next((disk for disk in disks if disks.count(disk) > 1), None):
+        raise refusal(f"the disk {duplicate} is given twice")
     return disks
 
 
-def device_of(path: str) -> str:
+def parse_device_path(path: str) -> str:
     """Return `path` if it is a stable device name, which denotes the same disk on both controllers and across reboots."""
     if not path.startswith("/dev/") or ".." in path or not path.isprintable():
-        raise refused(f"{path!r} is no device: give a path below /dev, such as /dev/disk/by-id/wwn-...")
+        raise refusal(f"{path!r} is no device: give a path below /dev, such as /dev/disk/by-id/wwn-...")
     if path.startswith(("/dev/sd", "/dev/nvme", "/dev/vd")):
-        raise refused(f"{path} may be another disk on the other controller: give its name below /dev/disk/by-id")
+        raise refusal(f"{path} may be another disk on the other controller: give its name below /dev/disk/by-id")
     return path
 
 
-def volumes_of(given: Sequence[str]) -> tuple[Volume, ...]:
+def parse_volumes(values: Sequence[str]) -> tuple[Volume, ...]:
     """Parse NAME[:SIZE] arguments. Only the last volume may omit its size."""
-    if not given:
-        raise refused("a set needs a volume: --volume NAME:SIZE")
-    if len(given) > VOLUMES_MAX:
-        raise refused(f"a set has {VOLUMES_MAX} volumes at most, and {len(given)} are given")
-    found = []
-    for text in given:
+    if not values:
+        raise refusal("a set needs a volume: --volume NAME:SIZE")
+    if len(values) > VOLUMES_MAX:
+        raise refusal(f"a set has {VOLUMES_MAX} volumes at most, and {len(values)} are given")
+    volumes = []
+    for text in values:
         name, colon, size = text.partition(":")
         match = _SIZE.fullmatch(size)
         if colon and (match is None or int(match[1]) == 0):
-            raise refused(f"{size!r} is no size for the volume {name}: give it like 500G or 2T")
+            raise refusal(f"{size!r} is no size for the volume {name}: give it like 500G or 2T")
         if _VOLUME.fullmatch(name) is None:
-            raise refused(
+            raise refusal(
                 f"{name!r} cannot be the name of a volume: a letter, then letters, digits, _ and -, {NAME_CHARS_MAX} at most"
             )
-        found.append(Volume(name=name, size=f"{match[1]}{match[2]}" if match else ""))
-    names = [each.name for each in found]
-    if twice := next((name for name in names if names.count(name) > 1), None):
-        raise refused(f"the volume {twice} is given twice")
-    if whole := next((each.name for each in found[:-1] if not each.size), None):
-        raise refused(
-            f"the volume {whole} has no size and would take all that the next ones need: --volume {whole}:SIZE"
+        volumes.append(Volume(name=name, size=f"{match[1]}{match[2]}" if match else ""))
+    names = [volume.name for volume in volumes]
+    if duplicate := next((name for name in names if names.count(name) > 1), None):
+        raise refusal(f"the volume {duplicate} is given twice")
+    if unsized_name := next((volume.name for volume in volumes[:-1] if not volume.size), None):
+        raise refusal(
+            f"the volume {unsized_name} has no size and would take all that the next ones need: --volume {unsized_name}:SIZE"
         )
-    return tuple(found)
+    return tuple(volumes)
 
 
-def ports_of(given: Iterable[str]) -> tuple[str, ...]:
-    ports = tuple(dict.fromkeys(words_of(given)))
-    if wrong := next((port for port in ports if _INTERFACE.fullmatch(port) is None), None):
-        raise refused(f"{wrong!r} cannot be the name of a network interface")
+def parse_ports(values: Iterable[str]) -> tuple[str, ...]:
+    ports = tuple(dict.fromkeys(split_values(values)))
+    if invalid_port := next((port for port in ports if _INTERFACE.fullmatch(port) is None), None):
+        raise refusal(f"{invalid_port!r} cannot be the name of a network interface")
     return ports
 
 
-def address_of(text: str | None, export: Export) -> ipaddress.IPv4Interface | ipaddress.IPv6Interface | None:
+def parse_address(text: str | None, export: Export) -> ipaddress.IPv4Interface | ipaddress.IPv6Interface | None:
     """Parse `--address`. NFS and DRBD require it, and iSCSI does not allow it."""
     if export is Export.ISCSI:
         if text:
-            raise refused("--address is for nfs and drbd: with iSCSI each controller is reached by its own addresses")
+            raise refusal("--address is for nfs and drbd: with iSCSI each controller is reached by its own addresses")
         return None
     if not text:
-        who = "clients mount from" if export is Export.NFS else "DRBD's other side connects to"
-        raise refused(f"--export {export.value} needs the address that {who}: --address ADDRESS/PREFIX")
+        purpose = "clients mount from" if export is Export.NFS else "DRBD's other side connects to"
+        raise refusal(f"--export {export.value} needs the address that {purpose}: --address ADDRESS/PREFIX")
     try:
-        found = ipaddress.ip_interface(text)
+        address = ipaddress.ip_interface(text)
     except ValueError:
-        found = None
-    if found is None or "/" not in text or found.network.prefixlen == found.max_prefixlen:
-        raise refused(f"{text!r} is no address with its network's prefix: give it like 10.0.0.11/24")
-    return found
+        address = None
+    if address is None or "/" not in text or address.network.prefixlen == address.max_prefixlen:
+        raise refusal(f"{text!r} is no address with its network's prefix: give it like 10.0.0.11/24")
+    return address
 
 
-def portals_of(given: Sequence[str], export: Export) -> dict[str, tuple[str, ...]]:
+def parse_portals(values: Sequence[str], export: Export) -> dict[str, tuple[str, ...]]:
     """Parse CONTROLLER:ADDRESS,ADDRESS arguments into a map from controller to addresses."""
-    if given and export is not Export.ISCSI:
-        raise refused(f"--portal is for iscsi: {export.value} has one address, which moves with the set (--address)")
-    found: dict[str, tuple[str, ...]] = {}
-    for text in given:
+    if values and export is not Export.ISCSI:
+        raise refusal(f"--portal is for iscsi: {export.value} has one address, which moves with the set (--address)")
+    portals: dict[str, tuple[str, ...]] = {}
+    for text in values:
         node, _, addresses = text.partition(":")
         try:
-            found[node] = tuple(str(ipaddress.ip_address(each)) for each in addresses.split(","))
+            portals[node] = tuple(str(ipaddress.ip_address(address)) for address in addresses.split(","))
         except ValueError:
-            raise refused(
+            raise refusal(
                 f"{text!r} does not say where clients reach a controller: --portal CONTROLLER:ADDRESS,ADDRESS"
             ) from None
-    return found
+    return portals

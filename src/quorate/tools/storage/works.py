@@ -14,31 +14,31 @@ from pathlib import Path
 import msgspec
 
 from quorate.base import kernel
-from quorate.tools.monitor.storage_sets import SetState, Whereabouts, states
+from quorate.tools.monitor.storage_sets import SetLocation, SetState, states
 
 from ..backends import Backend
 from ..commands import resources
 from ..failure import CommandFailed, Exit
-from ..staging import echo, is_agreed
-from .wanted import refused
+from ..staging import ask_confirmation, echo
+from .wanted import refusal
 
-SAID_CHARS_MAX = 500  # how much of a failed command's output is quoted
+OUTPUT_CHARS_MAX = 500  # how much of a failed command's output is quoted
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-class Work(msgspec.Struct, frozen=True):
+class Step(msgspec.Struct, frozen=True):
     """One command to run on this machine, and how to undo it."""
 
     command: tuple[str, ...]
-    back: tuple[str, ...] = ()  # the command that undoes it; empty if it cannot be undone
-    may_stay: bool = False  # the step does not need to be undone in a rollback
+    undo: tuple[str, ...] = ()  # the command that undoes it; empty if it cannot be undone
+    skip_undo: bool = False  # the step does not need to be undone in a rollback
 
 
 def execute(command: Sequence[str]) -> None:
     """Run a command without a timeout. Raises CommandFailed with the end of the program's output."""
     environment = {**os.environ, "LC_ALL": "C", "PATH": _PATH}
     try:
-        done = subprocess.run(
+        result = subprocess.run(
             command,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -51,89 +51,97 @@ def execute(command: Sequence[str]) -> None:
         raise CommandFailed(
             Exit.NOT_INSTALLED, f"{command[0]} is not installed: install the package that holds it"
         ) from None
-    if done.returncode:
-        said = " ".join((done.stderr or done.stdout).split())[-SAID_CHARS_MAX:]
-        raise CommandFailed(Exit.ERROR, f"`{shlex.join(command)}` failed: {said or f'exit code {done.returncode}'}")
+    if result.returncode:
+        output = " ".join((result.stderr or result.stdout).split())[-OUTPUT_CHARS_MAX:]
+        raise CommandFailed(Exit.ERROR, f"`{shlex.join(command)}` failed: {output or f'exit code {result.returncode}'}")
 
 
-def carry_out(
-    works: Sequence[Work],
-    after: Sequence[str],
+def run_steps(
+    steps: Sequence[Step],
+    final_notes: Sequence[str],
     *,
     dry_run: bool,
     yes: bool,
-    last: Callable[[], None] | None = None,
-    again: str = "",
+    commit: Callable[[], None] | None = None,
+    resume_hint: str = "",
 ) -> int:
     """Show the steps, ask for confirmation, and run them. Raises CommandFailed, after rolling back as much as possible.
 
     `commit` is called after the steps, for example to change the configuration. `final_notes` are printed on success.
     `resume_hint` tells the user how to finish after a failure; by default the remaining commands are listed.
     """
-    if works:
-        echo(["On this controller:", *(f"  {shlex.join(work.command)}" for work in works), ""])
+    if steps:
+        echo(["On this controller:", *(f"  {shlex.join(step.command)}" for step in steps), ""])
     if dry_run:
         return Exit.OK
-    if not yes and not is_agreed():
+    if not yes and not ask_confirmation():
         return Exit.ERROR
-    done: list[Work] = []
-    for work in works:
+    completed: list[Step] = []
+    for step in steps:
         try:
-            execute(work.command)
+            execute(step.command)
         except (CommandFailed, KeyboardInterrupt) as failure:
-            why = (
+            reason = (
                 failure.message
                 if isinstance(failure, CommandFailed)
-                else f"`{shlex.join(work.command)}` was interrupted"
+                else f"`{shlex.join(step.command)}` was interrupted"
             )
-            raise CommandFailed(Exit.ERROR, "\n".join([why, *_taken_back(done, works[len(done) :], again)])) from None
-        done.append(work)
+            raise CommandFailed(
+                Exit.ERROR, "\n".join([reason, *_roll_back(completed, steps[len(completed) :], resume_hint)])
+            ) from None
+        completed.append(step)
     try:
-        if last is not None:
-            last()
+        if commit is not None:
+            commit()
     except CommandFailed as failure:
-        raise CommandFailed(failure.code, "\n".join([failure.message, *_taken_back(done, [])])) from None
-    echo(["Done", *after])
+        raise CommandFailed(failure.code, "\n".join([failure.message, *_roll_back(completed, [])])) from None
+    echo(["Done", *final_notes])
     return Exit.OK
 
 
-def _taken_back(done: Sequence[Work], left: Sequence[Work], again: str = "") -> list[str]:
+def _roll_back(completed: Sequence[Step], remaining: Sequence[Step], resume_hint: str = "") -> list[str]:
     """Undo the completed steps, and return lines that report the outcome.
 
     If a completed step cannot be undone, nothing is rolled back, and the lines tell the user what is left to do.
     """
-    done = [work for work in done if not work.may_stay]
-    if any(not work.back for work in done):
-        return ["what is left to do: " + (again or "; ".join(shlex.join(work.command) for work in left))]
-    for work in reversed(done):
+    completed = [step for step in completed if not step.skip_undo]
+    if any(not step.undo for step in completed):
+        return ["what is left to do: " + (resume_hint or "; ".join(shlex.join(step.command) for step in remaining))]
+    for step in reversed(completed):
         try:
-            execute(work.back)
+            execute(step.undo)
         except CommandFailed as failure:
             return [f"and it could not be taken back: {failure.message}"]
-    return ["nothing was changed" if not done else "what was done before was taken back"]
+    return ["nothing was changed" if not completed else "what was done before was taken back"]
 
 
-def served_here(backend: Backend, name: str, now: int) -> SetState:
+def require_local_set(backend: Backend, name: str, now: int) -> SetState:
     """Return the state of a set, which must be running on this controller. Raises CommandFailed."""
     if not backend.live:
-        raise refused(
+        raise refusal(
             "this works on the disks of a running cluster only; CIB_file or CIB_shadow is set", Exit.DISCONNECT
         )
-    state = state_of(backend, name, now)
-    if state.whereabouts not in (Whereabouts.HOME, Whereabouts.AWAY, Whereabouts.HOMELESS) or state.task:
-        raise refused(f"{state.each.name} {state.sentence}, and must run for this", Exit.UNSAFE)
-    if state.node != (here := backend.local_node()):
-        raise refused(f"{state.each.name} is on {state.node}, and this is {here}: type the command there", Exit.UNSAFE)
+    state = find_set_state(backend, name, now)
+    if state.whereabouts not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.HOMELESS) or state.task:
+        raise refusal(f"{state.storage_set.name} {state.sentence}, and must run for this", Exit.UNSAFE)
+    if state.node != (local_node := backend.local_node()):
+        raise refusal(
+            f"{state.storage_set.name} is on {state.node}, and this is {local_node}: type the command there",
+            Exit.UNSAFE,
+        )
     return state
 
 
-def state_of(backend: Backend, name: str, now: int) -> SetState:
+def find_set_state(backend: Backend, name: str, now: int) -> SetState:
     """Return the state of the set with this name or resource id. Raises CommandFailed if there is none."""
-    found = states(resources.look(backend, now))
-    state = next((each for each in found if name in (each.each.name, each.each.resource)), None)
+    set_states = states(resources.load_working_set(backend, now))
+    state = next(
+        (candidate for candidate in set_states if name in (candidate.storage_set.name, candidate.storage_set.resource)),
+        None,
+    )
     if state is None:
-        known = ", ".join(each.each.name for each in found) or "none"
-        raise CommandFailed(Exit.NOSUCH, f"there is no storage set {name}; there are: {known}")
+        set_names = ", ".join(candidate.storage_set.name for candidate in set_states) or "none"
+        raise CommandFailed(Exit.NOSUCH, f"there is no storage set {name}; there are: {set_names}")
     return state
 
 
@@ -167,7 +175,7 @@ class Devices:
         except (OSError, ValueError):
             return None
 
-    def sector(self, device: str) -> int | None:
+    def sector_size(self, device: str) -> int | None:
         """Return the logical sector size of a disk in bytes, or None if the kernel does not report it."""
         try:
             return int(
@@ -178,31 +186,33 @@ class Devices:
         except (OSError, ValueError):
             return None
 
-    def array(self, name: str, about: str) -> str:
+    def md_attribute(self, name: str, attribute: str) -> str:
         """Return a sysfs attribute of an md array, or "" if the array is not running here."""
         try:
-            return self._path(f"sys/block/{name}/md/{about}").read_text(errors="replace").strip()
+            return self._path(f"sys/block/{name}/md/{attribute}").read_text(errors="replace").strip()
         except OSError:
             return ""
 
-    def missing(self, array: str) -> int:
-        return int(self.array(array, "degraded") or 0)
+    def missing_disk_count(self, array: str) -> int:
+        return int(self.md_attribute(array, "degraded") or 0)
 
-    def member(self, array: str, device: str) -> list[str]:
+    def member_flags(self, array: str, device: str) -> list[str]:
         """Return a disk's state flags in the array, such as `in_sync` or `faulty`. The list is empty if the disk is not
         a member.
         """
-        known = self.kernel_name(device)
-        return [word for word in self.array(array, f"dev-{known}/state").split(",") if word] if known else []
+        name = self.kernel_name(device)
+        return [flag for flag in self.md_attribute(array, f"dev-{name}/state").split(",") if flag] if name else []
 
-    def mounted_at(self, device: str) -> str:
+    def mount_point(self, device: str) -> str:
         """Return the mount point of a device, or "" if it is not mounted."""
         try:
             mounts = kernel.read_lines(self._path("proc/self/mounts"))
         except OSError:
             return ""
         name = self.kernel_name(device)
-        return next((words[1] for line in mounts if name and self.kernel_name((words := line.split())[0]) == name), "")
+        return next(
+            (fields[1] for line in mounts if name and self.kernel_name((fields := line.split())[0]) == name), ""
+        )
 
     def interfaces(self) -> list[str]:
         """Return the names of the network interfaces, or an empty list if they cannot be determined."""

@@ -14,31 +14,31 @@ from quorate.model.store.entries import REQUEST_BYTES_MAX, Refill
 from quorate.model.words import in_words
 
 from ..failure import CommandFailed, Exit
-from ..node_files import write_whole
-from .client import StoreConnection, failure
+from ..node_files import write_atomically
+from .client import StoreConnection, reply_error
 
 PART_BYTES = REQUEST_BYTES_MAX - 4096  # the size limit for one part of a restore, which must fit in one request
-ROW_BYTES = 16  # approximate encoding overhead per key
-AGAIN_SECONDS, PATIENCE_SECONDS = 0.2, 10.0
+ROW_OVERHEAD_BYTES = 16  # approximate encoding overhead per key
+RETRY_INTERVAL_SECONDS, RETRY_TIMEOUT_SECONDS = 0.2, 10.0
 
 
-def taken(connection: StoreConnection, at: float) -> tuple[bytes, int]:
+def create_backup(connection: StoreConnection, wall_time: float) -> tuple[bytes, int]:
     """Return the contents of a backup file and the number of keys in it. `wall_time` is recorded as the time of the
     backup.
     """
-    looks = connection.looks()
-    found = connection.ask(requests.Read(b"\0", b"\0"))
-    if not isinstance(found, requests.Found):
-        raise failure(found)
-    values = backup.values_of(dict(found.rows))
-    when = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(at))
-    return backup.encode(values, node=looks.node, taken=when, revision=found.revision), len(values)
+    state = connection.looks()
+    reply = connection.ask(requests.Read(b"\0", b"\0"))
+    if not isinstance(reply, requests.Found):
+        raise reply_error(reply)
+    values = backup.persistent_values(dict(reply.rows))
+    timestamp = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(wall_time))
+    return backup.encode(values, node=state.node, taken=timestamp, revision=reply.revision), len(values)
 
 
 def write(file: Path, data: bytes) -> None:
     """Write a backup file that only its owner can read, because Patroni's configuration may contain passwords."""
     try:
-        write_whole(file, data, 0o600)
+        write_atomically(file, data, 0o600)
     except OSError as error:  # the error names the temporary file, not this one
         raise CommandFailed(Exit.CANTCREAT, f"{file}: {error.strerror}") from None
 
@@ -46,8 +46,8 @@ def write(file: Path, data: bytes) -> None:
 def read(file: Path) -> dict[bytes, bytes]:
     """Read and decode a backup file. Raises CommandFailed."""
     try:
-        with open(file, "rb") as opened:
-            data = opened.read(backup.FILE_BYTES_MAX + 1)
+        with open(file, "rb") as stream:
+            data = stream.read(backup.FILE_BYTES_MAX + 1)
     except OSError as error:
         raise CommandFailed(Exit.NOINPUT, f"{file}: {error.strerror}") from None
     try:
@@ -61,36 +61,36 @@ def restore(connection: StoreConnection, values: Mapping[bytes, bytes]) -> None:
 
     If the reply to a part is lost, the restore must be started again from the beginning.
     """
-    number = secrets.randbits(60)
-    parts = list(_parts(values))
-    for place, rows in enumerate(parts):
-        _send(connection, Refill(number, rows, place, is_last=place == len(parts) - 1))
+    restore_id = secrets.randbits(60)
+    parts = list(_split_into_parts(values))
+    for index, rows in enumerate(parts):
+        _send_part(connection, Refill(restore_id, rows, index, is_last=index == len(parts) - 1))
 
 
-def _send(connection: StoreConnection, part: Refill) -> None:
+def _send_part(connection: StoreConnection, part: Refill) -> None:
     """Send one part. Retry for a limited time while the store is unavailable, but only if the part certainly was not
     applied.
     """
-    began = time.clock_gettime(time.CLOCK_BOOTTIME)
+    start_time = time.clock_gettime(time.CLOCK_BOOTTIME)
     while True:
         answer = connection.ask(requests.Restore(part))
         if isinstance(answer, requests.TransactionDone):
             return
-        is_late = time.clock_gettime(time.CLOCK_BOOTTIME) - began > PATIENCE_SECONDS
-        if not isinstance(answer, requests.Unavailable) or answer.may_count or is_late:
-            raise failure(answer)
-        time.sleep(AGAIN_SECONDS)
+        is_timed_out = time.clock_gettime(time.CLOCK_BOOTTIME) - start_time > RETRY_TIMEOUT_SECONDS
+        if not isinstance(answer, requests.Unavailable) or answer.may_count or is_timed_out:
+            raise reply_error(answer)
+        time.sleep(RETRY_INTERVAL_SECONDS)
 
 
-def _parts(values: Mapping[bytes, bytes]) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
+def _split_into_parts(values: Mapping[bytes, bytes]) -> Iterator[tuple[tuple[bytes, bytes], ...]]:
     """Split the values into parts that each fit in one message. If there are no values, yield one empty part."""
     part: list[tuple[bytes, bytes]] = []
     size = 0
     for key, value in values.items():
-        more = len(key) + len(value) + ROW_BYTES
-        if part and size + more > PART_BYTES:
+        row_size = len(key) + len(value) + ROW_OVERHEAD_BYTES
+        if part and size + row_size > PART_BYTES:
             yield tuple(part)
             part, size = [], 0
         part.append((key, value))
-        size += more
+        size += row_size
     yield tuple(part)

@@ -13,16 +13,16 @@ import msgspec
 from quorate.base import frames
 from quorate.model.sentences import say
 from quorate.model.store import requests
-from quorate.model.store.requests import why_not
+from quorate.model.store.requests import unavailable_message
 from quorate.model.words import in_words
 
 from ..client import run_dir
 from ..failure import CommandFailed, Exit
 
-ANSWER_SECONDS = 10.0
+REPLY_TIMEOUT_SECONDS = 10.0
 
 
-class Absent(CommandFailed):
+class StoreUnreachable(CommandFailed):
     """The store on this node does not respond."""
 
 
@@ -35,11 +35,11 @@ class StoreConnection:
     granted.
     """
 
-    def __init__(self, environ: Mapping[str, str], seconds: float = ANSWER_SECONDS) -> None:
-        self._seconds = seconds
+    def __init__(self, environ: Mapping[str, str], timeout_seconds: float = REPLY_TIMEOUT_SECONDS) -> None:
+        self._timeout_seconds = timeout_seconds
         self.path = os.path.join(run_dir(environ), requests.SOCKET_NAME)
         self._socket: socket.socket | None = None
-        self._number = 0
+        self._request_number = 0
         self.is_claim_in_doubt = False
 
     def __enter__(self) -> StoreConnection:
@@ -57,7 +57,7 @@ class StoreConnection:
         """Request the current state of the store, and return it."""
         answer = self.ask(requests.AskState())
         if not isinstance(answer, requests.StoreState):
-            raise failure(answer)
+            raise reply_error(answer)
         return answer
 
     def ask(
@@ -66,21 +66,22 @@ class StoreConnection:
         """Send a request to the store, and return its reply. Raises StoreUnreachable(102), or CommandFailed(4) if
         permission is denied.
         """
-        self._number += 1
+        self._request_number += 1
         try:
             if self._socket is None:
                 self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-                self._socket.settimeout(self._seconds)
+                self._socket.settimeout(self._timeout_seconds)
                 self._socket.connect(self.path)
             was_in_doubt = self.is_claim_in_doubt
             self.is_claim_in_doubt |= isinstance(request, requests.Claim)
             self._socket.sendall(
-                frames.frame(requests.encode(requests.StoreQuestion(self._number, request))), socket.MSG_NOSIGNAL
+                frames.frame(requests.encode(requests.StoreQuestion(self._request_number, request))),
+                socket.MSG_NOSIGNAL,
             )
             while True:
-                answered = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
-                answer = answered.answer
-                if answered.number == self._number and not isinstance(
+                envelope = requests.decode_answer(frames.receive(self._socket, requests.FRAME_BYTES_MAX))
+                answer = envelope.answer
+                if envelope.number == self._request_number and not isinstance(
                     answer, requests.Watching | requests.Seen | requests.WatchEnded
                 ):
                     if isinstance(answer, requests.Unavailable) and answer.code == "many-programs":
@@ -90,7 +91,7 @@ class StoreConnection:
                     elif not (isinstance(answer, requests.Unavailable) and answer.may_count):
                         self.is_claim_in_doubt = was_in_doubt
                     if isinstance(answer, requests.Refused) and answer.code == "not-permitted":
-                        raise CommandFailed(Exit.INSUFFICIENT_PRIV, sentence(answer))
+                        raise CommandFailed(Exit.INSUFFICIENT_PRIV, format_refusal(answer))
                     return answer
         except PermissionError:
             self.close()
@@ -99,22 +100,24 @@ class StoreConnection:
             ) from None
         except (EOFError, OSError, msgspec.MsgspecError) as error:
             self.close()
-            why = getattr(error, "strerror", None) or str(error) or "no answer"
+            reason = getattr(error, "strerror", None) or str(error) or "no answer"
             remedy = "is quorate running, and has its quorate.toml a table [store]?"
-            raise Absent(Exit.DISCONNECT, f"No store answers on this node ({self.path}: {why}); {remedy}") from None
+            raise StoreUnreachable(
+                Exit.DISCONNECT, f"No store answers on this node ({self.path}: {reason}); {remedy}"
+            ) from None
 
 
-def sentence(answer: requests.Unavailable | requests.Refused) -> str:
+def format_refusal(answer: requests.Unavailable | requests.Refused) -> str:
     """Return the message that explains why the store did not execute a request."""
     if isinstance(answer, requests.Refused):
         return in_words(say(f"store.{answer.code}", node=answer.about))
-    return in_words(why_not(answer))
+    return in_words(unavailable_message(answer))
 
 
-def failure(answer: requests.Reply | requests.StoreState) -> CommandFailed:
+def reply_error(answer: requests.Reply | requests.StoreState) -> CommandFailed:
     """Return the error to raise for a reply that is not the expected result of the request."""
     if isinstance(answer, requests.Unavailable):
-        return CommandFailed(Exit.TEMPFAIL, sentence(answer))
+        return CommandFailed(Exit.TEMPFAIL, format_refusal(answer))
     if isinstance(answer, requests.Refused):
-        return CommandFailed(Exit.ERROR, sentence(answer))
+        return CommandFailed(Exit.ERROR, format_refusal(answer))
     return CommandFailed(Exit.PROTOCOL, "The store's answer makes no sense: is it of another version?")

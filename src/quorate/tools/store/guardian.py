@@ -24,14 +24,14 @@ from . import holding
 from .channel import Begin, Dismiss, Finished, Order, Ready, receive, send
 from .client import StoreConnection
 from .jobs import BlockJob, CommandJob
-from .releasing import release_patiently
+from .releasing import release_with_retries
 
 POLL_SECONDS = 1.0
 # After this long without a reply, the node is assumed to have left. Another node may get the claim after 15 s.
-GONE_SECONDS = 5.0
+STORE_SILENCE_SECONDS = 5.0
 GRACE_SECONDS = 0.3  # for processes that exit together with the main process
 GRACE_POLL_SECONDS = 0.02
-_IGNORED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
+_IGNORED_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 
 
 class Guardian:
@@ -112,12 +112,12 @@ class Guardian:
         try:
             answer = self._connection.ask(requests.Claim(self._order.name, 0, self._order.holder))
         except CommandFailed:
-            return holding.now() - self._confirmed_at < GONE_SECONDS
+            return holding.now() - self._confirmed_at < STORE_SILENCE_SECONDS
         if isinstance(answer, requests.Unavailable) and answer.code in (
             "many-programs",
             "acls-unknown",
         ):  # the store rejected the request without checking the claim
-            return holding.now() - self._confirmed_at < GONE_SECONDS
+            return holding.now() - self._confirmed_at < STORE_SILENCE_SECONDS
         self._confirmed_at = holding.now()
         if isinstance(answer, requests.Claimed):
             return answer.is_mine
@@ -144,7 +144,7 @@ class Guardian:
 
     def _release(self, keep_until: float = 0.0) -> None:
         order = self._order
-        release_patiently(
+        release_with_retries(
             self._connection, order.name, order.holder, keep_until=keep_until, is_terminated=lambda: self._is_terminated
         )
 
@@ -158,19 +158,19 @@ def _wake_on_child_exit() -> int:
     return reader
 
 
-def _detach(kept: list[int]) -> None:
+def _detach(kept_descriptors: list[int]) -> None:
     """Leave the caller's session and close its descriptors, so that a reader of the job's output does not wait for the
     guardian.
     """
-    for number in _IGNORED:
-        signal.signal(number, signal.SIG_IGN)
+    for signum in _IGNORED_SIGNALS:
+        signal.signal(signum, signal.SIG_IGN)
     os.setsid()
     os.chdir("/")
     null = os.open(os.devnull, os.O_RDWR)
     for descriptor in range(3):
         os.dup2(null, descriptor)
     for descriptor in map(int, os.listdir("/proc/self/fd")):
-        if descriptor > 2 and descriptor not in kept:
+        if descriptor > 2 and descriptor not in kept_descriptors:
             # unlike `close`, this tolerates the descriptor that the listing itself used
             os.closerange(descriptor, descriptor + 1)
 

@@ -21,7 +21,7 @@ from ..failure import CommandFailed, Exit
 from . import holding
 from .channel import Begin, BlockLeft, Dismiss, Finished, Order, Ready, above_stdio, receive, send, socket_pair
 from .client import StoreConnection
-from .jobs import marker
+from .jobs import marker_variable
 from .processes import GUARDIAN_MODULE
 
 UNDECIDED_SECONDS_MAX = 120.0  # longer than fencing or a restart of quorate takes
@@ -65,7 +65,7 @@ class GuardedClaim:
         self._may_hold = True
         try:
             retry_seconds = min(keep_seconds / 2, UNDECIDED_SECONDS_MAX)
-            owner = holding.take(
+            owner = holding.acquire(
                 self._connection,
                 self._name,
                 holder=self._holder,
@@ -82,7 +82,7 @@ class GuardedClaim:
     def begin(self) -> None:
         """Start the command, or begin the block."""
         if self._fork_pipe is not None:
-            os.environ[marker(self._holder)] = "1"
+            os.environ[marker_variable(self._holder)] = "1"
         send(self._channel, Begin(self._keep_until))
 
     def wait(self) -> Finished | None:
@@ -100,7 +100,7 @@ class GuardedClaim:
             self.release(self.wait())
 
     def release(
-        self, finished: Finished | None, *, is_late: Callable[[CommandFailed], None] = lambda why: None
+        self, finished: Finished | None, *, on_delay: Callable[[CommandFailed], None] = lambda error: None
     ) -> None:
         """Release the claim unless processes of the job are left. Raises CommandFailed; the guardian then keeps trying.
 
@@ -109,7 +109,7 @@ class GuardedClaim:
         if finished is not None and finished.has_leftovers:
             return
         keep_until = 0.0 if finished is not None and finished.start_errno else self._keep_until
-        holding.give_back(self._connection, self._name, holder=self._holder, keep_until=keep_until, is_late=is_late)
+        holding.release(self._connection, self._name, holder=self._holder, keep_until=keep_until, on_delay=on_delay)
         self._may_hold = False
 
     def close(self) -> None:
@@ -128,7 +128,7 @@ class GuardedClaim:
 
     def _close_fork_pipe(self) -> None:
         if self._fork_pipe is not None:
-            os.environ.pop(marker(self._holder), None)
+            os.environ.pop(marker_variable(self._holder), None)
             os.close(self._fork_pipe)
             self._fork_pipe = None
 
@@ -164,14 +164,14 @@ class GuardedClaim:
 
 def _spawn(name: str, channel: int, fork_pipe: int | None) -> subprocess.Popen[bytes]:
     """Start the process that forks the guardian, and pass it the descriptors `channel` and `fork_pipe`."""
-    words = python.module(GUARDIAN_MODULE, str(channel), name.replace("\0", ""))
-    former_mask = signal.pthread_sigmask(
+    argv = python.module(GUARDIAN_MODULE, str(channel), name.replace("\0", ""))
+    old_mask = signal.pthread_sigmask(
         signal.SIG_BLOCK, {signal.SIGINT}
     )  # Ctrl-C would print a traceback while Python starts
     try:
         if fork_pipe is not None:
-            return subprocess.Popen(words, pass_fds=(channel, fork_pipe))
+            return subprocess.Popen(argv, pass_fds=(channel, fork_pipe))
         os.set_inheritable(channel, True)
-        return subprocess.Popen(words, close_fds=False)  # the command inherits all that `quorate claim` has inherited
+        return subprocess.Popen(argv, close_fds=False)  # the command inherits all that `quorate claim` has inherited
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
+        signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)

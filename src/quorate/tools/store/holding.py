@@ -11,22 +11,22 @@ from collections.abc import Callable
 from quorate.model.store import requests
 
 from ..failure import CommandFailed, Exit
-from .client import Absent, StoreConnection, failure
+from .client import StoreConnection, StoreUnreachable, reply_error
 
 # The pause between two attempts.
 AGAIN_SECONDS = 0.5
 # How long a brief outage is tolerated: a process of the store is being replaced, or the nodes have just connected.
 BLINK_SECONDS = 3.0
 # How long the release of a job's claim is retried. This is longer than fencing or a start of quorate takes.
-GIVE_BACK_SECONDS = 120.0
-_SHORT = ("meeting", "starting", "too-many", "many-programs")
+RELEASE_TIMEOUT_SECONDS = 120.0
+_TRANSIENT_CODES = ("meeting", "starting", "too-many", "many-programs")
 
 
 def now() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def take(
+def acquire(
     connection: StoreConnection,
     name: str,
     *,
@@ -43,35 +43,37 @@ def take(
     """
     if math.isnan(wait_seconds):  # the elapsed time would never exceed NaN
         raise CommandFailed(Exit.USAGE, "The time to wait must be a number of seconds, not nan")
-    began, retry_seconds = now(), max(retry_seconds, wait_seconds)
+    start_time, retry_seconds = now(), max(retry_seconds, wait_seconds)
     while True:
-        waited = now() - began
+        elapsed = now() - start_time
         try:
             answer = connection.ask(requests.Claim(name, ttl_ms, holder))
-        except Absent:
-            if waited >= max(retry_seconds, BLINK_SECONDS):
+        except StoreUnreachable:
+            if elapsed >= max(retry_seconds, BLINK_SECONDS):
                 raise
         else:
             if isinstance(answer, requests.Claimed):
-                if answer.is_mine or waited >= wait_seconds:
+                if answer.is_mine or elapsed >= wait_seconds:
                     return answer
             elif not isinstance(answer, requests.Unavailable):
-                raise failure(answer)
-            elif waited >= (
-                max(retry_seconds, BLINK_SECONDS) if answer.may_count or answer.code in _SHORT else retry_seconds
+                raise reply_error(answer)
+            elif elapsed >= (
+                max(retry_seconds, BLINK_SECONDS)
+                if answer.may_count or answer.code in _TRANSIENT_CODES
+                else retry_seconds
             ):
-                raise failure(answer)
+                raise reply_error(answer)
         time.sleep(AGAIN_SECONDS)
 
 
-def give_back(
+def release(
     connection: StoreConnection,
     name: str,
     *,
     holder: str | None = None,
     keep_until: float = 0.0,
     is_single_try: bool = False,
-    is_late: Callable[[CommandFailed], None] = lambda why: None,
+    on_delay: Callable[[CommandFailed], None] = lambda error: None,
 ) -> requests.Claimed:
     """Release a claim, and return its owner afterwards.
 
@@ -80,25 +82,25 @@ def give_back(
     The claim of a `holder` must be released even if it was lost, because a restarted store still has it. So that
     release is retried for longer, and `on_delay` is called once if it takes a while.
     """
-    began, is_told = now(), False
+    start_time, is_delay_reported = now(), False
     while True:
         ttl_ms = math.ceil(1000 * (keep_until - now()))
         try:
             answer = connection.ask(
                 requests.Claim(name, ttl_ms, holder) if holder and ttl_ms > 0 else requests.Release(name, holder)
             )
-        except Absent as error:  # the store's process is being replaced, or quorate is restarting
-            why: CommandFailed = error
+        except StoreUnreachable as error:  # the store's process is being replaced, or quorate is restarting
+            last_error: CommandFailed = error
         else:
             if isinstance(answer, requests.Claimed):
                 return answer
-            why = failure(answer)
+            last_error = reply_error(answer)
             if not isinstance(answer, requests.Unavailable):
-                raise why
-        waited = now() - began
-        if is_single_try or waited > (BLINK_SECONDS if holder is None else GIVE_BACK_SECONDS):
-            raise why
-        if waited > BLINK_SECONDS and not is_told:
-            is_told = True
-            is_late(why)
+                raise last_error
+        elapsed = now() - start_time
+        if is_single_try or elapsed > (BLINK_SECONDS if holder is None else RELEASE_TIMEOUT_SECONDS):
+            raise last_error
+        if elapsed > BLINK_SECONDS and not is_delay_reported:
+            is_delay_reported = True
+            on_delay(last_error)
         time.sleep(AGAIN_SECONDS)

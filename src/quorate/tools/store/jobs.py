@@ -21,7 +21,7 @@ from . import processes
 from .channel import Order, socket_pair
 
 
-def marker(holder: str) -> str:
+def marker_variable(holder: str) -> str:
     """Return the name of the environment variable that the processes of a block inherit."""
     return f"QUORATE_CLAIM_{holder}"
 
@@ -67,9 +67,9 @@ class CommandJob:
     def is_running(self) -> bool:
         """Reap the processes that have exited, and return whether any is left."""
         try:
-            while (exited := os.waitpid(-1, os.WNOHANG))[0]:
-                if exited[0] == self.main_pid and not self.has_ended:
-                    self.returncode, self.has_ended = os.waitstatus_to_exitcode(exited[1]), True
+            while (wait_result := os.waitpid(-1, os.WNOHANG))[0]:
+                if wait_result[0] == self.main_pid and not self.has_ended:
+                    self.returncode, self.has_ended = os.waitstatus_to_exitcode(wait_result[1]), True
         except ChildProcessError:
             return False
         return True
@@ -127,13 +127,13 @@ class BlockJob:
         self.has_ended = False  # whether the block has ended
         self.descriptors = [fork_pipe]
         self._caller = order.caller
-        self._marker = f"{marker(order.holder)}=".encode()
+        self._marker = f"{marker_variable(order.holder)}=".encode()
         self._forks = select.poll()
         self._forks.register(fork_pipe, select.POLLIN)
         self._caller_done = select.poll()  # the program sends nothing before it leaves the block
         self._caller_done.register(channel, select.POLLIN)
-        self._known: set[tuple[int, int]] = set()
-        self._began = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
+        self._known_processes: set[tuple[int, int]] = set()
+        self._start_ticks = int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
 
     def start(self) -> int:
         return 0
@@ -166,26 +166,26 @@ class BlockJob:
         return [
             process
             for process in processes.all_processes()
-            if process.identity in self._known
-            or (is_in_block and process.pid == self._caller and process.started <= self._began)
+            if process.identity in self._known_processes
+            or (is_in_block and process.pid == self._caller and process.started <= self._start_ticks)
         ]
 
     def _scan(self) -> bool:
         """Remember the processes of the job, and return whether there are any."""
-        recent = [process for process in processes.all_processes() if process.started >= self._began]
-        family = processes.with_descendants(filter(self._belongs, recent), recent)
-        self._known = {process.identity for process in family if not self._is_helper(process)}
-        return bool(self._known)
+        recent = [process for process in processes.all_processes() if process.started >= self._start_ticks]
+        family = processes.with_descendants(filter(self._is_job_process, recent), recent)
+        self._known_processes = {process.identity for process in family if not self._is_helper(process)}
+        return bool(self._known_processes)
 
-    def _belongs(self, process: processes.Process) -> bool:
-        if process.identity in self._known or (process.parent == self._caller and not self.has_ended):
+    def _is_job_process(self, process: processes.Process) -> bool:
+        if process.identity in self._known_processes or (process.parent == self._caller and not self.has_ended):
             return True
         return self._marker in processes.proc_file(process.pid, "environ")
 
     def _is_helper(self, process: processes.Process) -> bool:
         """Return whether this is another guardian, or one of the servers that `multiprocessing` keeps until the program exits."""
         if process.parent == self._caller:
-            words = processes.proc_file(process.pid, "cmdline")
-            if b"from multiprocessing.resource_tracker " in words or b"from multiprocessing.forkserver " in words:
+            cmdline = processes.proc_file(process.pid, "cmdline")
+            if b"from multiprocessing.resource_tracker " in cmdline or b"from multiprocessing.forkserver " in cmdline:
                 return True
         return processes.is_guardian(process)

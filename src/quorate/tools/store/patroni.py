@@ -24,9 +24,9 @@ from ..failure import CommandFailed, Exit
 from ..node_files import read_settings
 from .client import StoreConnection
 
-ANSWER_SECONDS = 4.0
+REPLY_TIMEOUT_SECONDS = 4.0
 
-_LINES = """\
+_CONFIG_TEMPLATE = """\
 etcd3:
   host: {host}
 bootstrap:
@@ -50,19 +50,21 @@ def databases(connection: StoreConnection) -> dict[str, Database]:
     """Return the Patroni clusters in the store by scope, or none while the store cannot be read. Raises CommandFailed."""
     answer = connection.ask(Read(b"/", b"0", is_fresh=False))
     rows = dict(answer.rows) if isinstance(answer, Found) else {}
-    found = {}
+    clusters = {}
     for key, row in rows.items():
-        place, _, last = key.rpartition(b"/")
-        if last == b"config" and place + b"/initialize" in rows:
-            scope = place.rpartition(b"/")[2].decode(errors="replace")
+        prefix, _, basename = key.rpartition(b"/")
+        if basename == b"config" and prefix + b"/initialize" in rows:
+            scope = prefix.rpartition(b"/")[2].decode(errors="replace")
             try:
-                found[scope if scope.isprintable() else ascii(scope)] = decode_json(row.value, Database, strict=False)
+                clusters[scope if scope.isprintable() else ascii(scope)] = decode_json(
+                    row.value, Database, strict=False
+                )
             except msgspec.DecodeError:
                 continue  # another program has keys with these names
-    return found
+    return clusters
 
 
-def show() -> int:
+def show_config() -> int:
     """Print the Patroni settings, and return the exit code. Problems go to stderr as warnings, because the settings are
     valid regardless.
     """
@@ -70,10 +72,10 @@ def show() -> int:
         settings = read_settings(config_path(None))
     except SettingsError as error:
         raise CommandFailed(Exit.CONFIG, str(error)) from None
-    click.echo(lines(settings))
+    click.echo(format_config(settings))
     assert settings.store.listen is not None
-    if why := problem(settings.store.listen):
-        click.echo(f"warning: {why}", err=True)
+    if warning := probe_endpoint(settings.store.listen):
+        click.echo(f"warning: {warning}", err=True)
         return Exit.TEMPFAIL
     with (
         contextlib.suppress(CommandFailed),
@@ -84,7 +86,7 @@ def show() -> int:
     return 0
 
 
-def lines(settings: Settings) -> str:
+def format_config(settings: Settings) -> str:
     """Return the lines for Patroni's configuration. Raises CommandFailed if the store does not serve the etcd API on
     this node.
     """
@@ -93,12 +95,14 @@ def lines(settings: Settings) -> str:
         raise CommandFailed(Exit.CONFIG, in_words(say("store.no-listen", port=ETCD_PORT)))
     address, port = table.listen
     host = f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
-    return _LINES.format(host=host, watchdog="off       # quorate has it" if settings.watchdog.device else "automatic")
+    return _CONFIG_TEMPLATE.format(
+        host=host, watchdog="off       # quorate has it" if settings.watchdog.device else "automatic"
+    )
 
 
-def problem(listen: tuple[str, int]) -> str:
+def probe_endpoint(listen: tuple[str, int]) -> str:
     """Probe the store's etcd endpoint. Return why Patroni could not use it now, or "" if it could."""
-    connection = http.client.HTTPConnection(*listen, timeout=ANSWER_SECONDS)
+    connection = http.client.HTTPConnection(*listen, timeout=REPLY_TIMEOUT_SECONDS)
     try:
         connection.request("GET", "/version")
         answer = decode_json(connection.getresponse().read())
@@ -106,10 +110,10 @@ def problem(listen: tuple[str, int]) -> str:
             return ""
         return str(answer.get("error") or in_words(say("store.other-etcd", port=listen[1], version=str(version))))
     except (http.client.BadStatusLine, ValueError, AttributeError) as error:
-        is_mute = isinstance(error, http.client.RemoteDisconnected)
+        is_disconnected = isinstance(error, http.client.RemoteDisconnected)
         return in_words(
             say("store.no-answer", port=listen[1], error=str(error))
-            if is_mute
+            if is_disconnected
             else say("store.other-program", port=listen[1])
         )
     except (OSError, http.client.HTTPException) as error:

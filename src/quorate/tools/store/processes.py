@@ -97,13 +97,13 @@ def set_subreaper(is_subreaper: bool) -> None:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-def send_signal(processes: Iterable[Process], number: int) -> None:
+def send_signal(processes: Iterable[Process], signum: int) -> None:
     """Send a signal, and then SIGCONT, because a stopped process would not act on it."""
     for process in processes:
         with contextlib.suppress(
             ProcessLookupError, PermissionError
         ):  # it has exited, or runs as another user and is waited for
-            os.kill(process.pid, number)
+            os.kill(process.pid, signum)
             os.kill(process.pid, signal.SIGCONT)
 
 

@@ -13,13 +13,13 @@ from collections.abc import Callable
 
 from ..failure import CommandFailed, Exit
 from . import holding
-from .client import Absent, StoreConnection
+from .client import StoreConnection, StoreUnreachable
 
 RETRY_SECONDS_MAX = 5.0
 ABSENT_SECONDS = 24 * 3600.0  # longer than any restart of quorate, or a day's maintenance
 
 
-def release_patiently(
+def release_with_retries(
     connection: StoreConnection, name: str, holder: str, *, keep_until: float = 0.0, is_terminated: Callable[[], bool]
 ) -> None:
     """Release the holder's claim, or let it expire at `keep_until`. Raises the last CommandFailed when it gives up.
@@ -33,20 +33,20 @@ def release_patiently(
     while True:
         is_release = holding.now() >= keep_until
         try:
-            holding.give_back(connection, name, holder=holder, keep_until=keep_until, is_single_try=True)
+            holding.release(connection, name, holder=holder, keep_until=keep_until, is_single_try=True)
         except CommandFailed as error:
             if not is_terminated():
                 unterminated_at = holding.now()
-            if isinstance(error, Absent):
+            if isinstance(error, StoreUnreachable):
                 is_removed = not os.path.isdir(os.path.dirname(connection.path))
-                is_hopeless = is_removed or holding.now() - answered_at >= (
+                should_give_up = is_removed or holding.now() - answered_at >= (
                     holding.BLINK_SECONDS if is_terminated() else ABSENT_SECONDS
                 )
             else:
                 answered_at = holding.now()
                 # A full store may refuse the lease for an expiry, and still accept the release when that time has come.
-                is_hopeless = error.code != Exit.TEMPFAIL and is_release
-            if is_hopeless or holding.now() - unterminated_at >= holding.GIVE_BACK_SECONDS:
+                should_give_up = error.code != Exit.TEMPFAIL and is_release
+            if should_give_up or holding.now() - unterminated_at >= holding.RELEASE_TIMEOUT_SECONDS:
                 raise
         else:
             return

@@ -19,7 +19,7 @@ from .channel import Finished
 from .client import StoreConnection
 from .guarding import GuardedClaim
 
-_FORWARDED = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
+_FORWARDED_SIGNALS = (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2)
 _WAKE_UP = signal.SIGURG  # has no effect if it is still pending afterwards
 _SI_KERNEL = 0x80  # the `si_code` of a signal from the terminal
 
@@ -33,7 +33,7 @@ class GuardedCommand:
     def __init__(self, connection: StoreConnection, name: str, command: Sequence[str]) -> None:
         self.is_interrupted = False
         # A shell that ran `exec quorate claim` may have left children, which do not belong to the job.
-        self._strangers = frozenset(process.identity for process in processes.descendants(os.getpid()))
+        self._unrelated_processes = frozenset(process.identity for process in processes.descendants(os.getpid()))
         processes.set_subreaper(True)
         self.claim = GuardedClaim(connection, name, command, _caller_environment())
 
@@ -47,10 +47,10 @@ class GuardedCommand:
     def run(self) -> Finished | None:
         """Run the command until its main process exits. Return None if the guardian was killed; the job is then killed too."""
         forwarded = {
-            number for number in _FORWARDED if signal.getsignal(number) is not signal.SIG_IGN
+            number for number in _FORWARDED_SIGNALS if signal.getsignal(number) is not signal.SIG_IGN
         }  # ignored signals stay ignored, as under nohup
         interrupts = list[signal.struct_siginfo]()
-        former_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded, _WAKE_UP})
+        old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, {*forwarded, _WAKE_UP})
         try:
             self.claim.begin()
             with ThreadPoolExecutor(1) as pool:
@@ -58,11 +58,11 @@ class GuardedCommand:
                 report = pool.submit(self.claim.wait)
                 report.add_done_callback(lambda _: signal.pthread_kill(main_thread, _WAKE_UP))
                 while not report.done() or forwarded & signal.sigpending():
-                    received = signal.sigwaitinfo({*forwarded, _WAKE_UP})
-                    if received.si_signo == signal.SIGINT:
-                        interrupts.append(received)
-                    if received.si_signo != _WAKE_UP:
-                        self._forward(received)
+                    siginfo = signal.sigwaitinfo({*forwarded, _WAKE_UP})
+                    if siginfo.si_signo == signal.SIGINT:
+                        interrupts.append(siginfo)
+                    if siginfo.si_signo != _WAKE_UP:
+                        self._forward(siginfo)
             finished = report.result()
             if finished is None:
                 processes.terminate(self._job_processes)
@@ -70,19 +70,19 @@ class GuardedCommand:
                 self.is_interrupted = finished.returncode == -signal.SIGINT or any(map(_is_from_keyboard, interrupts))
             return finished
         finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, former_mask)
+            signal.pthread_sigmask(signal.SIG_SETMASK, old_mask)
 
     def _job_processes(self) -> list[processes.Process]:
-        return processes.descendants(os.getpid(), without=self._strangers)
+        return processes.descendants(os.getpid(), without=self._unrelated_processes)
 
-    def _forward(self, received: signal.struct_siginfo) -> None:
+    def _forward(self, siginfo: signal.struct_siginfo) -> None:
         """Forward a signal to the job's processes in the process group of its main process, unless the terminal has
         already sent it there.
         """
         job = self._job_processes()
         group = next((process.group for process in job if process.pid == self.claim.guardian.main_pid), os.getpgrp())
-        if not (_is_from_keyboard(received) and group == os.getpgrp()):
-            processes.send_signal((process for process in job if process.group == group), received.si_signo)
+        if not (_is_from_keyboard(siginfo) and group == os.getpgrp()):
+            processes.send_signal((process for process in job if process.group == group), siginfo.si_signo)
 
 
 def exit_by_interrupt() -> NoReturn:
@@ -95,8 +95,8 @@ def exit_by_interrupt() -> NoReturn:
     sys.exit(128 + signal.SIGINT)  # the init process of a container cannot signal itself
 
 
-def _is_from_keyboard(received: signal.struct_siginfo) -> bool:
-    return received.si_code == _SI_KERNEL and received.si_signo in (signal.SIGINT, signal.SIGQUIT)
+def _is_from_keyboard(siginfo: signal.struct_siginfo) -> bool:
+    return siginfo.si_code == _SI_KERNEL and siginfo.si_signo in (signal.SIGINT, signal.SIGQUIT)
 
 
 def _caller_environment() -> dict[bytes, bytes]:

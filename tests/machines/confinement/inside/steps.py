@@ -292,7 +292,7 @@ def other_place() -> None:
 
 
 def tell(found: list[problems.Denial]) -> str:
-    judged = problems.judged(problems.active_module(), running(), found)
+    judged = problems.check_processes(problems.active_module(), running(), found)
     said = " | ".join(" | ".join((in_words(each.said), *each.lines)) for each in judged)
     say(f"doctor: {said}")
     return said

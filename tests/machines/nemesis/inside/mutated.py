@@ -17,5 +17,5 @@ from quorate.simulation.campaigns.random_faults import mutants
 NAMES = tuple(mutants.MUTANTS)
 
 if __name__ == "__main__":
-    with mutants.planted(sys.argv.pop(1)):
+    with mutants.mutant_applied(sys.argv.pop(1)):
         command.main()

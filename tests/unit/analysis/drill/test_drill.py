@@ -15,14 +15,14 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from lxml import etree
 
 from quorate.analysis.drill import trial
-from quorate.analysis.drill.check import pieces
-from quorate.analysis.drill.services import DrilledService, against_power_cut, objections
+from quorate.analysis.drill.check import split_checks
+from quorate.analysis.drill.services import DrilledService, objections, power_cut_objections
 from quorate.analysis.drill.trial import DrillPlan, Trial
 from quorate.cli import drill as command
 from quorate.core import readiness
-from quorate.core.readiness import lacks, questions
+from quorate.core.readiness import find_problems, follow_up_questions
 from quorate.host.readiness import machine, paths
-from quorate.host.readiness.paths import Reach, Reached
+from quorate.host.readiness.paths import PathOrigin, Reach
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import detour
 from quorate.model.messages.courier import encode
@@ -31,7 +31,7 @@ from quorate.model.readiness import Fact, PrimitiveReport, Readiness
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.state.drills import BYTES_MAX, Drill, DrillRecord, KeepDrills, Lack, ServiceCheck, parse, render
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import fields_of, table
 from quorate.tools.failure import CommandFailed
 from tests import build
@@ -104,12 +104,14 @@ def test_a_sound_cluster_has_no_objection() -> None:
 
 
 def test_power_is_cut_only_by_a_device_that_has_worked_lately() -> None:
-    worked = {"n1": Tried(worked_at=T - 1000)}
-    assert list(against_power_cut("n1", "n2", worked, T)) == []
-    assert "this node" in "".join(against_power_cut("n1", "n1", worked, T))
-    assert "nobody has seen" in "".join(against_power_cut("n1", "n2", {}, T))
-    assert "nobody has seen" in "".join(against_power_cut("n1", "n2", {"n1": Tried(worked_at=5, failed_at=6)}, T))
-    assert "180 days" in "".join(against_power_cut("n1", "n2", worked, T + 200 * 86_400))
+    worked = {"n1": FencingAttempts(worked_at=T - 1000)}
+    assert list(power_cut_objections("n1", "n2", worked, T)) == []
+    assert "this node" in "".join(power_cut_objections("n1", "n1", worked, T))
+    assert "nobody has seen" in "".join(power_cut_objections("n1", "n2", {}, T))
+    assert "nobody has seen" in "".join(
+        power_cut_objections("n1", "n2", {"n1": FencingAttempts(worked_at=5, failed_at=6)}, T)
+    )
+    assert "180 days" in "".join(power_cut_objections("n1", "n2", worked, T + 200 * 86_400))
 
 
 def wanted(at: int, constraint: bytes) -> list[str]:
@@ -142,7 +144,7 @@ class Cluster:
         monkeypatch.setattr(trial.time, "time", lambda: self.now)
         monkeypatch.setattr(trial.time, "sleep", self.sleep)
         monkeypatch.setattr(trial, "_now", lambda: float(self.now))
-        monkeypatch.setattr(trial, "place_of", lambda cib, now, service: self.place)
+        monkeypatch.setattr(trial, "current_node", lambda cib, now, service: self.place)
 
     def sleep(self, seconds: float) -> None:
         self.now += 1
@@ -227,7 +229,7 @@ def test_a_closed_terminal_ends_no_drill(monkeypatch: pytest.MonkeyPatch) -> Non
 
     monkeypatch.setattr(command.click, "echo", gone)
     cluster = Cluster(monkeypatch, interrupt, 1)
-    done = Trial(plan(), cluster, None, command._say).run(DRILL)  # type: ignore[arg-type]
+    done = Trial(plan(), cluster, None, command._print_line).run(DRILL)  # type: ignore[arg-type]
     assert done.outcome == "stopped by hand" and cluster.way == b"" and cluster.place == "n1"
 
 
@@ -245,9 +247,9 @@ class Turns:
 def begun(monkeypatch: pytest.MonkeyPatch, answered: Callable[[], bool]) -> trial.ProbingClient:
     """It has asked once."""
     asking = trial.ProbingClient((), (), "true")
-    monkeypatch.setattr(asking, "_is_answered", answered)
+    monkeypatch.setattr(asking, "_probe", answered)
     asking._end = Turns(0)  # type: ignore[assignment]
-    assert asking.begin()
+    assert asking.start()
     asking._thread.join()
     return asking
 
@@ -263,7 +265,7 @@ def test_a_program_that_takes_its_time_is_no_outage(monkeypatch: pytest.MonkeyPa
     asking = begun(monkeypatch, answered)
     for turns, is_served, longest_ms in ((2, True, 0), (1, False, 1500), (2, True, 3000)):
         asking._end = Turns(turns)  # type: ignore[assignment]
-        asking._ask_always()
+        asking._probe_loop()
         assert (asking.is_served(), asking.longest_ms()) == (is_served, longest_ms)
 
 
@@ -282,7 +284,7 @@ def test_a_program_that_waits_through_the_outage_hides_nothing(monkeypatch: pyte
     monkeypatch.setattr(trial, "_now", lambda: now[0])
     asking = begun(monkeypatch, answered)
     asking._end = Turns(2)  # type: ignore[assignment]
-    asking._ask_always()
+    asking._probe_loop()
     assert seen[0] == (True, 0) and seen[7] == (False, 1750) and seen[-1] == (False, 5000)
     assert asking.is_served() and asking.longest_ms() == 5000
     assert asking.is_served(since=now[0]) and not asking.is_served(since=now[0] + 1)
@@ -295,7 +297,7 @@ def test_an_answer_from_before_the_takeover_does_not_end_the_measurement(monkeyp
         """Its question is open since just before the service has moved, and is answered 3 s after it."""
 
         def is_served(self, since: float = 0.0) -> bool:
-            return since <= self._answered or cluster.now >= since + 3
+            return since <= self._answered_at or cluster.now >= since + 3
 
         def longest_ms(self) -> int:
             return (cluster.now - T) * 1000
@@ -316,7 +318,9 @@ def test_the_record_keeps_the_last_word() -> None:
     later = DrillRecord(
         drills=(Drill(id="d", service="web", at=T, by="root", is_hard=False, version="1", outcome="done"),)
     )
-    joined = begun.with_news(later).with_news(DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),)))
+    joined = begun.with_updates(later).with_updates(
+        DrillRecord(checks=(ServiceCheck(service="server", at=4, nodes=()),))
+    )
     assert [drill.outcome for drill in joined.drills] == ["done"] and [check.at for check in joined.checks] == [4]
     assert parse(render(joined)) == joined and parse(b"{") is None
 
@@ -326,7 +330,7 @@ def test_the_results_of_a_check_fit_into_messages_and_into_the_file() -> None:
     found = tuple(
         ServiceCheck(service=f"s{number}", at=number, nodes=("n1", "n2"), lacks=(lack,) * 20) for number in range(10)
     )
-    sent = list(pieces(found))
+    sent = list(split_checks(found))
     assert sum(sent, ()) == found and all(
         len(encode(KeepDrills(news=DrillRecord(checks=each)))) < 64 * 1024 for each in sent
     )
@@ -352,7 +356,7 @@ def told(node: str, *facts: Fact, is_active: bool = False) -> Readiness:
 )
 def test_a_port_is_taken_where_the_addresses_meet(listens: str, is_taken: bool) -> None:
     serving = told("n1", Fact("serves", "tcp 10.0.0.100 80", "nginx"), is_active=True)
-    found = lacks({"n1": serving, "n2": told("n2", Fact("taken", listens, "apache2"))}, {}, T)
+    found = find_problems({"n1": serving, "n2": told("n2", Fact("taken", listens, "apache2"))}, {}, T)
     assert [lack.said.code for lack in found] == ["drill.port-taken"] * is_taken
 
 
@@ -387,7 +391,7 @@ def test_a_certificate_must_be_valid_now_and_for_the_same_names(
         answers[own] = told(
             own, *paths.facts(str(tmp_path / "crt"), "", paths.Contents(b"salt", (own,))), is_active=own == "n1"
         )
-    assert [(lack.node, lack.said.code) for lack in lacks(answers, {}, T)] == [
+    assert [(lack.node, lack.said.code) for lack in find_problems(answers, {}, T)] == [
         ("n2", f"drill.certificate-{code}") for code in codes
     ]
 
@@ -396,7 +400,8 @@ def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
     def said(*of_reference: Fact) -> list[str]:
         standby = told("n2", Fact("pattern", "/etc/web/*.conf", "/etc/web/a.conf\n/etc/web/test.conf"))
         return [
-            lack.said.code for lack in lacks({"n1": told("n1", *of_reference, is_active=True), "n2": standby}, {}, T)
+            lack.said.code
+            for lack in find_problems({"n1": told("n1", *of_reference, is_active=True), "n2": standby}, {}, T)
         ]
 
     assert said(Fact("pattern", "/etc/web/*.conf", "/etc/web/a.conf")) == ["drill.one-more"]
@@ -405,9 +410,9 @@ def test_a_file_that_a_pattern_finds_on_one_node_only() -> None:
 
 def test_each_folder_on_the_way_to_a_file_is_compared(monkeypatch: pytest.MonkeyPatch) -> None:
     reach = Reach()
-    reach.found = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), Reached(by="root"))
+    reach.paths = dict.fromkeys(("/srv/shop/www/index.html", "/srv/other/logs/new.log"), PathOrigin(by="root"))
     monkeypatch.setattr(paths, "kind_of", lambda path: "file" if path.endswith(".html") else "")
-    found = [fact.name for fact in paths.folders_above(reach, (), paths.Contents(b"", ()))]
+    found = [fact.name for fact in paths.parent_directory_facts(reach, (), paths.Contents(b"", ()))]
     assert found == ["/srv/shop/www", "/srv/shop", "/srv/other/logs"]
 
 
@@ -417,7 +422,7 @@ def test_room_is_looked_for_in_the_folder_of_a_log_that_is_not_there_yet() -> No
         Fact("path", "/var/log/shop", "folder"),
         Fact("path", "/var/lib/db/data", "file"),
     )
-    assert machine.written_folders(found) == ["/var/lib/db", "/var/log/shop"]
+    assert machine.written_directories(found) == ["/var/lib/db", "/var/log/shop"]
 
 
 def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
@@ -426,7 +431,7 @@ def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
             "n1": told("n1", Fact("firewall", "input"), is_active=True),
             "n2": told("n2", Fact("firewall", "input", rules)),
         }
-        return [str(lack.said.fields["rule"]) for lack in lacks(answers, {}, T)]
+        return [str(lack.said.fields["rule"]) for lack in find_problems(answers, {}, T)]
 
     head = "type filter hook input priority filter; policy accept;"
     assert said(head) == [] and said(f"{head}\ntcp dport 443 drop") == ["tcp dport 443 drop"]
@@ -434,9 +439,11 @@ def test_a_firewall_is_told_by_the_rule_that_keeps_clients_out() -> None:
 
 def test_numbers_of_users_count_only_where_files_move() -> None:
     ours, theirs = Fact("user-number", "db", "105"), Fact("user-number", "db", "110")
-    assert lacks({"n1": told("n1", ours, is_active=True), "n2": told("n2", theirs)}, {}, T) == ()
+    assert find_problems({"n1": told("n1", ours, is_active=True), "n2": told("n2", theirs)}, {}, T) == ()
     moving = told("n1", ours, Fact("on-disk", "/srv/db", "present"), is_active=True)
-    assert [lack.said.code for lack in lacks({"n1": moving, "n2": told("n2", theirs)}, {}, T)] == ["drill.user-number"]
+    assert [lack.said.code for lack in find_problems({"n1": moving, "n2": told("n2", theirs)}, {}, T)] == [
+        "drill.user-number"
+    ]
 
 
 def test_what_a_service_makes_for_itself_is_no_difference() -> None:
@@ -444,7 +451,7 @@ def test_what_a_service_makes_for_itself_is_no_difference() -> None:
         Fact("path", path, "file")
         for path in ("/run/server.pid", "/var/log/server/access.log", "/var/lib/server/db.sock")
     ]
-    assert lacks({"n1": told("n1", *made, is_active=True), "n2": told("n2")}, {}, T) == ()
+    assert find_problems({"n1": told("n1", *made, is_active=True), "n2": told("n2")}, {}, T) == ()
 
 
 def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
@@ -454,7 +461,7 @@ def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
         Fact("account-ended", "www", "ended"),
         Fact("in-fstab", "/srv", "/dev/sdb"),
     )
-    found = lacks({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
+    found = find_problems({"n1": told("n1", *facts, is_active=True), "n2": told("n2", *facts)}, {}, T)
     codes = ("drill.in-fstab", "drill.account-ended", "drill.at-boot")
     assert [(lack.node, lack.said.code) for lack in found] == [
         *((node, code) for node in ("n1", "n2") for code in codes[:2]),
@@ -465,8 +472,8 @@ def test_what_starts_outside_the_cluster_is_told_of_each_node() -> None:
 def test_each_code_of_the_table_finds_its_fields() -> None:
     known = table("english", "drill")
     given = {"name", "value", "other", "reference", "by"}
-    codes = [code for rule in readiness._EQUAL.values() for code in (rule.missing, rule.differs) if code]
-    codes += [code for code, _ in readiness._OWN.values()]
+    codes = [code for rule in readiness._EQUALITY_RULES.values() for code in (rule.missing, rule.differs) if code]
+    codes += [code for code, _ in readiness._DEFECT_RULES.values()]
     assert all(fields_of(known[code.removeprefix("drill.")]) <= given for code in codes)
 
 
@@ -478,6 +485,6 @@ def test_what_a_node_does_not_tell_is_not_missing() -> None:
         Fact("package", "nginx", "1"),
         Fact("setting", "a", "1"),
     ]
-    assert lacks({"n1": told("n1", *full, is_active=True), "n2": told("n2")}, {}, T) == ()
-    asked = questions({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
+    assert find_problems({"n1": told("n1", *full, is_active=True), "n2": told("n2")}, {}, T) == ()
+    asked = follow_up_questions({"n1": told("n1", *full, is_active=True), "n2": told("n2")})
     assert asked == {"n2": {"server": (("user", "www"), ("path", "/etc/x"))}}

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from quorate.analysis.drill.services import able, hindrances, services
+from quorate.analysis.drill.services import find_services, move_objections, possible_targets
 from quorate.analysis.drill.trial import DrillPlan
 from quorate.cli import drill
-from quorate.core.doctor.departure import give
+from quorate.core.doctor.departure import set_transient_attribute
 from quorate.model.cib import Cib
 from quorate.model.settings import Settings
 from tests.unit.core.doctor.clusters import NOW, SETTINGS
@@ -20,14 +20,18 @@ BOTH = ("web", "n1"), ("db", "n1")
 
 
 def found(cib: Cib, *, is_hard: bool = False) -> str:
-    (service,) = services(cib, NOW, ("web",))
-    return " ".join(hindrances(service, "n1", status(2), cib, NOW, Settings.parse(SETTINGS, "f") if is_hard else None))
+    (service,) = find_services(cib, NOW, ("web",))
+    return " ".join(
+        move_objections(service, "n1", status(2), cib, NOW, Settings.parse(SETTINGS, "f") if is_hard else None)
+    )
 
 
 @pytest.mark.parametrize("is_hard", [False, True])
 def test_a_node_that_can_run_it(is_hard: bool) -> None:
     cib = running(*BOTH, count=2)
-    assert found(cib, is_hard=is_hard) == "" and able(*services(cib, NOW, ("web",)), "n1", cib, NOW) == ("n2",)
+    assert found(cib, is_hard=is_hard) == "" and possible_targets(
+        *find_services(cib, NOW, ("web",)), "n1", cib, NOW
+    ) == ("n2",)
 
 
 @pytest.mark.parametrize(
@@ -35,7 +39,7 @@ def test_a_node_that_can_run_it(is_hard: bool) -> None:
 )
 def test_a_node_that_cannot(name: str, value: str) -> None:
     cib = running(*BOTH, count=2)
-    give(cib.root, "n2", name, value)
+    set_transient_attribute(cib.root, "n2", name, value)
     assert "no other node can run web" in found(cib)
 
 
@@ -56,16 +60,18 @@ def test_a_power_cut_must_cost_nothing_else() -> None:
 
 def test_what_has_changed_since_the_question(monkeypatch: pytest.MonkeyPatch) -> None:
     cib = running(*BOTH, count=2)
-    (service,) = services(cib, NOW, ("web",))
+    (service,) = find_services(cib, NOW, ("web",))
     monkeypatch.setattr(drill.time, "time", lambda: NOW)
 
     def changed(home: str = "n1", target: str = "n2") -> list[str]:
         backend: Any = None
         settings = Settings.parse(SETTINGS, "f")
         cluster = drill.DrilledCluster(backend=backend, environ={}, settings=settings, status=status(2), cib=cib)
-        return drill._changed(cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60))
+        return drill._stale_plan_reasons(
+            cluster, DrillPlan(service=service, home=home, target=target, is_hard=False, limit_s=60)
+        )
 
     assert changed() == []
     assert "has left n2" in " ".join(changed("n2", "n1"))
-    give(cib.root, "n2", "standby", "on")
+    set_transient_attribute(cib.root, "n2", "standby", "on")
     assert "no other node can run web" in " ".join(changed())

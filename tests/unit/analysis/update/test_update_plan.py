@@ -9,10 +9,10 @@ from click.testing import CliRunner
 
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.update import text
-from quorate.analysis.update.plan import planned
-from quorate.analysis.update.predicted import predicted
+from quorate.analysis.update.plan import make_plan
+from quorate.analysis.update.predicted import predict_update
 from quorate.cli.update import update
-from quorate.core.doctor.departure import against_leaving
+from quorate.core.doctor.departure import objection_to_leaving
 from quorate.model.cib import Cib
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.settings import Settings
@@ -78,9 +78,9 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
     run = UpdateRun(
         id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES), options=Options(hold_after=1)
     )
-    plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
+    plan = make_plan(run, dict.fromkeys(NAMES, Survey(manager="apt", count=20)), STATUS, cib, SETTINGS, NOW)
     assert [(turn.node, turn.trials) for turn in plan.turns] == [("n3", ("one",)), ("n2", ("web",)), ("n1", ())]
-    lines = list(text.of_plan(plan, None, is_verbose=False))
+    lines = list(text.format_plan(plan, None, is_verbose=False))
     assert (
         not plan.objections
         and "   meanwhile ALL services stop if n1 or n2 fails" in lines
@@ -90,8 +90,10 @@ def test_idle_nodes_come_first_and_try_one_service_of_each_kind() -> None:
 
 def test_a_service_without_a_second_node() -> None:
     cib = cluster(service("one"), {"n1": {"one": "start"}}, ban("one", "n2", "n3"))
-    assert "one can run on no other node than n1" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
-    assert not against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not against_leaving(
+    assert "one can run on no other node than n1" in in_words(
+        objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ())
+    )
+    assert not objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ("one",)) and not objection_to_leaving(
         cib, STATUS, SETTINGS, "n2", NOW, ()
     )
 
@@ -102,7 +104,7 @@ def test_a_database_whose_replica_is_not_ready(scores: tuple[str, ...], is_refus
     clone = f'<clone id="ms">{meta}{service("db")}</clone>'
     cib = cluster(clone, {"n1": {"db": "promote"}, "n2": {"db": "start"}, "n3": {"db": "start"}}, scores=scores)
     assert (
-        "ms can be promoted on no other node" in in_words(against_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
+        "ms can be promoted on no other node" in in_words(objection_to_leaving(cib, STATUS, SETTINGS, "n1", NOW, ()))
     ) == is_refused
 
 
@@ -125,14 +127,14 @@ def test_the_simulator_plays_the_plan_from_where_the_services_are() -> None:
     home = '<rsc_location id="home" rsc="one" node="n2" score="100"/>'
     cib = cluster(service("one"), {"n2": {"one": "start"}}, home)
     run = UpdateRun(id="r", by="root", began_at=NOW, turns=tuple(Turn(node=name) for name in NAMES))
-    plan = planned(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
-    prediction = predicted(Inputs(settings=SETTINGS, cib=cib), plan, NOW)
+    plan = make_plan(run, dict.fromkeys(NAMES, Survey(manager="apt", count=1)), STATUS, cib, SETTINGS, NOW)
+    prediction = predict_update(Inputs(settings=SETTINGS, cib=cib), plan, NOW)
     assert not prediction.problem
     assert [(move.node, move.origin, move.target) for move in prediction.moves] == [
         ("n1", ("n2",), ("n1",)),
         ("", ("n1",), ("n2",)),
     ]
-    last = [line for line in text.of_plan(plan, prediction, is_verbose=False) if line.startswith("At the end")]
+    last = [line for line in text.format_plan(plan, prediction, is_verbose=False) if line.startswith("At the end")]
     assert re.fullmatch(
         r"At the end one moves from n1 to n2, away for about [\d.]+ s \(its time-outs allow 40 s\)", last[0]
     )

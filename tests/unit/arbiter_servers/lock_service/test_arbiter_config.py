@@ -8,7 +8,7 @@ import pytest
 
 from quorate.arbiter_servers.lock_service.access import AccessDenied, Tokens, new_token, plain_client, token_hash
 from quorate.arbiter_servers.lock_service.config import ArbiterConfig, PlainClient, TokenClient, example, parse
-from quorate.host.web.access import Rates
+from quorate.host.web.access import RateLimiter
 from quorate.model.settings import SettingsError
 
 HASH = "a" * 64
@@ -116,7 +116,7 @@ def test_the_allow_list_of_the_plain_interface():
 
 
 def test_a_rate_is_a_burst_and_then_so_many_a_second():
-    rates = Rates()
+    rates = RateLimiter()
     second = 1_000_000_000
     assert sum(rates.allows("a", 2.0, 0) for _ in range(50)) == 20
     assert sum(rates.allows("a", 2.0, second) for _ in range(50)) == 2

@@ -15,7 +15,7 @@ from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClie
 from quorate.arbiter_servers.lock_service.service import LockService, Metrics, Unavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import Batch, Contents, StoreError
-from quorate.core.locks import Lock, LockOutcome, LockRequest, Wish
+from quorate.core.locks import Lock, LockOutcome, LockRequest, PlainOperation
 from quorate.model.arbiters import Operation
 from tests.waiting import PATIENCE_SECONDS
 
@@ -37,7 +37,7 @@ class FakeStore:
             raise self.error
         self.batches.append(batch)
 
-    def tend(self) -> tuple[str, ...]:
+    def maintain(self) -> tuple[str, ...]:
         return self.troubles.pop(0) if self.troubles else ()
 
     def close(self) -> None:
@@ -106,10 +106,10 @@ def test_a_full_disk_grants_nothing_and_the_next_may():
         with pytest.raises(Unavailable, match="nothing was granted"):
             await service.ask(acquire())
         with pytest.raises(Unavailable):
-            await service.ask_plain("default", Wish.LOCK, "a")
+            await service.ask_plain("default", PlainOperation.LOCK, "a")
         store.error = None
         assert (await service.ask(acquire(owner="n2"))).lock.token == 12  # the first one's is not given again
-        assert (await service.ask_plain("default", Wish.LOCK, "b")).text == "ok"
+        assert (await service.ask_plain("default", PlainOperation.LOCK, "b")).text == "ok"
         assert not service.failed.done()
 
     with_service(store, work)
@@ -171,7 +171,7 @@ def test_what_is_forgotten_for_another_is_forgotten_on_the_disk(tmp_path: Path):
             given = (await service.ask(acquire(name))).lock
             await service.ask(msgspec.structs.replace(acquire(name), operation=Operation.RELEASE, token=given.token))
         assert (await service.ask(acquire("third"))).outcome is LockOutcome.GRANTED
-        assert (await service.ask_plain("plain", Wish.LOCK, "a")).text == "ok"
+        assert (await service.ask_plain("plain", PlainOperation.LOCK, "a")).text == "ok"
         await service.close()
 
     SqliteStore(tmp_path, is_first=True).close()
@@ -253,13 +253,13 @@ def test_only_one_may_have_the_file(tmp_path: Path):
 
 
 def test_what_threatens_the_store_is_said_when_it_begins(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("quorate.arbiter_servers.lock_service.service.TEND_SECONDS", 0)
+    monkeypatch.setattr("quorate.arbiter_servers.lock_service.service.MAINTENANCE_SECONDS", 0)
     store = FakeStore()
     store.troubles = [(), ("full",), ("full", "slow"), (), ("full",)]
     said: list[str] = []
 
     async def work(service: LockService) -> None:
-        tending = asyncio.create_task(service.tend(said.append))
+        tending = asyncio.create_task(service.maintain_store(said.append))
         async with asyncio.timeout(PATIENCE_SECONDS):
             while len(said) < 3:
                 await asyncio.sleep(0)

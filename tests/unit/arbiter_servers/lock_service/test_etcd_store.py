@@ -53,18 +53,18 @@ def test_what_is_written_is_read_again_without_what_was_released(etcd: EtcdMock)
 def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
     store = EtcdStore(Etcd(endpoints=(etcd.url,)))
     store.load()
-    assert store.tend() == ()
+    assert store.maintain() == ()
     first = etcd.revision
     assert etcd.compacted == []  # what is new stays for those who follow the changes
     for token in range(5, 25):
         grant(store, token)
-    assert store.tend() == ()
+    assert store.maintain() == ()
     assert etcd.compacted == [first]
-    assert store.tend() == ()
-    assert store.tend() == ()  # nothing was written since
+    assert store.maintain() == ()
+    assert store.maintain() == ()  # nothing was written since
     assert etcd.compacted == [first]
     grant(store, 30)
-    store.tend()
+    store.maintain()
     assert etcd.compacted == [first, first + 20]
     store.close()
 
@@ -72,9 +72,9 @@ def test_values_from_before_the_last_look_are_forgotten(etcd: EtcdMock):
 def test_etcd_may_forget_by_itself(etcd: EtcdMock):
     store = EtcdStore(Etcd(endpoints=(etcd.url,), compact=False))
     store.load()
-    store.tend()
+    store.maintain()
     grant(store, 5)
-    assert store.tend() == ()
+    assert store.maintain() == ()
     assert etcd.compacted == []
     store.close()
 
@@ -83,9 +83,9 @@ def test_who_may_not_compact_is_told_what_to_do_and_goes_on(etcd: EtcdMock):
     etcd.may_compact = False
     store = EtcdStore(Etcd(endpoints=(etcd.url,)))
     store.load()
-    store.tend()
+    store.maintain()
     grant(store, 5)
-    (told,) = store.tend()
+    (told,) = store.maintain()
     assert "--auto-compaction-retention" in told and "permission denied" in told
     grant(store, 6)
     store.close()
@@ -104,7 +104,7 @@ def test_a_full_store_is_told_before_it_is_full(etcd: EtcdMock, status: dict[str
     etcd.status = status
     store = EtcdStore(Etcd(endpoints=(etcd.url,)))
     store.load()
-    told = store.tend()
+    told = store.maintain()
     assert len(told) == bool(words)
     assert words in "".join(told)
     store.close()

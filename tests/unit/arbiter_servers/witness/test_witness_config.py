@@ -11,13 +11,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from quorate.arbiter_servers.lock_service.server import say
+from quorate.arbiter_servers.lock_service.server import log_line
 from quorate.arbiter_servers.witness import config, power, record
 from quorate.cli import quorate_witness
 from quorate.cli.quorate_witness import load
 from quorate.host.agents.settings import AgentSettings
 from quorate.host.arbiters import open_driver
-from quorate.host.arbiters.witness import active_in
+from quorate.host.arbiters.witness import count_active_resources
 from quorate.model.settings import SettingsError
 from tests import REPO_ROOT
 from tests.unit.host.arbiters.surroundings import arbiter, surroundings
@@ -140,14 +140,14 @@ def test_the_record_is_bounded_and_survives(tmp_path: Path, monkeypatch: pytest.
     again = record.AuditLog(tmp_path)
     again.write("cut", "pair", node="n2")
     again.close()
-    assert json.loads(record.last(tmp_path)[-1])["what"] == "cut"
+    assert json.loads(record.last_lines(tmp_path)[-1])["what"] == "cut"
     assert sum(path.stat().st_size for path in tmp_path.glob("witness.record*")) < 5_000
 
 
 def test_what_a_node_says_of_itself_forges_no_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Its boot id stands in the log and in the record, which nodes of other clusters write, too."""
     boot = "b\n<2>2026-12-22 pair cut node=n1"
-    say("notice", f"pair: cutting node=n2 boot={boot}")
+    log_line("notice", f"pair: cutting node=n2 boot={boot}")
     assert capsys.readouterr().err.count("\n") == 1
     written = record.AuditLog(tmp_path)
     written.write("cutting", "pair", node="n2", boot=boot)
@@ -168,9 +168,9 @@ def test_active_resources_by_their_newest_operation() -> None:
       <lrm_resource id="no"><lrm_rsc_op operation="monitor" call-id="3" rc-code="7"/></lrm_resource>
       <lrm_resource id="power" class="stonith"><lrm_rsc_op operation="start" call-id="4" rc-code="0"/></lrm_resource>
     </lrm_resources></lrm></node_state>"""
-    assert active_in(xml) == 1
+    assert count_active_resources(xml) == 1
     with pytest.raises(ValueError):
-        active_in(b"<a")
+        count_active_resources(b"<a")
 
 
 @pytest.mark.parametrize(

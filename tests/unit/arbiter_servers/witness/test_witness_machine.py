@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from quorate.core.witness import JUST_NS, Cut, NodeState, Side, Witness, better
+from quorate.core.witness import RECENT_POWER_OFF_NS, NodeState, PowerOff, Side, Witness, rank_partitions
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.words import in_words
 
@@ -52,34 +52,34 @@ def test_the_better_side_wins_in_any_order_of_asking(
     fresh = {each.node: each for each in states}
     asking = [Side(holder=members[0], members=members) for members in sides]
     for order in itertools.permutations(asking):
-        assert better(order, fresh)[0].holder == winner
+        assert rank_partitions(order, fresh)[0].holder == winner
 
 
 def test_a_side_without_a_rival_goes_on_at_once() -> None:
     one = witness()
     one.report(state("n1", "n1"), 0)
-    one.enter(ONE, 1)
+    one.enter_contest(ONE, 1)
     assert one.outcome("n1", 1).wins is True
 
 
 def test_a_contest_waits_for_the_other_side_and_the_one_that_serves_wins() -> None:
     one = witness()
     together(one)
-    one.enter(TWO, SECOND)
+    one.enter_contest(TWO, SECOND)
     waiting = one.outcome("n2", SECOND)
     assert waiting.wins is None and waiting.at == SECOND + SETTLE
-    one.enter(ONE, SECOND + 1)
+    one.enter_contest(ONE, SECOND + 1)
     assert one.outcome("n1", SECOND + 1).wins is True
     refused = one.outcome("n2", SECOND + 1)
     assert refused.wins is False and "n1 is preferred" in in_words(refused.why)
-    one.enter(TWO, SECOND + SETTLE)  # asks again at once: still refused
+    one.enter_contest(TWO, SECOND + SETTLE)  # asks again at once: still refused
     assert one.outcome("n2", SECOND + SETTLE).wins is False
 
 
 def test_a_better_side_that_does_not_ask_is_not_waited_for_for_ever() -> None:
     one = witness()
     together(one)
-    one.enter(TWO, SECOND)
+    one.enter_contest(TWO, SECOND)
     assert one.outcome("n2", SECOND + SETTLE - 1).wins is None
     assert one.outcome("n2", SECOND + SETTLE).wins is True
 
@@ -88,18 +88,18 @@ def test_a_silent_or_leaving_node_is_no_rival() -> None:
     for report, now in ((state("n1", "n1", "n2", serves=1), SILENT + 1), (state("n1", leaving=True), 1)):
         one = witness()
         one.report(report, 0)
-        one.enter(TWO, now)
+        one.enter_contest(TWO, now)
         assert one.outcome("n2", now).wins is True
 
 
 def test_a_winner_that_does_not_take_the_grant_blocks_nobody_for_long() -> None:
     one = witness()
     together(one)
-    one.enter(ONE, SECOND)
-    one.enter(TWO, SECOND)
+    one.enter_contest(ONE, SECOND)
+    one.enter_contest(TWO, SECOND)
     assert one.outcome("n1", SECOND).wins is True
     later = SECOND + SETTLE + 1
-    one.enter(TWO, later)
+    one.enter_contest(TWO, later)
     assert one.outcome("n2", later).wins is None  # a new contest
     assert one.outcome("n2", later + SETTLE).wins is True
 
@@ -108,18 +108,18 @@ def test_the_losers_power_is_cut_once_for_each_boot() -> None:
     one = witness()
     together(one)
     one.report(state("n2", "n2"), 9 * SECOND)
-    (cut,) = one.granted(ONE, 20 * SECOND, 10 * SECOND)
+    (cut,) = one.on_granted(ONE, 20 * SECOND, 10 * SECOND)
     assert (cut.node, cut.boot_id) == ("n2", "b1") and "it says that it is with nobody else" in in_words(cut.why)
-    assert one.granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # under way
-    one.cut_ended("n2", "b1", False, 12 * SECOND)
-    assert [c.node for c in one.granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the switch failed: again
-    one.cut_ended("n2", "b1", True, 13 * SECOND)
-    assert one.granted(ONE, 23 * SECOND, 13 * SECOND) == ()
+    assert one.on_granted(ONE, 21 * SECOND, 11 * SECOND) == ()  # under way
+    one.on_cut_finished("n2", "b1", False, 12 * SECOND)
+    assert [c.node for c in one.on_granted(ONE, 22 * SECOND, 12 * SECOND)] == ["n2"]  # the switch failed: again
+    one.on_cut_finished("n2", "b1", True, 13 * SECOND)
+    assert one.on_granted(ONE, 23 * SECOND, 13 * SECOND) == ()
     one.report(state("n2", "n2", boot="b2"), 60 * SECOND)  # it boots, and is alone at first
-    assert one.granted(ONE, 70 * SECOND, 61 * SECOND) == ()
+    assert one.on_granted(ONE, 70 * SECOND, 61 * SECOND) == ()
     one.report(state("n2", "n1", "n2", boot="b2"), 62 * SECOND)
-    assert one.granted(ONE, 80 * SECOND, 63 * SECOND) == ()  # it may be joining n1
-    assert [c.boot_id for c in one.granted(ONE, 80 * SECOND, 66 * SECOND)] == ["b2"]  # it has not been heard since
+    assert one.on_granted(ONE, 80 * SECOND, 63 * SECOND) == ()  # it may be joining n1
+    assert [c.boot_id for c in one.on_granted(ONE, 80 * SECOND, 66 * SECOND)] == ["b2"]  # it has not been heard since
 
 
 @pytest.mark.parametrize(
@@ -131,19 +131,19 @@ def test_who_was_not_in_the_cluster_is_not_cut(last: NodeState | None) -> None:
     one = witness()
     if last is not None:
         one.report(last, 0)
-    assert one.granted(ONE, 20 * SECOND, 10 * SECOND) == ()
+    assert one.on_granted(ONE, 20 * SECOND, 10 * SECOND) == ()
 
 
 def test_a_node_that_left_cleanly_after_being_a_member_is_not_cut() -> None:
     one = witness()
     together(one)
     one.report(state("n2", leaving=True), SECOND)
-    assert one.granted(ONE, 20 * SECOND, 2 * SECOND) == ()
+    assert one.on_granted(ONE, 20 * SECOND, 2 * SECOND) == ()
     one.report(state("n2"), 3 * SECOND)  # it is started again, and is alone at first
-    assert one.granted(ONE, 20 * SECOND, 4 * SECOND) == ()
+    assert one.on_granted(ONE, 20 * SECOND, 4 * SECOND) == ()
     together(one, 5 * SECOND)
     one.report(state("n2"), 6 * SECOND)
-    assert [cut.node for cut in one.granted(ONE, 20 * SECOND, 7 * SECOND)] == ["n2"]
+    assert [cut.node for cut in one.on_granted(ONE, 20 * SECOND, 7 * SECOND)] == ["n2"]
 
 
 def test_a_node_that_is_joining_the_side_is_not_cut() -> None:
@@ -152,22 +152,22 @@ def test_a_node_that_is_joining_the_side_is_not_cut() -> None:
     for name in ("n1", "n2", "n3"):
         one.report(state(name, "n1", "n2", "n3", serves=1), 0)
     side = Side(holder="n1", members=("n1", "n2"))
-    assert one.granted(side, 9 * SECOND, SECOND) == ()
+    assert one.on_granted(side, 9 * SECOND, SECOND) == ()
     one.report(state("n3", "n3", serves=1), SECOND)
-    assert [cut.node for cut in one.granted(side, 9 * SECOND, SECOND)] == ["n3"]
+    assert [cut.node for cut in one.on_granted(side, 9 * SECOND, SECOND)] == ["n3"]
 
 
 def test_without_cut_nobody_is_cut_unasked() -> None:
     one = witness(cuts=False)
     together(one)
-    assert one.granted(ONE, 20 * SECOND, SECOND) == ()
+    assert one.on_granted(ONE, 20 * SECOND, SECOND) == ()
     assert one.may_cut("n1", "n2", 2 * SECOND, is_settled=True).may
 
 
 def test_of_two_that_shoot_at_each_other_one_is_refused() -> None:
     one = witness()
     together(one)
-    one.granted(ONE, 20 * SECOND, SECOND)
+    one.on_granted(ONE, 20 * SECOND, SECOND)
     assert one.may_cut("n1", "n2", 2 * SECOND, is_settled=True).may
     refused = one.may_cut("n2", "n1", 2 * SECOND, is_settled=True)
     assert not refused.may and "the side of n1 holds the grant" in in_words(refused.why)
@@ -189,19 +189,19 @@ def test_while_nobody_holds_the_grant() -> None:
 def test_a_grant_that_has_run_out_allows_nothing() -> None:
     one = witness()
     one.report(state("n1", "n1"), 9 * SECOND)
-    one.granted(ONE, 10 * SECOND, 0)
+    one.on_granted(ONE, 10 * SECOND, 0)
     assert not one.may_cut("n1", "n2", 10 * SECOND, is_settled=True).may
 
 
 def test_just_cut_is_not_cut_again_unless_somebody_heard_of_it() -> None:
     one = witness()
     together(one)
-    one.granted(ONE, 60 * SECOND, SECOND)
-    one.cut_ended("n2", "b1", True, 2 * SECOND)
+    one.on_granted(ONE, 60 * SECOND, SECOND)
+    one.on_cut_finished("n2", "b1", True, 2 * SECOND)
     assert one.may_cut("n1", "n2", 3 * SECOND, is_settled=True).done
-    assert not one.may_cut("n1", "n2", 3 * SECOND + JUST_NS, is_settled=True).done
+    assert not one.may_cut("n1", "n2", 3 * SECOND + RECENT_POWER_OFF_NS, is_settled=True).done
     for word in (state("n2", "n2", boot="b2"), state("n1", "n1", "n2")):
-        one.cut_ended("n2", "", True, 4 * SECOND)
+        one.on_cut_finished("n2", "", True, 4 * SECOND)
         assert one.may_cut("n1", "n2", 5 * SECOND, is_settled=True).done
         one.report(word, 5 * SECOND)
         assert not one.may_cut("n1", "n2", 5 * SECOND, is_settled=True).done
@@ -218,12 +218,12 @@ def test_every_situation_of_two_nodes_has_one_winner_and_never_two_permissions()
                 members = (node,) if word == ("own",) else word
                 one.report(state(node, *members, serves=serves if node == "n2" else 0), 0)
         for holder in order:
-            one.enter(ONE if holder == "n1" else TWO, 1)
+            one.enter_contest(ONE if holder == "n1" else TWO, 1)
         winners = [holder for holder in order if one.outcome(holder, 1 + SETTLE).wins]
         assert len(winners) == 1
         assert winners[0] == ("n2" if serves and second is not None else "n1")
         side = ONE if winners[0] == "n1" else TWO
-        cuts: tuple[Cut, ...] = one.granted(side, 20 * SECOND, 2 * SECOND)
+        cuts: tuple[PowerOff, ...] = one.on_granted(side, 20 * SECOND, 2 * SECOND)
         assert {cut.node for cut in cuts} <= {"n1", "n2"} - {winners[0]}
         allowed = [
             n for n, other in (("n1", "n2"), ("n2", "n1")) if one.may_cut(n, other, 3 * SECOND, is_settled=True).may

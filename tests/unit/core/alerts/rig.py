@@ -97,11 +97,11 @@ class AlertsRig(Rig):
 
     def report(self, code: str, **fields: str) -> None:
         report = fx.Report(severity="warning", code=code, fields=fields)
-        self.take(self.alerts.report(report, self.situation, self.now, self.wall, self.state))
+        self.take(self.alerts.on_report(report, self.situation, self.now, self.wall, self.state))
 
     def result(self, operation: str, rc: int = 0, **more: Any) -> list[fx.Effect]:
         result = action(operation, rc, **more)
-        return self.take(self.alerts.result(result, self.now, self.wall, self.state))
+        return self.take(self.alerts.on_result(result, self.now, self.wall, self.state))
 
     def fenced(self, id: str = "f1", *, target: str = "n3", confirmed: bool = True, **more: Any) -> None:
         request = entries.FenceRequest(

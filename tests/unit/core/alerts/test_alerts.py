@@ -51,7 +51,7 @@ def test_probes_that_find_what_was_expected_and_what_was_refused_are_no_news():
     node = AlertsRig(PLAIN)
     node.result("monitor", 7, target=7)
     node.result("start", 99, status=4)
-    node.take(node.alerts.result(action("start", executor="n2", node="n2"), node.now, node.wall, node.state))
+    node.take(node.alerts.on_result(action("start", executor="n2", node="n2"), node.now, node.wall, node.state))
     assert node.all_told() == []
     node.result("monitor", 0, target=7)
     assert kinds(node) == ["resource"], "something runs where nothing was expected"
@@ -202,7 +202,9 @@ def test_what_the_wire_says_again_and_again_is_told_once_an_hour():
 
 def test_a_test_goes_to_everybody():
     node = AlertsRig(TWO.replace("<recipient", meta("m", quorate_kinds="none") + "<recipient", 1))
-    number, effects = node.alerts.raised(protocol.AlertRaised(serial=1, text="hello"), node.now, node.wall, node.state)
+    number, effects = node.alerts.on_alert_raised(
+        protocol.AlertRaised(serial=1, text="hello"), node.now, node.wall, node.state
+    )
     node.take(effects)
     assert (number, [c.event.values["desc"] for c in node.all_told()]) == (2, ["hello", "hello"])
 
@@ -445,7 +447,7 @@ def test_the_journal_is_written_anew_before_it_grows_without_end():
         node.result("start", uuid=str(number))
         node.end()
     assert len(node.kept) < 2_100
-    assert isinstance(node.kept[0], model.Whole) and node.kept[0].sequence > 500
+    assert isinstance(node.kept[0], model.JournalSnapshot) and node.kept[0].sequence > 500
 
 
 def test_the_cause_is_told_beside_pacemakers_words():

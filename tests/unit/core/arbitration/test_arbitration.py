@@ -41,8 +41,8 @@ class ArbitrationRig(Rig):
             arbiters=arbiters,
             token_ms=1000,
             electorate=self.electorate,
-            place=lambda: self.place,
-            serves=lambda: self.serves,
+            epoch_and_lineage=lambda: self.place,
+            is_active_member=lambda: self.serves,
             all_have=lambda index: True,
         )
         self.asked: list[Question] = []
@@ -51,11 +51,11 @@ class ArbitrationRig(Rig):
 
     def handle(self, event: ev.TimerFired) -> list[fx.Effect]:
         """The one timer of the arbitration. All else comes in through methods of its own."""
-        return self.machine.timer(self.now)
+        return self.machine.on_timer(self.now)
 
     def move_clock(self, now: int) -> None:
         super().move_clock(now)
-        self.machine.pass_time(now)
+        self.machine.expire(now)
 
     def carry_out(self, effect: fx.Effect) -> None:
         match effect:
@@ -65,12 +65,12 @@ class ArbitrationRig(Rig):
                 entry: Any = effect.entry
                 self.logged.append(entry)
                 if self.log_works:
-                    self.take(self.machine.applied(entry, self.now, mine=True, index=1))
+                    self.take(self.machine.on_entry_applied(entry, self.now, mine=True, index=1))
 
     def view(
         self, *, alone: bool = True, dc: bool = True, votes: int = 0, lost: tuple[LostNode, ...] = (LOST,)
     ) -> None:
-        self.take(self.machine.view_changed(self.now))
+        self.take(self.machine.on_view_changed(self.now))
         self.place = (self.place[0] + 1, self.place[1])
         self.facts(alone=alone, dc=dc, votes=votes, lost=lost)
 
@@ -93,16 +93,16 @@ class ArbitrationRig(Rig):
             lost=lost if alone else (),
             leads=leads,
         )
-        self.take(self.machine.consider(facts, self.now))
+        self.take(self.machine.update_facts(facts, self.now))
 
     def answer(self, verdict: Verdict, question: Question | None = None, **more: Any) -> None:
         question = question or self.asked[-1]
         said = ArbiterAnswer(arbiter=question.arbiter, key=question.key, verdict=verdict, **more)
-        self.take(self.machine.answered(said, self.now))
+        self.take(self.machine.on_answer(said, self.now))
 
     @property
     def granted(self) -> int:
-        return self.machine.standing(self.now).granted
+        return self.machine.status(self.now).granted
 
     def operations(self) -> list[Operation]:
         return [question.operation for question in self.asked]
@@ -148,7 +148,7 @@ def test_who_cannot_get_a_majority_takes_nobodys_grant() -> None:
 
 def test_of_two_sides_the_one_that_serves_asks_first() -> None:
     one = ArbitrationRig(LOCK, GATE)
-    one.take(one.machine.view_changed(one.now))
+    one.take(one.machine.on_view_changed(one.now))
     one.facts(leads=False)
     one.wait(499)
     assert {question.arbiter for question in one.asked} == {"gate"}
@@ -196,8 +196,8 @@ def test_a_grant_counts_from_the_asking_less_the_drift() -> None:
     one.now += 1_500 * MILLISECOND
     one.answer(Verdict.GRANTED, token=1)
     end = asked_at + LOCK.counted_ms * MILLISECOND
-    assert one.machine.standing(end - 1).granted == 1
-    assert one.machine.standing(end).granted == 0
+    assert one.machine.status(end - 1).granted == 1
+    assert one.machine.status(end).granted == 0
 
 
 def test_a_renewal_that_is_not_answered_ends_the_votes_at_that_instant() -> None:
@@ -224,15 +224,15 @@ def test_another_member_counts_less_by_a_token() -> None:
     other = ArbitrationRig(LOCK)
     other.view(dc=False)
     other.take(
-        other.machine.applied(
+        other.machine.on_entry_applied(
             entries.ArbiterGrant(arbiter="lock", key=1, verdict="granted", counts_ms=7_000, token=1),
             other.now,
             mine=False,
             index=1,
         )
     )
-    assert other.machine.standing(other.now + 5_999 * MILLISECOND).granted == 1
-    assert other.machine.standing(other.now + 6_000 * MILLISECOND).granted == 0
+    assert other.machine.status(other.now + 5_999 * MILLISECOND).granted == 1
+    assert other.machine.status(other.now + 6_000 * MILLISECOND).granted == 0
 
 
 def test_a_new_view_begins_without_grants_and_drops_late_answers() -> None:
@@ -333,62 +333,62 @@ def test_a_member_that_is_still_joining_the_new_view_is_not_lost(joining: tuple[
     one = ArbitrationRig(LOCK, votes={"n1": 1, "n2": 1, "n3": 1})
     one.view(alone=False)
     one.answer(Verdict.GRANTED, token=7)
-    one.take(one.machine.view_changed(one.now))
+    one.take(one.machine.on_view_changed(one.now))
     facts = ArbitrationFacts(
         synced=True, is_dc=True, votes=1, largest=1, complete=False, members=("n1",), lost=(), joining=joining
     )
-    one.take(one.machine.consider(facts, one.now))
+    one.take(one.machine.update_facts(facts, one.now))
     one.take(one.machine.leave(one.now))
     assert (one.operations()[-1] is Operation.RELEASE) is gives_back
 
 
 def test_the_moment_of_thought_comes_once_for_each_loss_and_is_bounded() -> None:
     one = ArbitrationRig(LOCK)
-    one.machine.noted(one.now, quorate=True)
+    one.machine.note_quorum(one.now, quorate=True)
     one.view()
     moment = 2 * LOCK.timeout_ms * MILLISECOND
     began = one.now
-    assert one.machine.standing(began + moment - 1).grace
-    assert not one.machine.standing(began + moment).grace
+    assert one.machine.status(began + moment - 1).grace
+    assert not one.machine.status(began + moment).grace
     one.now += SECOND
     one.view()
     one.now += SECOND
     one.view()
-    assert not one.machine.standing(began + moment).grace, "views in a row do not prolong it"
+    assert not one.machine.status(began + moment).grace, "views in a row do not prolong it"
 
 
 def test_an_objection_counts_and_silence_when_the_last_word_has_run_out() -> None:
     one = ArbitrationRig(GATE)
-    one.machine.noted(one.now, quorate=True)
+    one.machine.note_quorum(one.now, quorate=True)
     one.view()
-    assert one.machine.standing(one.now).unheard == ("gate",)
+    assert one.machine.status(one.now).unheard == ("gate",)
     one.answer(Verdict.CLEAR)
-    assert one.machine.standing(one.now).objections == ()
+    assert one.machine.status(one.now).objections == ()
     one.wait(GATE.counted_ms + 1)
-    assert one.machine.standing(one.now).objections == ("gate:silent",)
+    assert one.machine.status(one.now).objections == ("gate:silent",)
     one.answer(Verdict.OBJECTS, detail="10.0.0.1 does not answer")
-    assert one.machine.standing(one.now).objections == ("gate:objects",)
+    assert one.machine.status(one.now).objections == ("gate:objects",)
 
 
 def test_without_a_moment_of_thought_who_has_not_been_heard_objects() -> None:
     one = ArbitrationRig(GATE)
     one.view()
-    assert one.machine.standing(one.now).objections == ("gate:silent",)
+    assert one.machine.status(one.now).objections == ("gate:silent",)
     one.answer(Verdict.CLEAR)
-    assert one.machine.standing(one.now).objections == ()
+    assert one.machine.status(one.now).objections == ()
 
 
 def test_a_delay_ends_by_time_after_an_alarm() -> None:
     one = ArbitrationRig(DELAY)
     one.view()
-    assert one.machine.postponed(one.now) == ("n2",)
+    assert one.machine.postponed_nodes(one.now) == ("n2",)
     one.wait(1_000)
     assert one.codes() == ["takeover-postponed"]
     version = one.machine.version
     one.wait(3_999)
-    assert one.machine.postponed(one.now) == ("n2",)
+    assert one.machine.postponed_nodes(one.now) == ("n2",)
     one.wait(2)
-    assert one.machine.postponed(one.now) == () and one.machine.version > version
+    assert one.machine.postponed_nodes(one.now) == () and one.machine.version > version
     assert one.codes() == ["takeover-postponed", "takeover-decided"]
 
 
@@ -430,7 +430,7 @@ def test_a_change_of_the_view_does_not_prolong_a_delay() -> None:
     one.wait(4_000)
     one.view()
     one.wait(1_001)
-    assert one.machine.postponed(one.now) == ()
+    assert one.machine.postponed_nodes(one.now) == ()
 
 
 @pytest.mark.parametrize(("word", "postponed"), [("", ("n2",)), ("now", ()), ("no", ("n2",))])
@@ -438,16 +438,16 @@ def test_the_operators_word_ends_both_kinds(word: str, postponed: tuple[str, ...
     for arbiter in (DELAY, PERSON):
         one = ArbitrationRig(arbiter)
         one.view(lost=(LostNode(name="n2", boot_id="b2", word=word),))
-        assert one.machine.postponed(one.now) == postponed
+        assert one.machine.postponed_nodes(one.now) == postponed
     one.wait(3_600_000)
-    assert one.machine.postponed(one.now) == postponed, "a person is waited for without end"
+    assert one.machine.postponed_nodes(one.now) == postponed, "a person is waited for without end"
 
 
 def test_no_outlasts_the_delay() -> None:
     one = ArbitrationRig(DELAY)
     one.view(lost=(LostNode(name="n2", boot_id="b2", word="no"),))
     one.wait(10_000_000)
-    assert one.machine.postponed(one.now) == ("n2",)
+    assert one.machine.postponed_nodes(one.now) == ("n2",)
 
 
 def test_what_the_log_lost_is_asked_for_again_soon() -> None:
@@ -455,7 +455,7 @@ def test_what_the_log_lost_is_asked_for_again_soon() -> None:
     one.view()
     one.log_works = False
     one.answer(Verdict.GRANTED, token=1)
-    one.take(one.machine.lost(one.logged[-1], one.now))
+    one.take(one.machine.on_entry_lost(one.logged[-1], one.now))
     one.log_works = True
     one.wait(300)
     assert len(one.asked) == 2
@@ -467,7 +467,7 @@ def test_an_unknown_word_in_the_log_changes_nothing() -> None:
     one = ArbitrationRig(LOCK)
     one.view()
     one.take(
-        one.machine.applied(
+        one.machine.on_entry_applied(
             entries.ArbiterGrant(arbiter="lock", key=1, verdict="perhaps"), one.now, mine=False, index=1
         )
     )
@@ -478,7 +478,7 @@ def test_an_unknown_word_in_the_log_changes_nothing() -> None:
 @pytest.mark.parametrize("drift_ppm", [0, 10_000, 200_000])
 def test_a_lease_lasts_for_those_who_count_a_token_less(token_ms: int, drift_ppm: int) -> None:
     lock = Arbiter(name="lock", kind="lock", drift_ppm=drift_ppm)
-    asked = msgspec.structs.replace(lock, lease_ms=lock.lease_under(token_ms))
+    asked = msgspec.structs.replace(lock, lease_ms=lock.lease_for_token(token_ms))
     assert asked.counted_ms - token_ms > lock.interval_ms + 2 * lock.timeout_ms
     assert asked.lease_ms >= lock.lease_ms
 
@@ -486,7 +486,7 @@ def test_a_lease_lasts_for_those_who_count_a_token_less(token_ms: int, drift_ppm
 def test_only_who_shares_a_grant_needs_a_longer_lease() -> None:
     for votes, is_longer in (({"n1": 1, "n2": 1}, False), ({"n1": 1, "n2": 1, "n3": 1}, True)):
         one = ArbitrationRig(LOCK, votes=votes)
-        one.machine.count_by(6_000)
+        one.machine.set_token_timeout(6_000)
         one.view(votes=len(votes) - 1)
         assert one.asked[-1].operation is Operation.ACQUIRE
         assert (one.asked[-1].lease_ms > LOCK.lease_ms) is is_longer
@@ -498,7 +498,7 @@ def test_a_grant_that_was_asked_for_under_a_shorter_token_is_asked_for_anew() ->
     one.answer(Verdict.GRANTED, token=4)
     one.wait(2_000)
     assert one.asked[-1].operation is Operation.RENEW and len(one.logged) == 1
-    one.machine.count_by(6_000)
+    one.machine.set_token_timeout(6_000)
     one.answer(Verdict.GRANTED, token=4)
     assert len(one.logged) == 1 and one.granted == 1
     assert one.asked[-1].operation is Operation.RENEW and one.asked[-1].lease_ms > LOCK.lease_ms
@@ -528,7 +528,7 @@ def test_an_arbiter_that_gets_other_votes_is_asked_once_for_both_settings() -> N
     one.view()
     one.answer(Verdict.GRANTED, token=4)
     assert one.operations() == [Operation.ACQUIRE]
-    standing = one.machine.standing(one.now)
+    standing = one.machine.status(one.now)
     assert (standing.granted - standing.leaving, standing.granted - standing.coming) == (2, 1)
     one.machine.reconfigure((heavy,), msgspec.structs.replace(following, former=None), one.now)
     assert one.granted == 2, "the grant counts on"
@@ -539,11 +539,11 @@ def changing(one: ArbitrationRig, following: Arbiter) -> Electorate:
     agreed = Agreed(
         cluster="c", nodes=(), links=(), engine="heartbeat", token_ms=1000, quorum=Quorum(), arbiters=(LOCK,)
     )
-    step = agreement.begun(agreed, msgspec.structs.replace(agreed, arbiters=(following,)))
+    step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, arbiters=(following,)))
     after = Electorate(votes=one.electorate.votes, arbiter_votes=following.weight)
     both = msgspec.structs.replace(after, former=one.electorate)
     one.machine.reconfigure(
-        agreement.arbiters_of(step), both, one.now, agreement.leaving_arbiters(step), agreement.coming_arbiters(step)
+        agreement.arbiters_of(step), both, one.now, agreement.leaving_arbiters(step), agreement.incoming_arbiters(step)
     )
     return after
 
@@ -596,4 +596,4 @@ def test_arbiters_that_change_names_keep_their_own_grants() -> None:
     one.answer(Verdict.GRANTED, next(question for question in one.asked if question.arbiter == "a"), token=4)
     swapped = (msgspec.structs.replace(second, name="a"), msgspec.structs.replace(first, name="b"))
     one.machine.reconfigure(swapped, one.electorate, one.now)
-    assert [(line.arbiter.name, line.token) for line in one.machine.lines] == [("a", 0), ("b", 4)]
+    assert [(line.arbiter.name, line.token) for line in one.machine.states] == [("a", 0), ("b", 4)]

@@ -9,7 +9,7 @@ import pytest
 from quorate.core.arbitration import disk, disk_timing
 from quorate.core.arbitration import disk_format as form
 from quorate.core.arbitration.disk_format import Fault, Header, Letter, Record
-from quorate.core.arbitration.disk_timing import UNGUARDED_MS, Eviction, EvictionResult, Times
+from quorate.core.arbitration.disk_timing import NO_WATCHDOG_WAIT_MS, Eviction, EvictionResult, Times
 from quorate.model.arbiters import Operation, Question, Verdict
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import say
@@ -39,7 +39,7 @@ PEER = Record(node_id=2, boot=b"p" * 16, sequence=1, interval_ms=500, manager=Tr
 class DiskRig(Rig):
     """The machine with a disk of two slots and a letter box."""
 
-    TIMER_FIRED = disk.Fired
+    TIMER_FIRED = disk.TimerFired
 
     def __init__(self, setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> None:
         super().__init__(100 * SECOND)
@@ -76,12 +76,12 @@ class DiskRig(Rig):
         self.serve()
 
     def said(self, code: str) -> list[dict[str, str]]:
-        return [effect.fields for effect in self.effects if isinstance(effect, disk.Say) and effect.code == code]
+        return [effect.fields for effect in self.effects if isinstance(effect, disk.LogMessage) and effect.code == code]
 
 
 def begun(setup: disk.Setup = SETUP, own: Record | Fault | None = None) -> DiskRig:
     made = DiskRig(setup, own)
-    made.give(disk.Begun())
+    made.give(disk.DiskOpened())
     return made
 
 
@@ -130,25 +130,25 @@ def test_a_damaged_own_slot_is_not_written_over() -> None:
 def test_an_operation_that_hangs_is_answered_in_time_and_nothing_else_is_begun() -> None:
     machine = begun()
     machine.serve()
-    machine.give(disk.Questioned(client=5, question=question()))
+    machine.give(disk.QuestionReceived(client=5, question=question()))
     hanging = machine.pending
     assert isinstance(hanging, disk.Write)
     machine.now += 1_001 * MILLISECOND
-    machine.give(disk.Fired(name=disk.ASK_TIMER))
+    machine.give(disk.TimerFired(name=disk.ASK_TIMER))
     reply = machine.all_of(disk.DiskReply)[-1]
     assert isinstance(reply, disk.DiskReply)
     assert (reply.client, reply.answer.verdict) == (5, Verdict.SILENT)
     assert "has not ended a write for 1001 ms" in reply.answer.detail
-    machine.give(disk.Fired(name=disk.BEAT_TIMER))
+    machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
     assert machine.pending is hanging
 
 
 def test_a_question_of_another_node_and_a_second_question() -> None:
     machine = begun()
     machine.serve()
-    machine.give(disk.Questioned(client=1, question=question(holder="n2")))
-    machine.give(disk.Questioned(client=2, question=question()))
-    machine.give(disk.Questioned(client=3, question=question()))
+    machine.give(disk.QuestionReceived(client=1, question=question(holder="n2")))
+    machine.give(disk.QuestionReceived(client=2, question=question()))
+    machine.give(disk.QuestionReceived(client=3, question=question()))
     machine.serve()
     replies = {
         effect.client: effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply)
@@ -168,11 +168,11 @@ def test_a_letter_is_answered_and_obeyed_once() -> None:
     answer = machine.slots[0]
     assert isinstance(answer, Record)
     assert (answer.answered, answer.ending) == (77, True)
-    assert not machine.machine.is_content(machine.now)
+    assert not machine.machine.is_healthy(machine.now)
     machine.beat()
-    machine.give(disk.Fired(name=disk.END_TIMER))
+    machine.give(disk.TimerFired(name=disk.END_TIMER))
     assert len(machine.all_of(disk.EndNode)) == 1
-    machine.give(disk.EndFailed())
+    machine.give(disk.SelfFenceFailed())
     machine.beat()
     answer = machine.slots[0]
     assert isinstance(answer, Record)
@@ -184,7 +184,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
     machine.serve()
     machine.letter = letter()
     machine.now += 500 * MILLISECOND
-    machine.give(disk.Fired(name=disk.BEAT_TIMER))
+    machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
     for _ in range(2):
         assert machine.pending is not None
         done, machine.pending = machine.pending, None
@@ -192,7 +192,7 @@ def test_a_letter_is_obeyed_though_the_answer_cannot_be_written() -> None:
         if isinstance(done, disk.Write):
             machine.slots[0] = done.record
     machine.now += 1_001 * MILLISECOND
-    machine.give(disk.Fired(name=disk.END_TIMER))
+    machine.give(disk.TimerFired(name=disk.END_TIMER))
     assert len(machine.all_of(disk.EndNode)) == 1
 
 
@@ -202,12 +202,12 @@ def test_a_letter_is_read_and_obeyed_though_nothing_can_be_written() -> None:
     machine.is_read_only = True
     for _ in range(8):
         machine.beat()
-    assert machine.machine.is_content(machine.now)
+    assert machine.machine.is_healthy(machine.now)
     assert machine.said("disk-fails") == [{"arbiter": "qd", "error": "read-only file system"}]
     machine.letter = letter()
     machine.beat()
     machine.now += 1_001 * MILLISECOND
-    machine.give(disk.Fired(name=disk.END_TIMER))
+    machine.give(disk.TimerFired(name=disk.END_TIMER))
     assert len(machine.all_of(disk.EndNode)) == 1
 
 
@@ -216,7 +216,7 @@ def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
     machine.serve()
     for _ in range(3):
         machine.now += 500 * MILLISECOND
-        machine.give(disk.Fired(name=disk.BEAT_TIMER))
+        machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
         while machine.pending is not None:
             done, machine.pending = machine.pending, None
             machine.give(disk.DiskDone(key=done.key, error=f"{type(done).__name__} failed"))
@@ -226,13 +226,13 @@ def test_a_disk_that_fails_in_two_ways_is_told_once() -> None:
 def test_a_letter_to_another_boot_is_none_and_one_that_waits_is_answered() -> None:
     machine = DiskRig(own=Record(node_id=1, boot=FORMER, sequence=9))
     machine.letter = letter(boot=FORMER)
-    machine.give(disk.Begun())
+    machine.give(disk.DiskOpened())
     machine.serve()
     machine.beat()
     assert machine.all_of(disk.EndNode) == []
     restarted = DiskRig(own=Record(node_id=1, boot=BOOT, sequence=9))
     restarted.letter = letter()
-    restarted.give(disk.Begun())
+    restarted.give(disk.DiskOpened())
     restarted.serve()
     assert len(restarted.all_of(disk.EndNode)) == 1
     answer = restarted.slots[0]
@@ -242,17 +242,17 @@ def test_a_letter_to_another_boot_is_none_and_one_that_waits_is_answered() -> No
 
 def test_content_follows_the_letter_box_and_the_majority() -> None:
     machine = begun()
-    assert not machine.machine.is_content(machine.now)
+    assert not machine.machine.is_healthy(machine.now)
     machine.serve()
-    assert machine.machine.is_content(machine.now + 2_900 * MILLISECOND)
+    assert machine.machine.is_healthy(machine.now + 2_900 * MILLISECOND)
     machine.now += 10 * SECOND
-    assert not machine.machine.is_content(machine.now)
-    machine.give(disk.ManagerWord(sees=0b11, majority=True, at=machine.now))
-    assert machine.machine.is_content(machine.now)
-    assert not machine.machine.is_content(machine.now + 2 * SECOND)
+    assert not machine.machine.is_healthy(machine.now)
+    machine.give(disk.ManagerStatus(sees=0b11, majority=True, at=machine.now))
+    assert machine.machine.is_healthy(machine.now)
+    assert not machine.machine.is_healthy(machine.now + 2 * SECOND)
     machine.letter = Fault(what=DAMAGED)
     machine.beat()
-    assert not machine.machine.is_content(machine.now + 4 * SECOND)
+    assert not machine.machine.is_healthy(machine.now + 4 * SECOND)
     assert machine.said("disk-fails")[-1]["error"] == say("disk.box", fault=DAMAGED)
 
 
@@ -261,7 +261,7 @@ def test_only_an_armed_watchdog_is_told_to_the_others() -> None:
     machine.serve()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (0, 0)
-    machine.give(disk.ManagerWord(sees=0b11, majority=True, at=machine.now, armed=True))
+    machine.give(disk.ManagerStatus(sees=0b11, majority=True, at=machine.now, armed=True))
     machine.beat()
     assert isinstance(machine.slots[0], Record)
     assert (machine.slots[0].watchdog_ms, machine.slots[0].death_ms) == (5_000, 9_000)
@@ -274,7 +274,7 @@ def test_peers_that_live_and_fall_silent_are_told_and_named_in_answers() -> None
         machine.slots[1] = msgspec.structs.replace(PEER, sequence=sequence)
         machine.beat()
     assert machine.said("disk-peer-lives") == [{"arbiter": "qd", "node": "n2"}]
-    machine.give(disk.Questioned(client=1, question=question(Operation.LOOK)))
+    machine.give(disk.QuestionReceived(client=1, question=question(Operation.LOOK)))
     machine.serve()
     reply = machine.all_of(disk.DiskReply)[-1]
     assert isinstance(reply, disk.DiskReply)
@@ -288,7 +288,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     machine = begun()
     machine.serve()
     machine.now += 500 * MILLISECOND
-    machine.give(disk.Fired(name=disk.BEAT_TIMER))
+    machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
     written, machine.pending = machine.pending, None
     assert isinstance(written, disk.Write)
     machine.slots[0] = msgspec.structs.replace(written.record, boot=b"t" * 16, sequence=written.record.sequence + 5)
@@ -297,7 +297,7 @@ def test_a_second_machine_in_the_slot_stops_the_writing_for_good() -> None:
     assert machine.said("disk-foreign")
     count = len(machine.all_of(disk.Write))
     machine.beat()
-    machine.give(disk.Questioned(client=9, question=question()))
+    machine.give(disk.QuestionReceived(client=9, question=question()))
     machine.serve()
     assert len(machine.all_of(disk.Write)) == count
     reply = machine.all_of(disk.DiskReply)[-1]
@@ -309,12 +309,12 @@ def test_a_disk_that_lags_is_found_by_what_it_reads() -> None:
     machine = begun()
     machine.serve()
     before = machine.slots[0]
-    machine.give(disk.Questioned(client=1, question=question()))
+    machine.give(disk.QuestionReceived(client=1, question=question()))
     for _ in range(6):
         assert machine.pending is not None or machine.effects
         if machine.pending is None:
             machine.now += 100 * MILLISECOND
-            machine.give(disk.Fired(name=disk.BEAT_TIMER))
+            machine.give(disk.TimerFired(name=disk.BEAT_TIMER))
         done, machine.pending = machine.pending, None
         assert done is not None
         machine.give(disk.DiskDone(key=done.key, slots=(before, machine.slots[1])))  # the write is never seen
@@ -328,10 +328,10 @@ def test_a_node_that_came_later_may_hold_the_lease() -> None:
     holder = form.Value(slot=2, boot=b"3" * 16)
     learned = msgspec.structs.replace(PEER, decided=12, holder=holder)
     machine.slots[1] = learned
-    machine.give(disk.Questioned(client=1, question=question()))
+    machine.give(disk.QuestionReceived(client=1, question=question()))
     machine.serve()
     machine.slots.append(Record(node_id=3, boot=holder.boot, sequence=1, decided=12, holder=holder, lease_ms=8_000))
-    machine.give(disk.Questioned(client=2, question=question()))
+    machine.give(disk.QuestionReceived(client=2, question=question()))
     machine.serve()
     first, second = (effect.answer for effect in machine.all_of(disk.DiskReply) if isinstance(effect, disk.DiskReply))
     assert (first.verdict, second.verdict) == (Verdict.HELD, Verdict.HELD)
@@ -349,7 +349,7 @@ def eviction(record: Record = TARGET, is_named: bool = False) -> Eviction:
 
 def look(made: Eviction, record: Record, box: Letter | None, at: int) -> EvictionResult | None:
     """A reading that takes no time."""
-    return made.look(record, box, at, at)
+    return made.check(record, box, at, at)
 
 
 def test_an_answer_and_then_silence_is_off() -> None:
@@ -386,9 +386,9 @@ def test_silence_is_longer_than_beats_and_the_nodes_end_take(target: Record, nee
 def test_a_reading_that_takes_long_is_not_the_nodes_silence() -> None:
     made = eviction()
     answered = msgspec.structs.replace(TARGET, sequence=11, answered=77, ending=True)
-    assert made.look(answered, TO_TARGET, SECOND, 4 * SECOND) is None
-    assert made.look(answered, TO_TARGET, 5 * SECOND, 9 * SECOND) is None
-    assert made.look(answered, TO_TARGET, 6 * SECOND, 6 * SECOND) is not None
+    assert made.check(answered, TO_TARGET, SECOND, 4 * SECOND) is None
+    assert made.check(answered, TO_TARGET, 5 * SECOND, 9 * SECOND) is None
+    assert made.check(answered, TO_TARGET, 6 * SECOND, 6 * SECOND) is not None
 
 
 def test_who_answers_and_writes_on_is_not_off() -> None:
@@ -405,7 +405,7 @@ def test_who_answers_and_writes_on_is_not_off() -> None:
 
 def test_silence_is_off_after_what_the_watchdog_needs_and_not_before() -> None:
     made = eviction()
-    wait = disk_timing.letter_wait_ms(9_000, 10_000) * MILLISECOND
+    wait = disk_timing.pill_wait_ms(9_000, 10_000) * MILLISECOND
     assert look(made, TARGET, TO_TARGET, 0) is None
     assert look(made, TARGET, TO_TARGET, wait - 1) is None
     outcome = look(made, TARGET, TO_TARGET, wait)
@@ -428,7 +428,7 @@ def test_time_counts_only_while_the_letter_is_in_the_box() -> None:
 def test_without_a_watchdog_silence_is_a_failure() -> None:
     made = eviction(msgspec.structs.replace(TARGET, death_ms=0))
     assert look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, SECOND) is None
-    outcome = look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, UNGUARDED_MS * MILLISECOND)
+    outcome = look(made, msgspec.structs.replace(TARGET, death_ms=0), TO_TARGET, NO_WATCHDOG_WAIT_MS * MILLISECOND)
     assert outcome is not None
     assert not outcome.off
     assert "silence proves nothing" in outcome.text
@@ -465,8 +465,8 @@ def test_the_boot_that_is_meant_may_come_to_the_disk_after_its_letter() -> None:
 
 
 def test_a_node_that_never_wrote_gets_no_letter() -> None:
-    assert Eviction.refused("n2", Record(node_id=2, boot=form.NO_BOOT)) == say("disk.never-written", node="n2")
-    assert Eviction.refused("n2", Fault(what=DAMAGED)) == say("disk.slot", node="n2", fault=DAMAGED)
+    assert Eviction.refusal_reason("n2", Record(node_id=2, boot=form.NO_BOOT)) == say("disk.never-written", node="n2")
+    assert Eviction.refusal_reason("n2", Fault(what=DAMAGED)) == say("disk.slot", node="n2", fault=DAMAGED)
 
 
 def test_the_defaults_add_up() -> None:
@@ -496,5 +496,5 @@ def test_a_letters_time_covers_the_slowest_way_to_the_end() -> None:
     times = Times(token_ms=1_000, watchdog_ms=15_000)
     slowest = max(times.watch_ms, times.token_ms + disk_timing.VIEW_MS) + disk_timing.STALE_MS + 15_000
     assert disk_timing.death_ms(times) > slowest
-    assert disk_timing.letter_wait_ms(disk_timing.death_ms(times), 10_000) > disk_timing.death_ms(times) * 1.02
+    assert disk_timing.pill_wait_ms(disk_timing.death_ms(times), 10_000) > disk_timing.death_ms(times) * 1.02
     assert disk_timing.death_ms(Times(token_ms=1_000)) == 0

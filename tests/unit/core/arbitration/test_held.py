@@ -45,8 +45,8 @@ class Cluster:
             arbiters=(LOCK,),
             token_ms=1000,
             electorate=self.electorate,
-            place=lambda: (self.epoch, 1),
-            serves=lambda: self.serving == name,
+            epoch_and_lineage=lambda: (self.epoch, 1),
+            is_active_member=lambda: self.serving == name,
             all_have=lambda index: not self.deaf.intersection(self.sides[name]),
         )
 
@@ -54,7 +54,7 @@ class Cluster:
         self.epoch += 1
         self.sides = {name: side for side in sides for name in side}
         for name in self.sides:
-            self._carry_out(name, self.machines[name].view_changed(self.now))
+            self._carry_out(name, self.machines[name].on_view_changed(self.now))
         for name, side in self.sides.items():
             facts = ArbitrationFacts(
                 synced=True,
@@ -65,7 +65,7 @@ class Cluster:
                 members=side,
                 lost=tuple(LostNode(name=other, boot_id="b") for other in self.names if other not in side),
             )
-            self._carry_out(name, self.machines[name].consider(facts, self.now))
+            self._carry_out(name, self.machines[name].update_facts(facts, self.now))
 
     def restart(self, name: str) -> None:
         """Its manager is started anew and knows nothing of before."""
@@ -89,12 +89,12 @@ class Cluster:
                     if question.operation is Operation.RELEASE:
                         self.released_early += any(self.counted(member) for member in self.sides[by])
                     answer = self.model.answer(question, by, self.now)
-                    todo.extend((by, each) for each in machine.answered(answer, self.now))
+                    todo.extend((by, each) for each in machine.on_answer(answer, self.now))
                 case fx.Log(entry=entry):
                     assert isinstance(entry, ArbiterGrant)
                     for member in self.sides[by]:
                         if member not in self.deaf:
-                            said = self.machines[member].applied(entry, self.now, mine=member == by, index=1)
+                            said = self.machines[member].on_entry_applied(entry, self.now, mine=member == by, index=1)
                             todo.extend((member, each) for each in said)
                 case fx.SetTimer(at=at):
                     self.timers[by] = at
@@ -106,8 +106,8 @@ class Cluster:
         while self.timers and min(self.timers.values()) <= end:
             name = min(self.timers, key=lambda each: self.timers[each])
             self.now = max(self.now, self.timers.pop(name))
-            self.machines[name].pass_time(self.now)
-            self._carry_out(name, self.machines[name].timer(self.now))
+            self.machines[name].expire(self.now)
+            self._carry_out(name, self.machines[name].on_timer(self.now))
         self.now = end
 
     @property
@@ -116,7 +116,7 @@ class Cluster:
 
     def counted(self, name: str) -> int:
         """The votes of the arbiter, as this member counts them."""
-        return self.machines[name].standing(self.now).granted
+        return self.machines[name].status(self.now).granted
 
 
 def test_the_member_that_serves_holds_it_and_all_count_it() -> None:
@@ -169,7 +169,7 @@ def test_after_a_cut_the_side_that_serves_has_it_at_once_and_the_other_is_refuse
 def test_two_that_both_think_they_serve_are_not_both_granted_it() -> None:
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
-    cluster.machines["n1"]._serves = lambda: True
+    cluster.machines["n1"]._is_active_member = lambda: True
     cluster.least.clear()
     cluster.wait(10 * LOCK.lease_ms)
     assert cluster.holder == "n2" and cluster.least == {"n1": 1, "n2": 1}, (
@@ -236,7 +236,7 @@ def test_a_grant_that_is_on_its_way_into_the_log_is_not_the_one_that_was_taken_b
     cluster = Cluster("n1", "n2", serving="n2")
     cluster.wait(SETTLED_MS)
     holder = cluster.machines["n2"]
-    (line,) = holder.lines
+    (line,) = holder.states
     assert holder._is_counted_elsewhere(line, cluster.now)
     line.taken_back_at = 1
     assert not holder._is_counted_elsewhere(line, cluster.now)

@@ -30,8 +30,8 @@ BEGIN = 1_000 * SECOND
         pytest.param(waits.late_order_until(BEGIN, 1_000, -1), 15, id="late order, quick device"),
         pytest.param(waits.late_order_until(BEGIN, 10_000, 2_000), 22, id="late order, slow device and a delay"),
         pytest.param(waits.late_order_boot_until(BEGIN - 7 * SECOND, BEGIN), 12, id="boot after a late order"),
-        pytest.param(waits.lapse_until(BEGIN, 0, 30_000), 30, id="lapse"),
-        pytest.param(waits.lapse_until(BEGIN, BEGIN + 2 * SECOND, 30_000), 32, id="lapse, granted later"),
+        pytest.param(waits.promise_expiry_until(BEGIN, 0, 30_000), 30, id="lapse"),
+        pytest.param(waits.promise_expiry_until(BEGIN, BEGIN + 2 * SECOND, 30_000), 32, id="lapse, granted later"),
     ],
 )
 def test_a_wait_lasts_as_long_as_the_table_says(until: int, seconds: int) -> None:
@@ -47,13 +47,13 @@ def test_an_engine_is_awaited_no_longer_than_a_manager_unless_its_node_must_stop
 
 
 def test_an_operators_word_ends_the_takeover_delay_or_makes_it_endless() -> None:
-    assert [waits.takeover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
+    assert [waits.failover_delay_until(BEGIN, word, ()) for word in ("", "now", "no")] == [0, 0, waits.NEVER]
 
 
 def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
     def held(is_postponed: bool = False, never_seen: bool = False, regained: bool = False) -> set[Presence]:
         given = {"is_postponed": is_postponed, "awaits_never_seen": never_seen, "has_regained_quorum": regained}
-        return {presence for presence in Presence if waits.holds_back(presence, **given)}
+        return {presence for presence in Presence if waits.is_held_back(presence, **given)}
 
     assert held() == set()
     assert held(is_postponed=True) == set(Presence)
@@ -62,6 +62,6 @@ def test_each_wait_holds_back_only_the_nodes_that_it_is_for() -> None:
 
 
 def test_a_fencing_that_an_operator_asks_for_is_not_postponed() -> None:
-    assert waits.holds_back_request("n2", ("n2",), by_operator=False)
-    assert not waits.holds_back_request("n2", ("n2",), by_operator=True)
-    assert not waits.holds_back_request("n3", ("n2",), by_operator=False)
+    assert waits.is_request_held_back("n2", ("n2",), by_operator=False)
+    assert not waits.is_request_held_back("n2", ("n2",), by_operator=True)
+    assert not waits.is_request_held_back("n3", ("n2",), by_operator=False)

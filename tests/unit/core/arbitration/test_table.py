@@ -10,8 +10,8 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.arbiters import arbiters as command
-from quorate.cli.arbiters import table_text
-from quorate.core.arbitration.table import WORDS, Decision, decide, decisions, speaking
+from quorate.cli.arbiters import format_table
+from quorate.core.arbitration.table import VERDICTS, Decision, answering_arbiters, decide, decisions
 from quorate.core.quorum.rights import POLICIES, Electorate
 from quorate.model.arbiters import Arbiter, Nature
 
@@ -40,11 +40,11 @@ def electorate(arbiters: tuple[Arbiter, ...], votes: dict[str, int] | None = Non
 def both_sides(arbiters: tuple[Arbiter, ...], policy: str) -> Iterator[tuple[Decision, Decision]]:
     """Each node alone, each with its own words and its own clock; an arbiter that votes grants to one of them at most."""
     voters = electorate(arbiters)
-    asked = speaking(arbiters)
-    words = list(itertools.product(*(WORDS[arbiter.nature] for arbiter in asked)))
+    asked = answering_arbiters(arbiters)
+    words = list(itertools.product(*(VERDICTS[arbiter.nature] for arbiter in asked)))
     rows = {
         node: {
-            (said, thinking): decide(voters, arbiters, (node,), said, policy=policy, thinking=thinking)
+            (said, thinking): decide(voters, arbiters, (node,), said, policy=policy, in_grace=thinking)
             for said in words
             for thinking in (True, False)
         }
@@ -88,7 +88,7 @@ def test_an_objection_takes_all_rights_and_consent_gives_none(
     votes = any(arbiter.nature is Nature.VOTE for arbiter in arbiters)
     voters = electorate(arbiters, two_node=two_node and not votes)
     without = [arbiter for arbiter in arbiters if arbiter.nature is Nature.VOTE]
-    for words in itertools.product(*(WORDS[arbiter.nature] for arbiter in speaking(arbiters))):
+    for words in itertools.product(*(VERDICTS[arbiter.nature] for arbiter in answering_arbiters(arbiters))):
         row = decide(voters, arbiters, ("n1",), words, policy=policy)
         granted = row.lost
         vetoes = [word for arbiter, word in zip(arbiters, words, strict=True) if arbiter.nature is Nature.VETO]
@@ -102,7 +102,7 @@ def test_an_objection_takes_all_rights_and_consent_gives_none(
 
 def test_while_all_are_here_an_objection_changes_nothing() -> None:
     voters = electorate((GATE,))
-    for word in WORDS[Nature.VETO]:
+    for word in VERDICTS[Nature.VETO]:
         granted = decide(voters, (GATE,), ("n1", "n2"), (word,)).lost
         assert granted.keep and granted.fence and granted.write and granted.take_over
 
@@ -140,7 +140,7 @@ def test_what_a_side_does_is_a_code() -> None:
 
 
 def test_the_table_has_every_word_of_every_arbiter() -> None:
-    text = table_text(electorate((LOCK, GATE, DELAY)), (LOCK, GATE, DELAY))
+    text = format_table(electorate((LOCK, GATE, DELAY)), (LOCK, GATE, DELAY))
     for word in ("granted", "refused", "silent", "clear", "objects", "fences, then takes over", "stops what it runs"):
         assert word in text
     assert "Fencing and what follows wait for delay" in text
@@ -149,7 +149,7 @@ def test_the_table_has_every_word_of_every_arbiter() -> None:
 
 def test_the_table_is_bounded() -> None:
     many = tuple(Arbiter(name=f"a{i}", kind="lock") for i in range(7))
-    text = table_text(Electorate(votes={"n1": 9, "n2": 9}, arbiter_votes=7), many)
+    text = format_table(Electorate(votes={"n1": 9, "n2": 9}, arbiter_votes=7), many)
     assert text.splitlines()[-1] == "... more than 600 rows"
 
 

@@ -6,7 +6,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import settle
+from quorate.core.replication.apply import mark_stopped
 from quorate.model.graph import Action
 
 from .rig import (
@@ -152,7 +152,7 @@ def test_what_was_under_way_on_a_node_that_is_off_is_awaited_by_nobody() -> None
     rig.schedule(synapse(operation(1, "start", "b", "n1")))
     rig.result(rig.requests()[-1].key)
     assert not rig.controller.is_idle  # it may run there still
-    settle(rig.state, "n3", Presence.DOWN)  # as its confirmed fencing does, in the transition that asked for it
+    mark_stopped(rig.state, "n3", Presence.DOWN)  # as its confirmed fencing does, in the transition that asked for it
     rig.give(ev.TimerFired(name="any"))
     assert rig.controller.is_idle
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import msgspec
 import pytest
 
-from quorate.core.controller.backoff import FREE, FREE_ANYWHERE, Backoff
+from quorate.core.controller.backoff import FREE_ATTEMPTS, FREE_ATTEMPTS_ANYWHERE, Backoff
 from quorate.core.controller.requests import action_request
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import HistoryCleared
@@ -32,11 +32,11 @@ class Loop:
     def held(self, node: str, resource: str = "") -> int:
         """For how many whole seconds its start is held up there."""
         start = operation(1, "start", resource or self._resource, node, **self._attributes)
-        return max(0, self.pauses.until(start, self.now) - self.now) // SECOND
+        return max(0, self.pauses.paused_until(start, self.now) - self.now) // SECOND
 
     def begin(self, node: str, resource: str = "") -> None:
         start = operation(1, "start", resource or self._resource, node, **self._attributes)
-        self.pauses.asked(action_request(start, "1:1:0:a"), self.now)
+        self.pauses.on_action_request(action_request(start, "1:1:0:a"), self.now)
         self.now += 300 * MILLISECOND
 
     def run(self, nodes: Sequence[str], seconds: int) -> int:
@@ -45,7 +45,7 @@ class Loop:
         while self.now < end:
             node = nodes[times % len(nodes)]
             start = operation(1, "start", self._resource, node, **self._attributes)
-            self.now = max(self.now, self.pauses.until(start, self.now))
+            self.now = max(self.now, self.pauses.paused_until(start, self.now))
             self.begin(node)
             times += 1
         return times
@@ -64,12 +64,12 @@ def test_a_service_that_wanders_over_many_nodes_comes_to_rest() -> None:
     loop.run(nodes, 60)
     assert loop.run(nodes, 600) <= 11
     assert loop.told
-    assert [(said.fields["resource"], said.fields["place"]) for said in loop.pauses.slowed_down(loop.now)] == [
+    assert [(said.fields["resource"], said.fields["place"]) for said in loop.pauses.delay_messages(loop.now)] == [
         ("a", say("manager.node-after-node"))
     ]
 
 
-@pytest.mark.parametrize("resource, times", [("a", FREE_ANYWHERE + 3), ("a:0", FREE + 3)])
+@pytest.mark.parametrize("resource, times", [("a", FREE_ATTEMPTS_ANYWHERE + 3), ("a:0", FREE_ATTEMPTS + 3)])
 def test_the_first_try_on_a_node_waits_for_nothing(resource: str, times: int) -> None:
     loop = Loop(resource, **(UNIQUE if ":" in resource else {}))
     for _ in range(times):
@@ -94,32 +94,32 @@ def test_looking_for_a_service_on_all_nodes_at_once_is_no_wandering() -> None:
     for _ in range(2):
         for number in range(40):
             probe = operation(1, "monitor", "a", f"n{number}")
-            assert pauses.until(probe, SECOND) == 0
-            pauses.asked(action_request(probe, "1:1:7:a"), SECOND)
+            assert pauses.paused_until(probe, SECOND) == 0
+            pauses.on_action_request(action_request(probe, "1:1:7:a"), SECOND)
 
 
 def test_after_a_change_of_the_configuration_it_is_tried_once_at_once_and_counted_on() -> None:
     loop = Loop("a")
-    for _ in range(FREE + 3):
+    for _ in range(FREE_ATTEMPTS + 3):
         loop.begin("n1")
     assert loop.held("n1") == 7
-    loop.pauses.spare()
+    loop.pauses.skip_next_pauses()
     assert not loop.held("n1")
-    assert loop.pauses.slowed_down(loop.now) == []
+    assert loop.pauses.delay_messages(loop.now) == []
     loop.begin("n1")
     assert loop.held("n1") == 15
-    assert loop.pauses.slowed_down(loop.now)
+    assert loop.pauses.delay_messages(loop.now)
 
 
 def test_a_cleanup_is_about_what_it_names() -> None:
     loop = Loop("a")
     for resource in ("a", "b", "c:0"):  # so often that the pauses are as long as they get
         for node in ("n1", "n2"):
-            for _ in range(FREE + 6):
+            for _ in range(FREE_ATTEMPTS + 6):
                 loop.begin(node, resource)
     loop.pauses.forget(HistoryCleared(request="", node="n1", resource="a"))
     loop.pauses.forget(HistoryCleared(request="", node=None, resource="c"))
-    for _ in range(FREE - 1):
+    for _ in range(FREE_ATTEMPTS - 1):
         assert not loop.held("n1", "a")
         loop.begin("n1", "a")
     places = [(resource, node) for resource in ("a", "b", "c:0") for node in ("n1", "n2")]
@@ -132,7 +132,7 @@ def test_what_was_refused_on_one_node_is_not_held_up_for_it_on_another() -> None
     for _ in range(10):
         loop.begin("n1")
         refused = action_request(operation(1, "start", "a:0", "n1", **UNIQUE), "1:1:0:a")
-        loop.pauses.refuse(result_of(refused, RC_REFUSED, 4), loop.now)
+        loop.pauses.on_refused(result_of(refused, RC_REFUSED, 4), loop.now)
     assert loop.held("n1")
     assert not loop.held("n2")
 
@@ -141,7 +141,7 @@ def test_what_was_refused_on_one_node_is_not_held_up_for_it_on_another() -> None
 def test_an_agent_that_writes_to_the_configuration_while_it_runs_has_mended_nothing(writer: str, waits: bool) -> None:
     rig = ControllerRig()
     rig.all_online()
-    for _ in range(FREE + 3):
+    for _ in range(FREE_ATTEMPTS + 3):
         rig.schedule(synapse(operation(1, "start", "a", "n1")))
         while "a" not in [request.resource for request in rig.state.pending.values()]:
             rig.wait(500)

@@ -149,11 +149,13 @@ def test_what_comes_again_and_again_is_slowed_down_and_named_and_the_rest_goes_o
     pauses = [(after - before) // 10**9 for before, after in zip(times, times[1:], strict=False)]
     assert pauses[:3] == [0, 0, 0] and pauses[3:] == [1, 2, 4, 8, 16, 32, 60, 60]
     assert rig.codes().count("action-repeats") == 1
-    assert [(said.fields["resource"], said.fields["place"]) for said in rig.controller.slowed_down()] == [("a", "n1")]
+    assert [(said.fields["resource"], said.fields["place"]) for said in rig.controller.delay_messages()] == [
+        ("a", "n1")
+    ]
     rig.schedule(synapse(operation(2, "start", "a", "n1")), synapse(operation(3, "start", "b", "n1")))
     assert rig.requests()[-1].resource == "b"
     rig.foreign(change())  # somebody has mended it
-    assert rig.controller.slowed_down() == []
+    assert rig.controller.delay_messages() == []
     rig.result(rig.requests()[-1].key)
     rig.schedule(synapse(operation(2, "start", "a", "n1")))
     assert rig.requests()[-1].resource == "a"

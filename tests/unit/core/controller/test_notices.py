@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import settle
+from quorate.core.replication.apply import mark_stopped
 from quorate.core.replication.notices import Notice
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
@@ -173,7 +173,7 @@ def lost_under_another_dc(how: str) -> ControllerRig:
     if how == "stopped":
         rig.foreign(request("stop", "n3", "9:1:0:former", notify="false"))
         rig.foreign(result_of(request("stop", "n3", "9:1:0:former", notify="false")))
-    settle(rig.state, "n2", Presence.DOWN)
+    mark_stopped(rig.state, "n2", Presence.DOWN)
     return rig
 
 

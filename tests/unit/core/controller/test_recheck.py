@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.controller.scheduler_runs import LOOK_NS, Recheck
+from quorate.core.controller.scheduler_runs import WALL_CLOCK_POLL_NS, Recheck
 from quorate.model.ids import SECOND
 
 WALL = 1_700_000_000
@@ -12,7 +12,7 @@ def looks(recheck: Recheck, wall_at: dict[int, int], until: int = 4_000) -> int 
     """The second in which it is due; `wall_at`: by how much the clock is ahead from a second on."""
     now = 0
     while (
-        at := recheck.next_look(now, WALL + now // SECOND + ahead(wall_at, now))
+        at := recheck.next_check_at(now, WALL + now // SECOND + ahead(wall_at, now))
     ) is not None and at < until * SECOND:
         assert at > now
         now = at
@@ -41,7 +41,7 @@ def test_the_first_of_interval_and_date_counts() -> None:
 
 def test_a_clock_that_is_put_forward_is_noticed_soon() -> None:
     found = looks(made(0, WALL + 3_600), {100: 3_600})
-    assert found is not None and 100 <= found <= 100 + LOOK_NS // SECOND
+    assert found is not None and 100 <= found <= 100 + WALL_CLOCK_POLL_NS // SECOND
 
 
 def test_a_clock_that_is_put_back_does_not_bring_the_date_early() -> None:

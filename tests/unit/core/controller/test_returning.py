@@ -137,7 +137,7 @@ def test_when_somebody_has_it_fenced_all_goes_on() -> None:
     rig.situation(postponed=("n3",))
     rig.schedule(synapse(fencing(1, "n3")))
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
     assert is_fenced(rig) and not is_awaited(rig)
 
 

@@ -244,13 +244,13 @@ def test_long_submissions_are_cut_and_small_ones_travel_together() -> None:
     messages = []
     while outgoing.may_send:
         messages.append(outgoing.next_pieces())
-        outgoing.came_back()
+        outgoing.on_own_message_delivered()
     assert all(sum(len(piece.payload) for piece in message) <= MESSAGE_BYTES for message in messages)
     assert (
         sum(len(piece.payload) for message in messages for piece in message if piece.number == 1) == 3 * MESSAGE_BYTES
     )
     assert len(messages) <= 5
-    assert outgoing.lose_begun() == list(range(1, 30)) and outgoing.queued_bytes == 0
+    assert outgoing.abandon_in_flight() == list(range(1, 30)) and outgoing.queued_bytes == 0
 
 
 def test_votequorums_no_is_a_veto_in_the_view() -> None:

@@ -13,9 +13,17 @@ from click.testing import CliRunner
 
 from quorate.cli import detect as command
 from quorate.cli.detect import detect
-from quorate.core.detector import AddressSeen, NodeSeen, Observation, ProbeFailure, Role, Truth, judge
+from quorate.core.detector import (
+    AddressObservation,
+    NodeObservation,
+    Observation,
+    ProbeFailure,
+    Role,
+    Truth,
+    check_observation,
+)
 from quorate.host.detector import report
-from quorate.host.detector.probes import ProbeRound, addresses_in, dc_in, read_keepalived
+from quorate.host.detector.probes import ProbeRound, parse_addresses, parse_dc, read_keepalived
 from quorate.host.probes import ProbeError
 from quorate.model.files import detector as detector_file
 from quorate.model.settings import SettingsError
@@ -93,22 +101,24 @@ def test_a_file_that_cannot_be_used_is_unknown_not_well(tmp_path: Path, content:
 def seen() -> Observation:
     return Observation(
         nodes=(
-            NodeSeen(
+            NodeObservation(
                 name="n1",
                 role=Role.PRIMARY,
                 alive=Truth.YES,
                 macs=frozenset({"52:54:00:00:00:01"}),
                 services={"web": Truth.YES},
             ),
-            NodeSeen(name="n2", role=Role.STANDBY, alive=Truth.UNKNOWN, macs=frozenset({"52:54:00:00:00:02"}), dc="n2"),
+            NodeObservation(
+                name="n2", role=Role.STANDBY, alive=Truth.UNKNOWN, macs=frozenset({"52:54:00:00:00:02"}), dc="n2"
+            ),
         ),
-        addresses=(AddressSeen(address="192.0.2.100", macs=frozenset({"52:54:00:00:00:02"})),),
+        addresses=(AddressObservation(address="192.0.2.100", macs=frozenset({"52:54:00:00:00:02"})),),
         failures=(ProbeFailure(subject="n2/dc", what='said "no"\n| twice'),),
     )
 
 
 def test_the_same_is_told_in_each_form() -> None:
-    findings = judge(seen())
+    findings = check_observation(seen())
     assert report.text(findings, seen()).splitlines()[0] == "SPLIT BRAIN"
     told = json.loads(report.as_json(findings, seen()))
     assert (told["state"], told["exit_code"]) == ("split-brain", 2)
@@ -163,10 +173,10 @@ def test_what_nodes_say_is_read_with_care() -> None:
     shown = (
         "2: eth0    inet 192.0.2.1/24 brd 192.0.2.255 scope global eth0\n2: eth0    inet6 2001:DB8::1/64 scope global\n"
     )
-    assert addresses_in(shown) == {"192.0.2.1", "2001:db8::1"}
-    assert addresses_in("192.0.2.100/24\nnonsense\n") == {"192.0.2.100"}
-    assert dc_in("Designated Controller is: n1\n") == "n1"
-    assert dc_in("Designated Controller is: none\n") == dc_in("") == dc_in("\n$(rm)\n") == ""
+    assert parse_addresses(shown) == {"192.0.2.1", "2001:db8::1"}
+    assert parse_addresses("192.0.2.100/24\nnonsense\n") == {"192.0.2.100"}
+    assert parse_dc("Designated Controller is: n1\n") == "n1"
+    assert parse_dc("Designated Controller is: none\n") == parse_dc("") == parse_dc("\n$(rm)\n") == ""
 
 
 def test_included_files_are_found_beside_the_one_that_includes_them(tmp_path: Path) -> None:

@@ -7,16 +7,16 @@ import itertools
 import pytest
 
 from quorate.core.detector import (
-    AddressSeen,
+    AddressObservation,
     Confirmation,
     Judgement,
-    NodeSeen,
+    NodeObservation,
     Observation,
     PluginState,
     ProbeFailure,
     Role,
     Truth,
-    judge,
+    check_observation,
     worst,
 )
 
@@ -25,8 +25,8 @@ YES, NO, UNKNOWN = Truth.YES, Truth.NO, Truth.UNKNOWN
 MAC1, MAC2, STRANGER = "52:54:00:00:00:01", "52:54:00:00:00:02", "52:54:00:00:00:99"
 
 
-def node(name: str, role: Role, mac: str, *, alive: Truth = YES, web: Truth = YES, **more: object) -> NodeSeen:
-    return NodeSeen(name=name, role=role, alive=alive, macs=frozenset({mac}), services={"web": web}, **more)  # type: ignore[arg-type]
+def node(name: str, role: Role, mac: str, *, alive: Truth = YES, web: Truth = YES, **more: object) -> NodeObservation:
+    return NodeObservation(name=name, role=role, alive=alive, macs=frozenset({mac}), services={"web": web}, **more)  # type: ignore[arg-type]
 
 
 def codes(*macs: str, first: dict[str, object] | None = None, second: dict[str, object] | None = None) -> list[str]:
@@ -35,9 +35,9 @@ def codes(*macs: str, first: dict[str, object] | None = None, second: dict[str, 
             node("n1", Role.PRIMARY, MAC1, **(first or {})),  # type: ignore[arg-type]
             node("n2", Role.STANDBY, MAC2, **(second or {})),  # type: ignore[arg-type]
         ),
-        addresses=(AddressSeen(address=VIP, macs=frozenset(macs)),),
+        addresses=(AddressObservation(address=VIP, macs=frozenset(macs)),),
     )
-    return [finding.code for finding in judge(seen)]
+    return [finding.code for finding in check_observation(seen)]
 
 
 def test_a_healthy_pair_has_no_findings() -> None:
@@ -73,22 +73,22 @@ def test_a_virtual_mac_is_no_stranger_and_does_not_say_who_holds_the_address() -
 
 
 def test_two_cards_of_one_machine_are_no_duplicate() -> None:
-    both = NodeSeen(name="n1", role=Role.PRIMARY, alive=YES, macs=frozenset({MAC1, MAC2}))
-    seen = Observation(nodes=(both,), addresses=(AddressSeen(address=VIP, macs=frozenset({MAC1, MAC2})),))
-    assert judge(seen) == ()
+    both = NodeObservation(name="n1", role=Role.PRIMARY, alive=YES, macs=frozenset({MAC1, MAC2}))
+    seen = Observation(nodes=(both,), addresses=(AddressObservation(address=VIP, macs=frozenset({MAC1, MAC2})),))
+    assert check_observation(seen) == ()
 
 
 def test_nobody_holds_it_when_nobody_answers_or_all_say_so() -> None:
     assert codes() == ["nobody-holds"]
     both = {"holds": {VIP: NO}}
-    unasked = AddressSeen(address=VIP, could_ask=False)
+    unasked = AddressObservation(address=VIP, could_ask=False)
     all_say = Observation(
         nodes=(node("n1", Role.PRIMARY, MAC1, **both), node("n2", Role.STANDBY, MAC2, **both)),  # type: ignore[arg-type]
         addresses=(unasked,),
     )
-    assert [finding.code for finding in judge(all_say)] == ["nobody-holds"]
+    assert [finding.code for finding in check_observation(all_say)] == ["nobody-holds"]
     nobody_said = Observation(nodes=(node("n1", Role.PRIMARY, MAC1),), addresses=(unasked,))
-    assert judge(nobody_said) == ()
+    assert check_observation(nobody_said) == ()
 
 
 def test_two_dcs_and_two_holders_of_a_lock() -> None:
@@ -102,15 +102,15 @@ def test_two_dcs_and_two_holders_of_a_lock() -> None:
 
 def test_a_look_that_failed_is_never_all_well() -> None:
     seen = Observation(nodes=(), addresses=(), failures=(ProbeFailure(subject="n1", what="no"),))
-    assert worst(judge(seen)) is PluginState.UNKNOWN
+    assert worst(check_observation(seen)) is PluginState.UNKNOWN
 
 
 def test_an_address_may_have_its_own_primary() -> None:
     nodes = (node("n1", Role.ANY, MAC1), node("n2", Role.ANY, MAC2))
-    there = AddressSeen(address=VIP, macs=frozenset({MAC2}), primary="n1")
-    assert [f.code for f in judge(Observation(nodes=nodes, addresses=(there,)))] == ["split-brain"]
-    free = AddressSeen(address=VIP, macs=frozenset({MAC2}))
-    assert judge(Observation(nodes=nodes, addresses=(free,))) == ()
+    there = AddressObservation(address=VIP, macs=frozenset({MAC2}), primary="n1")
+    assert [f.code for f in check_observation(Observation(nodes=nodes, addresses=(there,)))] == ["split-brain"]
+    free = AddressObservation(address=VIP, macs=frozenset({MAC2}))
+    assert check_observation(Observation(nodes=nodes, addresses=(free,))) == ()
 
 
 def test_every_combination_of_two_nodes() -> None:
@@ -153,8 +153,8 @@ def test_what_is_told_changes_when_it_is_confirmed(
 ) -> None:
     confirmation = Confirmation(2)
     for findings in looks:
-        confirmation.take(findings)
-    assert (list(confirmation.told), confirmation.is_waiting) == (told, is_waiting)
+        confirmation.add_round(findings)
+    assert (list(confirmation.confirmed_findings), confirmation.is_waiting) == (told, is_waiting)
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from quorate.core.doctor import Diagnosis, Facts, Running, examine
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from tests import build
 from tests.build import device, op, operations, parameters, primitive
 
@@ -116,8 +116,8 @@ def started(name: str) -> str:
     )
 
 
-def tried(**nodes: Tried) -> dict[str, Tried]:
-    good = Tried(worked_at=NOW - DAY, device="power")
+def tried(**nodes: FencingAttempts) -> dict[str, FencingAttempts]:
+    good = FencingAttempts(worked_at=NOW - DAY, device="power")
     return {"n1": good, "n2": good, "n3": good} | nodes
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.bonds import Bond, Early, bonds_to_devices, findings, started_early
+from quorate.core.doctor.bonds import DeviceDependency, EarlyStart, device_dependencies, findings, started_early
 
 from .bonds_helpers import colocation, heartbeat, order
 from .clusters import POWER, facts, pair_cib, service, started
@@ -33,8 +33,8 @@ VM = service("vm")
     ],
 )
 def test_a_service_needs_no_fence_device(constraint: str, by: str) -> None:
-    assert bonds_to_devices(pair_cib(POWER, VM, constraints=constraint)) == (
-        (Bond(by=by, service="vm", device="power"),) if by else ()
+    assert device_dependencies(pair_cib(POWER, VM, constraints=constraint)) == (
+        (DeviceDependency(by=by, service="vm", device="power"),) if by else ()
     )
 
 
@@ -64,14 +64,14 @@ MYSQL = heartbeat("db", "mysql", datadir="/srv/db/mysql", config="/etc/my.cnf")
 )
 def test_data_on_a_file_system_wait_until_it_is_mounted(resources: str, constraints: str, early: bool) -> None:
     found = started_early(pair_cib(POWER, resources, constraints=constraints))
-    assert found == ((Early(service="db", disk="fs", path="/srv/db/mysql"),) if early else ())
+    assert found == ((EarlyStart(service="db", disk="fs", path="/srv/db/mysql"),) if early else ())
 
 
 def test_a_file_system_within_another_one_waits_for_it_and_data_for_the_nearest() -> None:
     inner = heartbeat("inner", "Filesystem", device="/dev/sdb", directory="/srv/db/mysql")
     assert started_early(pair_cib(DATA, inner, MYSQL)) == (
-        Early(service="inner", disk="fs", path="/srv/db/mysql"),
-        Early(service="db", disk="inner", path="/srv/db/mysql"),
+        EarlyStart(service="inner", disk="fs", path="/srv/db/mysql"),
+        EarlyStart(service="db", disk="inner", path="/srv/db/mysql"),
     )
 
 

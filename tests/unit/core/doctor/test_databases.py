@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.bonds import data_left_behind, left_behind
+from quorate.core.doctor.bonds import data_left_behind, databases_with_local_data
 from quorate.core.doctor.services import all_primitives
 
 from .bonds_helpers import colocation, heartbeat, order
@@ -39,5 +39,5 @@ PROMOTABLE = '<meta_attributes id="c-m"><nvpair id="c-p" name="promotable" value
 )
 def test_a_database_needs_its_data_where_it_runs(resources: str, constraints: str, found: bool) -> None:
     configuration = pair_cib(resources, constraints=constraints)
-    assert left_behind(configuration, all_primitives(configuration)) == (("db",) if found else ())
+    assert databases_with_local_data(configuration, all_primitives(configuration)) == (("db",) if found else ())
     assert [each.code for each in data_left_behind(facts(configuration=configuration))] == ["data-stays"] * found

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from lxml import etree
 
-from quorate.core.doctor import cost_of_leaving, services_lost_by_rest
+from quorate.core.doctor import cost_of_leaving, services_lost_by_standby
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.settings import Settings
@@ -27,13 +27,13 @@ def test_one_of_a_healthy_cluster_costs_nothing() -> None:
 def test_two_of_four_take_quorum_and_all_services_with_them(text: str | None) -> None:
     settings = Settings.parse(text, "f") if text else None
     cost = cost_of_leaving(running(WEB, DB), status(), settings, ["n1", "n2"], NOW)
-    assert in_words(cost.said) == "after this 2 of 4 nodes are left: no quorum; web and db stop"
+    assert in_words(cost.message) == "after this 2 of 4 nodes are left: no quorum; web and db stop"
 
 
 def test_a_policy_that_lets_services_go_on_costs_quorum_alone() -> None:
     cib = running(WEB, DB, no_quorum_policy="ignore")
     cost = cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n2", "n3"], NOW)
-    assert in_words(cost.said) == "after this 2 of 4 nodes are left: no quorum"
+    assert in_words(cost.message) == "after this 2 of 4 nodes are left: no quorum"
 
 
 def test_in_maintenance_mode_nothing_is_lost() -> None:
@@ -46,7 +46,7 @@ def test_one_of_two_costs_nothing_and_the_last_one_all() -> None:
     settings, cib = Settings.parse(SETTINGS, "f"), running(WEB, count=2)
     assert cost_of_leaving(cib, status(2), settings, ["n1"], NOW).is_harmless
     assert (
-        in_words(cost_of_leaving(cib, status(2), settings, ["n1", "n2"], NOW).said)
+        in_words(cost_of_leaving(cib, status(2), settings, ["n1", "n2"], NOW).message)
         == "after this no node is left: web stops"
     )
 
@@ -71,14 +71,14 @@ def test_a_free_arbiter_gives_its_vote_to_who_is_left(last: str) -> None:
     for chosen in (settings, None):  # None: a user who may not read the file
         cost = cost_of_leaving(cib, asked(office=last), chosen, ["n1"], NOW)
         assert cost.is_harmless and cost.arbiters == ("office",)
-        assert in_words(cost.said) == "after this 1 of 2 nodes is left; quorum is kept with the vote of office"
+        assert in_words(cost.message) == "after this 1 of 2 nodes is left; quorum is kept with the vote of office"
 
 
 @pytest.mark.parametrize(("last", "silent"), [("silent", ()), ("stale", ()), ("held", ()), ("free", ("office",))])
 def test_an_arbiter_that_does_not_help_keeps_no_quorum(last: str, silent: tuple[str, ...]) -> None:
     settings, cib = Settings.parse(SETTINGS.replace("two_node = true", "") + LOCK, "f"), running(WEB, count=2)
     cost = cost_of_leaving(cib, asked(office=last), settings, ["n1"], NOW, silent=silent)
-    assert in_words(cost.said) == "after this 1 of 2 nodes is left: no quorum; web stops" and not cost.arbiters
+    assert in_words(cost.message) == "after this 1 of 2 nodes is left: no quorum; web stops" and not cost.arbiters
 
 
 def test_an_arbiter_that_nobody_needs_is_not_named() -> None:
@@ -95,9 +95,9 @@ def test_a_service_that_only_one_node_may_run() -> None:
     assert cost_of_leaving(cib, status(), Settings.parse(FOUR, "f"), ["n1"], NOW).losses == say(
         "doctor.services-stop", services=("web",)
     )
-    assert services_lost_by_rest(cib, ["n1"], NOW) == ("web",)
-    assert services_lost_by_rest(cib, ["n2", "n3", "n4"], NOW) == ()
-    assert services_lost_by_rest(cib, NAMES, NOW) == ("web", "db")
+    assert services_lost_by_standby(cib, ["n1"], NOW) == ("web",)
+    assert services_lost_by_standby(cib, ["n2", "n3", "n4"], NOW) == ()
+    assert services_lost_by_standby(cib, NAMES, NOW) == ("web", "db")
 
 
 @pytest.mark.parametrize(("role", "cost"), [("Started", ("web",)), ("Stopped", ())])
@@ -111,4 +111,4 @@ def test_what_is_being_stopped_anyway_is_no_loss(role: str, cost: tuple[str, ...
             f'<meta_attributes id="m"><nvpair id="m1" name="target-role" value="{role}"/></meta_attributes>'
         )
     )
-    assert services_lost_by_rest(cib, ["n1"], NOW) == cost
+    assert services_lost_by_standby(cib, ["n1"], NOW) == cost

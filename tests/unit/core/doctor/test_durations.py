@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor import examine
-from quorate.core.doctor.timing import misfits
+from quorate.core.doctor.timing import timeout_mismatches
 from quorate.model.cib import Cib
-from quorate.model.state.durations import Took, key, merged, parse, render, with_cut_off, with_run
+from quorate.model.state.durations import ActionStats, key, merge_durations, parse, render, with_run, with_timeout
 
 from .clusters import facts
 
@@ -21,31 +21,34 @@ DOCUMENT = (
 )
 
 
-def lines(**took: Took) -> list[str]:
+def lines(**took: ActionStats) -> list[str]:
     names = {"start": ("start", 0), "stop": ("stop", 0), "monitor": ("monitor", 10_000), "deep": ("monitor", 60_000)}
     found = {key("db:0", *names[name]): each for name, each in took.items()}
-    return [each.line for each in misfits(Cib.parse(DOCUMENT.encode()), found)]
+    return [each.line for each in timeout_mismatches(Cib.parse(DOCUMENT.encode()), found)]
 
 
 @pytest.mark.parametrize(
     ("took", "told"),
     [
-        ({"start": Took(runs=3, longest_ms=29_000)}, []),
-        ({"start": Took(runs=3, longest_ms=41_000)}, ["crm configure set db.start.timeout 180s"]),
-        ({"stop": Took(runs=1, longest_ms=12_000)}, ["crm configure set db.stop.timeout 40s"]),  # 20 s by default
-        ({"monitor": Took(runs=900, longest_ms=15_000)}, ["crm configure set db.monitor.10s.timeout 60s"]),
+        ({"start": ActionStats(runs=3, longest_ms=29_000)}, []),
+        ({"start": ActionStats(runs=3, longest_ms=41_000)}, ["crm configure set db.start.timeout 180s"]),
+        (
+            {"stop": ActionStats(runs=1, longest_ms=12_000)},
+            ["crm configure set db.stop.timeout 40s"],
+        ),  # 20 s by default
+        ({"monitor": ActionStats(runs=900, longest_ms=15_000)}, ["crm configure set db.monitor.10s.timeout 60s"]),
         # a monitor that takes a moment, and hung once
-        ({"monitor": Took(runs=900, longest_ms=300, cut_off=1, cut_off_ms=20_000)}, []),
+        ({"monitor": ActionStats(runs=900, longest_ms=300, cut_off=1, cut_off_ms=20_000)}, []),
         # a start that has never ended in time
-        ({"start": Took(cut_off=4, cut_off_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
+        ({"start": ActionStats(cut_off=4, cut_off_ms=60_000)}, ["crm configure set db.start.timeout 180s"]),
         # it was given more time since
-        ({"start": Took(cut_off=4, cut_off_ms=30_000)}, []),
-        ({"deep": Took(runs=900, longest_ms=900)}, ["crm configure set db.monitor.60s.timeout 90s"]),
-        ({"deep": Took(runs=2, longest_ms=900)}, []),  # too few to say it
-        ({"deep": Took(runs=900, longest_ms=900_000)}, []),  # it is needed
+        ({"start": ActionStats(cut_off=4, cut_off_ms=30_000)}, []),
+        ({"deep": ActionStats(runs=900, longest_ms=900)}, ["crm configure set db.monitor.60s.timeout 90s"]),
+        ({"deep": ActionStats(runs=2, longest_ms=900)}, []),  # too few to say it
+        ({"deep": ActionStats(runs=900, longest_ms=900_000)}, []),  # it is needed
     ],
 )
-def test_timeouts_are_advised_from_the_measured_durations(took: dict[str, Took], told: list[str]) -> None:
+def test_timeouts_are_advised_from_the_measured_durations(took: dict[str, ActionStats], told: list[str]) -> None:
     assert lines(**took) == told
 
 
@@ -61,10 +64,11 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
     """It must fit all resources that have it."""
     cib = Cib.parse(DOCUMENT.replace(DB, SHARED).encode())
     took = {
-        key(name, "monitor", 10_000): Took(runs=9, longest_ms=ms) for name, ms in (("one", 15_000), ("two", 19_000))
+        key(name, "monitor", 10_000): ActionStats(runs=9, longest_ms=ms)
+        for name, ms in (("one", 15_000), ("two", 19_000))
     }
-    took |= {key(name, "start"): Took(runs=9, longest_ms=19_000) for name in ("one", "two")}
-    took |= {key("one", "monitor", 60_000): Took(runs=900, longest_ms=900)}
+    took |= {key(name, "start"): ActionStats(runs=9, longest_ms=19_000) for name in ("one", "two")}
+    took |= {key("one", "monitor", 60_000): ActionStats(runs=900, longest_ms=900)}
     (finding,) = (
         each for each in examine(facts(configuration=cib, took=took)).findings if each.code == "timeout-short"
     )
@@ -73,17 +77,17 @@ def test_a_time_out_of_a_template_is_changed_there() -> None:
         "crm configure set base.monitor.10s.timeout 60s",
         "crm configure set two.start.timeout 60s",
     )
-    assert [each.line for each in misfits(cib, took) if not each.is_short] == [
+    assert [each.line for each in timeout_mismatches(cib, took) if not each.is_short] == [
         "crm configure set base.monitor.60s.timeout 90s"
     ]
-    took |= {key("two", "monitor", 60_000): Took(runs=900, longest_ms=900_000)}  # it needs the long time
-    assert [each for each in misfits(cib, took) if not each.is_short] == []
+    took |= {key("two", "monitor", 60_000): ActionStats(runs=900, longest_ms=900_000)}  # it needs the long time
+    assert [each for each in timeout_mismatches(cib, took) if not each.is_short] == []
 
 
 def test_the_doctor_says_it_with_the_commands() -> None:
     took = {
-        key("db", "stop"): Took(runs=1, longest_ms=15_000),
-        key("db", "monitor", 60_000): Took(runs=99, longest_ms=10),
+        key("db", "stop"): ActionStats(runs=1, longest_ms=15_000),
+        key("db", "monitor", 60_000): ActionStats(runs=99, longest_ms=10),
     }
     found = examine(facts(configuration=Cib.parse(DOCUMENT.encode()), took=took)).findings
     assert {each.code: each.lines for each in found if each.code.startswith("timeout-")} == {
@@ -93,18 +97,18 @@ def test_the_doctor_says_it_with_the_commands() -> None:
 
 
 def test_what_is_kept_of_many_runs() -> None:
-    took = Took()
+    took = ActionStats()
     for ms, day in ((500, 0), (900, 1), (700, 2)):
         took = with_run(took, ms, day * 86_400)
-    assert took == Took(runs=3, longest_ms=900, at=86_400)
+    assert took == ActionStats(runs=3, longest_ms=900, at=86_400)
     assert with_run(took, 100, 92 * 86_400).longest_ms == 100  # a longest run of three months ago counts no more
-    assert with_cut_off(with_cut_off(took, 20_000), 10_000) == Took(
+    assert with_timeout(with_timeout(took, 20_000), 10_000) == ActionStats(
         runs=3, longest_ms=900, at=86_400, cut_off=2, cut_off_ms=20_000
     )
 
 
 def test_the_file_of_durations_is_read_back_and_merged() -> None:
-    found = {key("db", "start"): Took(runs=1, longest_ms=5, at=7)}
+    found = {key("db", "start"): ActionStats(runs=1, longest_ms=5, at=7)}
     assert parse(render(found)) == found
     assert parse(b"?") == parse(b"[]") == {}
-    assert merged(found, found) == {key("db", "start"): Took(runs=2, longest_ms=5, at=7)}
+    assert merge_durations(found, found) == {key("db", "start"): ActionStats(runs=2, longest_ms=5, at=7)}

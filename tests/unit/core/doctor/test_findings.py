@@ -7,18 +7,18 @@ from msgspec.structs import replace
 
 from quorate.core.doctor import (
     CODES,
-    Card,
     Facts,
     MachineFacts,
     MachineProblem,
+    NetworkInterface,
     Peer,
     Running,
     Severity,
     bonds,
+    disk_space_problem,
     examine,
     live,
     outages,
-    problem_of_room,
     promises,
     storage,
     timing,
@@ -29,7 +29,7 @@ from quorate.model.messages.protocol import LinkState, NodeFacts, Trouble, Waiti
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.state import left_running
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
 from tests.build import device
 
@@ -65,8 +65,8 @@ def machine(code: str, *, fatal: bool = False) -> MachineFacts:
 
 def cards(one: str, other: str, carrier: str = "eth0") -> MachineFacts:
     own = {
-        "10.0.0.1": Card(interface="a", network=one, carrier="eth0"),
-        "10.0.1.1": Card(interface="b", network=other, carrier=carrier),
+        "10.0.0.1": NetworkInterface(interface="a", network=one, carrier="eth0"),
+        "10.0.1.1": NetworkInterface(interface="b", network=other, carrier=carrier),
     }
     return MachineFacts(cards=own)
 
@@ -102,7 +102,7 @@ def placed(constraints: str, inside: str = "") -> Facts:
 
 
 INTERLEAVED = '<meta_attributes id="i{0}"><nvpair id="iv{0}" name="interleave" value="true"/></meta_attributes>'
-TOOK_4_S = tried(n2=Tried(worked_at=NOW - DAY, took_s=4))
+TOOK_4_S = tried(n2=FencingAttempts(worked_at=NOW - DAY, took_s=4))
 MATTERS = WEB.replace(
     "</primitive>", '<meta_attributes id="m"><nvpair id="p" name="priority" value="1"/></meta_attributes></primitive>'
 )
@@ -162,14 +162,18 @@ BITES: list[tuple[str, Severity, Facts]] = [
         W,
         facts(configuration=pair_cib(device("p", "fence_apc", pcmk_host_list="n1 n2 n9"), status=started("p"))),
     ),
-    ("fencing-failed", U, facts(tried=tried(n2=Tried(worked_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
-    ("fencing-untested", W, facts(tried=tried(n2=Tried()))),
+    ("fencing-failed", U, facts(tried=tried(n2=FencingAttempts(worked_at=NOW - 2 * DAY, failed_at=NOW - DAY)))),
+    ("fencing-untested", W, facts(tried=tried(n2=FencingAttempts()))),
     ("fencing-untested", W, facts(tried={})),
     ("address-twice", U, facts(configuration=pair_cib(POWER, *ADDRESSES, status=started("power")))),
     ("needs-dlm", U, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "controld"), status=started("power")))),
     ("needs-dlm", W, facts(configuration=pair_cib(POWER, WEB.replace("IPaddr2", "lvmlockd"), status=started("power")))),
-    ("fencing-test-old", A, facts(tried=tried(n1=Tried(worked_at=NOW - 200 * DAY)))),
-    ("head-start-short", W, facts(tried=tried(n2=Tried(worked_at=NOW - DAY, took_s=9)))),  # and nobody remembers it
+    ("fencing-test-old", A, facts(tried=tried(n1=FencingAttempts(worked_at=NOW - 200 * DAY)))),
+    (
+        "head-start-short",
+        W,
+        facts(tried=tried(n2=FencingAttempts(worked_at=NOW - DAY, took_s=9))),
+    ),  # and nobody remembers it
     ("head-start-short", W, facts(configuration=delayed("5s"), tried={})),  # each waits as long as the other
     ("head-start-short", W, facts(configuration=delayed("n1:5s;n2:1s"), tried=TOOK_4_S)),
     ("head-start-short", W, facts(configuration=delayed("n1:9s;n2:0s", pcmk_delay_max="5s"), tried=TOOK_4_S)),
@@ -265,7 +269,7 @@ BITES: list[tuple[str, Severity, Facts]] = [
     (
         "left-running",
         W,
-        facts(running=running(sentences=tuple(left_running.sentences("n2", '{"web": ["12 (perl)"]}')))),
+        facts(running=running(sentences=tuple(left_running.status_messages("n2", '{"web": ["12 (perl)"]}')))),
     ),
     ("changes-lost", W, facts(configuration=pair_cib(POWER, WEB, status=started("power") + LOSS), running=running())),
     (
@@ -359,7 +363,7 @@ SOUND = {
     ),
     "a quorum disk": facts(NO_ARBITER + DISK + WATCHDOG, pair_cib(POWER, WEB, status=started("power"))),
     "a clock that may be right": facts(running=of_peer(ahead_ms=2500, within_ms=600)),
-    "a failure that was mended": facts(tried=tried(n2=Tried(worked_at=NOW - DAY, failed_at=NOW - 2 * DAY))),
+    "a failure that was mended": facts(tried=tried(n2=FencingAttempts(worked_at=NOW - DAY, failed_at=NOW - 2 * DAY))),
     "clones that wait for their neighbours": placed('<rsc_order id="o" first="c1" then="c2"/>', INTERLEAVED),
     "clones that wait for nobody": placed(
         f'<rsc_order id="o"><resource_set id="s" sequential="false">{REFERENCES}</resource_set></rsc_order>'
@@ -442,9 +446,9 @@ def test_a_file_that_is_missing_is_no_service_that_does_not_run(text: str, remed
 
 def test_a_full_disk_is_told_before_it_is_full() -> None:
     total = 100_000_000_000
-    assert problem_of_room("/var/lib/quorate", total // 10, total) is None
+    assert disk_space_problem("/var/lib/quorate", total // 10, total) is None
     for free in (total // 25, 0):
-        problem = problem_of_room("/var/lib/quorate", free, total)
+        problem = disk_space_problem("/var/lib/quorate", free, total)
         assert problem is not None
         (found,) = diagnosed(facts(machine=MachineFacts(problems=(problem,)))).findings
         assert (found.code, found.severity) == ("disk-full", W) and "/var/lib/quorate" in in_words(found.what)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core.doctor import verdict
-from quorate.core.doctor.next_loss import Crowded, crowded
+from quorate.core.doctor.next_loss import MemoryShortage, memory_shortages
 from quorate.model.state.usage import NodeUsage, ServiceUsage
 from quorate.model.words import in_words
 
@@ -21,7 +21,9 @@ def node(name: str, total: int = 64, others: int = 4, **services: int) -> NodeUs
 
 
 def found(state: State, *usage: NodeUsage) -> list[tuple[str, str, str, str, tuple[str, ...]]]:
-    return [(each.lost, each.node, each.needs, each.has, each.services) for each in crowded(state.cib, NOW, usage)]
+    return [
+        (each.lost, each.node, each.needs, each.has, each.services) for each in memory_shortages(state.cib, NOW, usage)
+    ]
 
 
 TWO = cluster(up("power", "app"), up("db"), size=2, resources=APP + resource("db") + POWER)
@@ -76,7 +78,7 @@ def test_a_stopped_service_needs_nothing() -> None:
 
 
 def test_sizes_are_never_shown_as_if_they_fitted() -> None:
-    each = Crowded(lost="n1", node="n2", needs_mib=64 * GIB + 30, has_mib=64 * GIB + 20, services=("app",))
+    each = MemoryShortage(lost="n1", node="n2", needs_mib=64 * GIB + 30, has_mib=64 * GIB + 20, services=("app",))
     assert (each.needs, each.has) == ("65", "64")
-    small = Crowded(lost="n1", node="n2", needs_mib=2 * GIB + 30, has_mib=2 * GIB + 20, services=("app",))
+    small = MemoryShortage(lost="n1", node="n2", needs_mib=2 * GIB + 30, has_mib=2 * GIB + 20, services=("app",))
     assert (small.needs, small.has) == ("2.1", "2")

@@ -20,7 +20,7 @@ def test_each_service_is_looked_at_once_though_many_ways_lead_to_it(monkeypatch:
     constraints = [f'<rsc_colocation id="{a}-{b}" rsc="{a}" with-rsc="{b}" score="INFINITY"/>' for a, b in pairs]
     constraints.append(f'<rsc_location id="l" rsc="{names[-1]}" node="n2" score="-INFINITY"/>')
     found = cluster(up(*names), resources="".join(map(resource, names)), constraints="".join(constraints), size=2)
-    ws = next_loss.constrained(found.cib, NOW)
+    ws = next_loss.constrained_working_set(found.cib, NOW)
     looks: list[str] = []
     see = next_loss.node_available
 
@@ -29,7 +29,7 @@ def test_each_service_is_looked_at_once_though_many_ways_lead_to_it(monkeypatch:
         return see(node, score)
 
     monkeypatch.setattr(next_loss, "node_available", counted)
-    assert next_loss.bound(ws, ws.resource_by_id["a0"]) is None, "it could follow the last one"
+    assert next_loss.find_pinned(ws, ws.resource_by_id["a0"]) is None, "it could follow the last one"
     assert len(looks) < 10 * len(names)
-    last = next_loss.bound(ws, ws.resource_by_id[names[-1]])
+    last = next_loss.find_pinned(ws, ws.resource_by_id[names[-1]])
     assert last is not None and (last.node, last.why) == ("n1", "configured")

@@ -9,11 +9,11 @@ from quorate.core.doctor import Facts, Finding, MachineFacts, Rank, Running, Sev
 from quorate.model.messages.courier import MachineProblem
 from quorate.model.messages.protocol import Waiting
 from quorate.model.sentences import say
-from quorate.model.state.fencings import Tried
+from quorate.model.state.fencings import FencingAttempts
 from quorate.model.words import in_words
 from quorate.tools.doctor.gathering import Gathered
-from quorate.tools.doctor.text import exit_code, text
-from quorate.tools.doctor.text import verdict as verdict_line
+from quorate.tools.doctor.text import exit_code, format_report
+from quorate.tools.doctor.text import format_verdict as verdict_line
 
 from .clusters import facts
 from .states import AT, NOW
@@ -87,7 +87,7 @@ def test_what_is_down_stands_first(name: str, code: str, severity: Severity) -> 
     ],
 )
 def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remedy: str, lines: tuple[str, ...]) -> None:
-    seen = replace(of(name), tried={"n2": Tried(worked_at=AT - 3600, device="power")})
+    seen = replace(of(name), tried={"n2": FencingAttempts(worked_at=AT - 3600, device="power")})
     (found,) = [each for each in examine(seen).findings if each.code == code]
     assert (in_words(found.remedy), found.lines) == (remedy, lines)
 
@@ -117,7 +117,7 @@ def test_a_command_stands_where_it_is_meant_and_when(name: str, code: str, remed
 )
 def test_what_needs_a_thought_between_is_no_block_to_paste(name: str, code: str, first: str, last: str) -> None:
     found = Gathered(facts=of(name), looked="")
-    (paragraph,) = [each for each in text(examine(found.facts), found).split("\n\n") if f"  {code}  " in each]
+    (paragraph,) = [each for each in format_report(examine(found.facts), found).split("\n\n") if f"  {code}  " in each]
     assert first in " ".join(paragraph.split())
     assert [line.strip() for line in paragraph.splitlines() if line.startswith("    ")] == [last]
 

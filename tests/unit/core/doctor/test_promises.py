@@ -18,7 +18,7 @@ from quorate.model.settings import Settings
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.doctor import machine
 from quorate.tools.doctor.gathering import Gathered
-from quorate.tools.doctor.text import text
+from quorate.tools.doctor.text import format_report
 from tests.build import device, primitive
 
 from .clusters import ARBITRATED, POWER, SETTINGS, WATCHDOG, WEB, codes, diagnosed, facts, pair_cib, status, three
@@ -163,7 +163,7 @@ def test_a_node_without_a_device_is_not_unsafe_if_it_self_fences() -> None:
 @pytest.mark.parametrize("toml", [SETTINGS, GUARDED, three() + WATCHDOG])
 def test_the_doctor_computes_with_the_times_of_the_manager(toml: str) -> None:
     settings = Settings.parse(toml, "quorate.toml")
-    configuration = ManagerConfiguration.of(settings, "1")
+    configuration = ManagerConfiguration.from_settings(settings, "1")
     assert timing_of(settings) == configuration.timing(shares_quorum=configuration.electorate.shares_quorum)
 
 
@@ -184,5 +184,5 @@ def test_a_virtual_machine_is_recognised(tmp_path: Path, name: str, content: str
 
 def test_what_is_only_worth_knowing_is_no_next_step() -> None:
     given = unfenced()
-    shown = text(diagnosed(given), Gathered(facts=given, looked="it"))
+    shown = format_report(diagnosed(given), Gathered(facts=given, looked="it"))
     assert "Next:" not in shown and shown.endswith("SOUND: nothing is missing, 2 things to know")

@@ -8,9 +8,9 @@ import pytest
 
 from quorate.core.doctor import CODES, Facts, MachineFacts, MachineProblem, Severity
 from quorate.core.doctor.storage import CODES as OWN
-from quorate.core.doctor.storage import FILES
+from quorate.core.doctor.storage import FILE_CODES
 from quorate.model.cib import Cib
-from quorate.tools.doctor.storage_files import has_sets, is_admitted, problems
+from quorate.tools.doctor.storage_files import has_storage_sets, is_admitted, problems
 from tests.unit.tools.storage.configuration import with_set
 
 from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started
@@ -68,13 +68,13 @@ def test_each_trap_in_the_configuration_is_found(code: str) -> None:
 
 
 def test_what_is_in_files_counts_only_where_there_are_sets() -> None:
-    for code in FILES:
+    for code in FILE_CODES:
         assert codes(facts(configuration=storage(), machine=machine(code))) == {code: W}
         assert codes(facts(machine=machine(code))) == {}
 
 
 def test_every_finding_has_a_case() -> None:
-    assert {*BITES, *FILES} == set(OWN) and set(OWN) <= set(CODES)
+    assert {*BITES, *FILE_CODES} == set(OWN) and set(OWN) <= set(CODES)
 
 
 FILTER = 'devices {\n global_filter = [ "a|^/dev/md|", "r|.*|" ]\n}\nglobal { system_id_source = "uname" }\n'
@@ -166,9 +166,9 @@ def test_filters_are_read_as_lvm_reads_them() -> None:
 
 
 def test_a_node_tells_others_of_them_only_if_it_has_sets(tmp_path: Path) -> None:
-    assert not has_sets(tmp_path)
+    assert not has_storage_sets(tmp_path)
     (tmp_path / "cib").mkdir()
     (tmp_path / "cib" / "cib-1.xml").write_bytes(BARE.serialize())
-    assert not has_sets(tmp_path)
+    assert not has_storage_sets(tmp_path)
     (tmp_path / "cib" / "cib-1.xml").write_bytes(storage().serialize())
-    assert has_sets(tmp_path)
+    assert has_storage_sets(tmp_path)

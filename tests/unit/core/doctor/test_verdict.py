@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from quorate.console.reading.look import look
+from quorate.console.reading.look import build_snapshot
 from quorate.console.reading.status import status
-from quorate.core.doctor import Point, as_line, in_full, verdict
-from quorate.core.doctor.findings import remark
+from quorate.core.doctor import Point, format_point, format_point_with_command, verdict
+from quorate.core.doctor.findings import make_point
 from quorate.core.quorum.conditions import Presence
-from quorate.core.quorum.rights import Electorate, QuorumFacts, Standing, rights
+from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, rights
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
@@ -87,7 +87,7 @@ def test_of_several_services_the_first_says_why() -> None:
 
 def test_what_an_agent_has_written_ends_with_one_full_stop() -> None:
     state = cluster(up("power") + failed("app", reason="address already assigned."), standby=(2, 3), **ONE)
-    told = in_words(in_full(verdict(state.cib, AT + 120, state.reply())[0], AT + 120))
+    told = in_words(format_point(verdict(state.cib, AT + 120, state.reply())[0], AT + 120))
     assert told == "app is down. Start failed on n1: address already assigned. This began 2 minutes ago"
 
 
@@ -250,8 +250,8 @@ def test_when_a_command_is_right_stands_before_it(name: str, step: str, command:
     state, more, _ = MATRIX[name]
     first = points(name)[0]
     assert (in_words(first.step), first.line) == (step, command)
-    assert in_words(as_line(first, NOW)).endswith(f"{step} `{command}`")
-    shown = status(look(state.reply(**more), LocalTime(NOW, UTC)), {})
+    assert in_words(format_point_with_command(first, NOW)).endswith(f"{step} `{command}`")
+    shown = status(build_snapshot(state.reply(**more), LocalTime(NOW, UTC)), {})
     assert (shown.verdict.text.endswith(step), shown.verdict.command) == (True, command)  # as the API has it
     assert (shown.notes[-1].text, shown.notes[-1].command) == (step, command)  # as the page has it
 
@@ -326,7 +326,7 @@ def test_a_silent_arbiter_that_may_object_costs_all_services_when_a_node_is_lost
         synced=True,
         writable=True,
         policy=policy,
-        standing=Standing(objections=("gate:silent",)),
+        standing=ArbiterAnswers(objections=("gate:silent",)),
     )
     assert not rights(electorate, known).keep
 
@@ -355,8 +355,8 @@ def test_it_is_down_since_the_first_of_the_last_failures() -> None:
     ],
 )
 def test_how_long_ago_it_began_is_told_in_a_fitting_unit(seconds: int, told: str) -> None:
-    point = replace(remark("error", "down", names=("web",)), since=AT)
-    assert in_words(in_full(point, AT + seconds)).endswith(told)
+    point = replace(make_point("error", "down", names=("web",)), since=AT)
+    assert in_words(format_point(point, AT + seconds)).endswith(told)
 
 
 def test_what_is_tried_again_and_again_has_no_known_beginning() -> None:
@@ -374,7 +374,7 @@ def test_a_failure_that_keeps_it_from_a_node_says_so() -> None:
 def test_a_start_that_ran_out_of_time_gets_the_advice_of_a_longer_timeout(status: int, is_advised: bool) -> None:
     failed = history("app", ran("app", "start", 1, status=status), ran("app", "stop", at=AT + 1))
     state = cluster(failed, failed, failed, **ONE)
-    assert ("longer timeout" in in_words(in_full(verdict(state.cib, NOW, state.reply())[0], NOW))) is is_advised
+    assert ("longer timeout" in in_words(format_point(verdict(state.cib, NOW, state.reply())[0], NOW))) is is_advised
 
 
 def test_a_service_that_is_only_probed_is_not_said_to_be_started() -> None:

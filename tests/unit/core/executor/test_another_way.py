@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.events import AgentExited
-from quorate.core.executor.results import outcome, read_facts
+from quorate.core.executor.results import exit_outcome, read_facts
 from quorate.model.cib.status import COMPLETE, ERROR
 from quorate.model.entries import ActionRequest
 from quorate.model.words import in_words
@@ -50,7 +50,7 @@ def request(operation: str) -> ActionRequest:
     ],
 )
 def test_what_a_failure_says(operation: str, rc: int, told: tuple[int, int]) -> None:
-    code, status, reason = outcome(AgentExited(key="k", rc=rc), request(operation))
+    code, status, reason = exit_outcome(AgentExited(key="k", rc=rc), request(operation))
     assert (code, status) == told
     if rc == 3 and operation != "notify":
         assert in_words(reason) == f"ocf:p:x has no action {operation}"

@@ -9,7 +9,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.executor import Executor
 from quorate.model.cib import Cib
-from quorate.model.cib.recovery import hears_events, predict_recovery
+from quorate.model.cib.recovery import is_monitored_on_event, predict_recovery
 from quorate.model.cib.status import set_attribute
 from quorate.model.entries import ActionResult, HistoryCleared
 from quorate.model.ids import SECOND
@@ -106,10 +106,12 @@ def test_a_service_that_comes_back_has_not_failed_and_is_shown_meanwhile():
     node = Node("move")
     node.lose_service(STOPPED)
     node.wait(10)
-    assert [(resource, sentence.code) for resource, sentence in node.executor.slow()] == [("r", "services.held")]
+    assert [(resource, sentence.code) for resource, sentence in node.executor.describe_delays()] == [
+        ("r", "services.held")
+    ]
     node.codes.clear()
     node.wait(100)
-    assert node.logged == [] and node.executor.slow() == ()
+    assert node.logged == [] and node.executor.describe_delays() == ()
 
 
 def test_further_events_do_not_prolong_the_wait():
@@ -316,8 +318,8 @@ def test_a_regular_monitor_that_has_looked_before_the_event_does_not_end_the_wai
 def test_the_manuals_command_turns_events_off():
     page = (REPO_ROOT / "docs/services.md").read_text()
     (command,) = [line for line in page.splitlines() if line.startswith("crm ") and "monitor-on-event" in line]
-    day = Day(1, crm, given=document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 0))
+    day = Day(1, crm, fixed_cib=document(["n1", "n2"], [Piece(id="web", xml=primitive("web", "Service"))], {}, 0))
     for node in day.cluster.nodes.values():
         node.boot()
-    assert day.rests() and day.crm(command.removeprefix("crm ")) == 0 and day.rests()
-    assert not any(hears_events(node.manager.state.cib, "web") for node in day.cluster.nodes.values())
+    assert day.wait_idle() and day.crm(command.removeprefix("crm ")) == 0 and day.wait_idle()
+    assert not any(is_monitored_on_event(node.manager.state.cib, "web") for node in day.cluster.nodes.values())

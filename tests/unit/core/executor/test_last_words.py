@@ -9,8 +9,15 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.agents import ADDED_ROOM, LOG_LINES_MAX, REASON_ROOM, for_log, in_full, shortened
-from quorate.model.fencing.devices import last_words, too_late
+from quorate.model.agents import (
+    ADDED_CHARACTERS_MIN,
+    LOG_LINES_MAX,
+    REASON_CHARACTERS_MAX,
+    full_reason,
+    log_lines,
+    shorten,
+)
+from quorate.model.fencing.devices import failure_reason, timeout_message
 from quorate.model.words import in_words
 from tests.rig import all_of, only
 
@@ -93,18 +100,18 @@ def fired(timer: fx.SetTimer) -> ev.TimerFired:
 
 
 def test_what_is_long_keeps_its_beginning_and_its_end() -> None:
-    told = in_full("", None, "psql: error: " + "x" * 500 + " password authentication failed")
+    told = full_reason("", None, "psql: error: " + "x" * 500 + " password authentication failed")
     assert (
-        len(told) == REASON_ROOM
+        len(told) == REASON_CHARACTERS_MAX
         and told.startswith("psql: error: ")
         and told.endswith("password authentication failed")
     )
     own = "r" * 200
     assert (
-        in_full(own, None, "y" * 500).startswith(f"{own}; yyy")
-        and len(in_full(own, None, "y" * 500)) == 202 + ADDED_ROOM
+        full_reason(own, None, "y" * 500).startswith(f"{own}; yyy")
+        and len(full_reason(own, None, "y" * 500)) == 202 + ADDED_CHARACTERS_MIN
     )
-    logged = for_log("\n".join(str(number) for number in range(LOG_LINES_MAX + 5)))
+    logged = log_lines("\n".join(str(number) for number in range(LOG_LINES_MAX + 5)))
     assert logged[0] == "(5 earlier lines are left out)" and logged[1] == "5" and len(logged) == LOG_LINES_MAX + 1
 
 
@@ -152,9 +159,9 @@ VAGUE = "Unable to obtain correct plug status or plug is not available"
     ],
 )
 def test_what_a_fence_agent_writes_at_every_run_is_no_cause(errors: str, cause: str) -> None:
-    assert last_words(IPMILAN + errors) == cause
-    assert last_words(errors + IPMILAN) == cause
-    assert in_full("", None, errors + IPMILAN).startswith(cause.partition(VAGUE)[1] or cause)
+    assert failure_reason(IPMILAN + errors) == cause
+    assert failure_reason(errors + IPMILAN) == cause
+    assert full_reason("", None, errors + IPMILAN).startswith(cause.partition(VAGUE)[1] or cause)
 
 
 def test_what_the_agent_calls_an_error_comes_first() -> None:
@@ -162,17 +169,20 @@ def test_what_the_agent_calls_an_error_comes_first() -> None:
     unrelated = "ls: cannot access '/etc/nginx/conf.d/*.conf': No such file or directory"
     mistake = 'unknown directive "nonsense" in /etc/nginx/nginx.conf:84 nginx: configuration file /etc/nginx/nginx.conf test failed'
     errors = f"ERROR: 2026/01/02 10:00:00 [emerg] 16#16: {mistake}\n{unrelated}\n{unrelated}\n"
-    assert in_full("", None, errors) == f"[emerg] 16#16: {mistake}"
+    assert full_reason("", None, errors) == f"[emerg] 16#16: {mistake}"
     assert (
-        in_full("", None, f"WARNING: it is slow\nERROR: no device\nmount: {unrelated}")
+        full_reason("", None, f"WARNING: it is slow\nERROR: no device\nmount: {unrelated}")
         == f"no device; it is slow; mount: {unrelated}"
     )
 
 
 def test_what_comes_too_late_names_the_option_that_gives_more_time() -> None:
-    assert in_words(too_late("reboot", 60_000, IPMILAN)) == "timed out after 60 s; pcmk_reboot_timeout makes it longer"
     assert (
-        in_words(too_late("off", 1_500, "no route"))
+        in_words(timeout_message("reboot", 60_000, IPMILAN))
+        == "timed out after 60 s; pcmk_reboot_timeout makes it longer"
+    )
+    assert (
+        in_words(timeout_message("off", 1_500, "no route"))
         == "timed out after 1.5 s: no route; pcmk_off_timeout makes it longer"
     )
 
@@ -203,12 +213,12 @@ def test_an_error_between_a_banner_and_advice_is_kept(cause: str, own: str, is_j
     output = BANNER + cause + ADVICE
     errors = "ERROR: " + " ".join(output.split()) if is_joined else output
     reason = result(ExecutorRig().done(request("start"), 1, errors=errors, reason=own)).reason
-    assert cause in reason and len(reason) <= REASON_ROOM
+    assert cause in reason and len(reason) <= REASON_CHARACTERS_MAX
 
 
 def test_an_error_in_the_middle_does_not_displace_those_at_the_ends() -> None:
     filler = "and so on " * 30
-    reason = in_full("", None, f"start failed: {filler}Cannot read /etc/key {filler}FATAL: no password")
+    reason = full_reason("", None, f"start failed: {filler}Cannot read /etc/key {filler}FATAL: no password")
     assert (
         reason.startswith("start failed") and "Cannot read /etc/key" in reason and reason.endswith("FATAL: no password")
     )
@@ -216,12 +226,12 @@ def test_an_error_in_the_middle_does_not_displace_those_at_the_ends() -> None:
 
 def test_the_log_and_a_long_reason_of_the_agent_keep_the_error_too() -> None:
     line = "banner " * 200 + "Cannot read /etc/key " + "advice " * 200
-    assert "Cannot read /etc/key" in for_log(line)[0]
+    assert "Cannot read /etc/key" in log_lines(line)[0]
     assert "Cannot read /etc/key" in result(ExecutorRig().done(request("start"), 1, reason=line)).reason
 
 
 @pytest.mark.parametrize("room", [80, 81, 200])
 def test_an_excerpt_fits_its_room_wherever_the_error_stands(room: int) -> None:
     for before, after, ends in itertools.product(range(0, 300, 7), range(0, 300, 11), ("", "error ")):
-        excerpt = shortened(f"{ends}{'x' * before} denied {'y' * after} {ends}", room)
+        excerpt = shorten(f"{ends}{'x' * before} denied {'y' * after} {ends}", room)
         assert len(excerpt) <= room and "denied" in excerpt, (before, after, ends)

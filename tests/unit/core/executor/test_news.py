@@ -151,10 +151,10 @@ def test_an_address_or_a_mount_concerns_who_has_it_among_the_parameters(about: s
 def test_of_whom_nobody_tells_is_known_while_it_runs() -> None:
     rig = Served()
     rig.exit(rig.next_run(rig.give(ENDED)), is_polled=True)
-    assert rig.executor.polled() == ("r",)
+    assert rig.executor.polled_services() == ("r",)
     rig.pass_s(2)
     rig.exit(rig.next_run(rig.give(ENDED)), 7)
-    assert rig.executor.polled() == ()
+    assert rig.executor.polled_services() == ()
 
 
 def test_nobody_waits_for_a_supervisor_that_has_ended_too() -> None:

@@ -30,9 +30,11 @@ def request(resource: str, **more: str) -> ActionRequest:
 
 def test_numbers_and_fence_devices_go_on() -> None:
     executor = Executor("n1", lambda resource: 20_000)
-    executor.recall([request("web"), request("power", agent_class="stonith"), request("other", agent_class="stonith")])
+    executor.restore_activities(
+        [request("web"), request("power", agent_class="stonith"), request("other", agent_class="stonith")]
+    )
     executor.resume({"web": False, "power": False}, 41)
-    assert executor.new_call() == 42
+    assert executor.allocate_call_id() == 42
     assert executor.services() == ("web",)
     assert executor._devices.is_registered(("n1", "power"))
     assert not executor._devices.is_registered(("n1", "other")), "nobody says that it was started"

@@ -55,10 +55,10 @@ def test_log_and_status_say_it_before_the_end() -> None:
     report = only(rig.give(ev.AgentSlow(key=run.key, look=SILENT)), fx.Report)
     assert report.code == "agent-slow" and report.fields["why"] == WAITED
     assert rig.give(ev.AgentSlow(key=run.key, look=SILENT)) == []  # the same again is no news
-    ((resource, said),) = rig.executor.slow()
+    ((resource, said),) = rig.executor.describe_delays()
     assert resource == "r" and WAITED in in_words(said)
     rig.exit(run)
-    assert rig.executor.slow() == ()
+    assert rig.executor.describe_delays() == ()
 
 
 def test_without_a_rule_there_are_facts_and_no_sentence() -> None:
@@ -66,14 +66,14 @@ def test_without_a_rule_there_are_facts_and_no_sentence() -> None:
     run = only(rig.commit(request()), fx.RunAgent)
     report = only(rig.give(ev.AgentSlow(key=run.key, look=NOTHING_KNOWN)), fx.Report)
     assert report.code == "agent-slow-unexplained" and report.fields["processes"] == "java (PID 7): futex"
-    assert rig.executor.slow() == ()
+    assert rig.executor.describe_delays() == ()
     assert result(late(rig, run)).reason == "Resource agent did not complete within 20s"
 
 
 class Monitored(ExecutorRig):
     def __init__(self, *, tells: bool) -> None:
         super().__init__()
-        self.executor._only_tells = lambda resource: tells
+        self.executor._tolerates_timeout = lambda resource: tells
         self.done(request())
         self.done(request("monitor", 60_000))
 

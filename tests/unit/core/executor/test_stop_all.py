@@ -66,7 +66,7 @@ def test_a_device_that_did_not_answer_is_no_service() -> None:
     rig.exit(only(rig.commit(device("start")), fx.RunFenceAgent), 1)
     assert rig.executor.active() == ("fd",) and rig.executor.services() == ()
     later = ExecutorRig()
-    later.executor.recall(rig.executor.activities())
+    later.executor.restore_activities(rig.executor.activities())
     assert later.executor.services() == ()
 
 
@@ -89,7 +89,7 @@ def test_what_the_former_manager_ran_is_stopped_too_until_a_probe_has_spoken() -
     for resource in ("a", "b", "c"):
         former.done(request(resource=resource))
     rig = ExecutorRig()
-    rig.executor.recall(former.executor.activities())
+    rig.executor.restore_activities(former.executor.activities())
     assert rig.executor.active() == ("a", "b", "c")
     rig.done(request("monitor", resource="b", target_rc=7), rc=7)
     rig.done(request(resource="d"))
@@ -106,7 +106,7 @@ def test_what_nobody_can_tell_counts_as_running_until_it_is_known() -> None:
     former = ExecutorRig()
     former.done(request())
     rig = ExecutorRig()
-    rig.executor.recall(former.executor.activities())
+    rig.executor.restore_activities(former.executor.activities())
     rig.done(request("monitor", target_rc=7), timed_out=True)
     rig.done(request("stop"), rc=1)
     assert rig.executor.active() == ("r",)

@@ -18,7 +18,7 @@ def rig_with(resources: str = DEVICE, node: str = "n1", topology: str = "") -> C
 
 def want(rig: ControllerRig, target: str = "n3", action: str = "reboot", delay_ms: int = 0) -> None:
     """As the controller does: the effects go the usual way."""
-    effects = rig.fencer.want(
+    effects = rig.fencer.request_fencing(
         target, action, cause="lost", delay_ms=delay_ms, timeout_ms=60_000, now=rig.now, state=rig.state
     )
     rig.carry(effects)

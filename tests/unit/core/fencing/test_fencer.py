@@ -23,12 +23,12 @@ def test_a_request_is_carried_out_and_settles_the_node() -> None:
     (agent,) = rig.agents()
     assert (agent.agent, agent.action) == ("fence_test", "reboot")
     assert agent.parameters["port"] == "n3" and agent.parameters["action"] == "reboot"
-    assert rig.fencer.running() == (requests(rig)[0].id,)
+    assert rig.fencer.unfinished_requests() == (requests(rig)[0].id,)
     rig.agent_exits(rc=0)
     (result,) = results(rig)
     assert result.confirmed and result.device == "f" and result.boot_id == "boot-n3"
     assert rig.state.presence("n3") is Presence.DOWN
-    assert rig.fencer.running() == ()
+    assert rig.fencer.unfinished_requests() == ()
     assert "fenced" in rig.codes()
 
 
@@ -62,7 +62,7 @@ def test_only_the_named_executor_runs_it() -> None:
     lost(rig)
     rig.foreign(request_for("n2"))
     assert rig.agents() == []
-    assert rig.fencer.running() == ()
+    assert rig.fencer.unfinished_requests() == ()
 
 
 def test_the_target_never_executes_its_own() -> None:
@@ -124,7 +124,7 @@ def test_between_views_a_job_waits_and_then_goes_on() -> None:
     rig.situation()
     rig.wait(3_000)
     assert rig.agents() == [] and results(rig) == []
-    assert rig.fencer.running() == (requests(rig)[0].id,)
+    assert rig.fencer.unfinished_requests() == (requests(rig)[0].id,)
     rig.synced = True
     rig.situation()
     assert len(rig.agents()) == 1
@@ -178,7 +178,9 @@ def test_a_newer_boot_settles_what_was_owed_before_it_was_asked_for() -> None:
     rig = rig_with(device("g", pcmk_host_list="n9"))
     lost(rig)
     want(rig)  # no device: fails, and will be tried again
-    rig.fencer.want("n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+    rig.fencer.request_fencing(
+        "n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state
+    )
     before = len(requests(rig))
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.situation()
@@ -199,7 +201,7 @@ def test_a_result_that_is_lost_is_said_again() -> None:
     want(rig)
     rig.hold = True
     rig.agent_exits(rc=0)
-    assert rig.fencer.running() == (requests(rig)[0].id,)
+    assert rig.fencer.unfinished_requests() == (requests(rig)[0].id,)
     rig.lose()
     assert len(results(rig)) == 2
     rig.deliver()
@@ -385,8 +387,8 @@ def test_an_operators_off_is_not_done_by_a_reboot() -> None:
     lost(rig)
     want(rig)
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
-    assert [run.action for run in rig.agents()] == ["reboot"] and rig.fencer.pursues("n3", "off", rig.state)
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
+    assert [run.action for run in rig.agents()] == ["reboot"] and rig.fencer.is_in_progress("n3", "off", rig.state)
     rig.agent_exits(rc=0)
     rig.wait(0)
     assert [run.action for run in rig.agents()] == ["reboot", "off"]
@@ -516,7 +518,7 @@ def test_what_a_new_graph_does_not_want_is_dropped() -> None:
     rig.hold = True
     want(rig)
     rig.lose("overflow")
-    rig.fencer.want_only(())
+    rig.fencer.retain_only(())
     rig.wait(300)
     assert len(requests(rig)) == 1
 
@@ -637,6 +639,8 @@ def test_a_device_that_nobody_can_use_is_named() -> None:
     rig.all_online()
     rig.presence(n2="lost", n3="lost")
     rig.situation()
-    effects = rig.fencer.want("n1", "reboot", cause="stop", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+    effects = rig.fencer.request_fencing(
+        "n1", "reboot", cause="stop", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state
+    )
     (told,) = (each for each in effects if isinstance(each, fx.Report))
     assert (told.code, told.fields["devices"]) == ("fencing-devices-unusable", "f")

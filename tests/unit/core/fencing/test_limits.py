@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.fencing.due_requests import just_done
+from quorate.core.fencing.due_requests import recent_fencing
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.outbox import FULL
 from quorate.core.replication.state import FenceState
@@ -60,7 +60,7 @@ def test_an_operators_word_that_the_log_refuses_is_said_again_after_a_moment_and
     lost(rig)
     rig.hold = True
     asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     assert len(results(rig)) == 1
     rig.lose(FULL)
     assert len(results(rig)) == 1, "at once it would only be refused again"
@@ -79,7 +79,7 @@ def test_an_operators_word_is_not_said_again_of_another_boot() -> None:
     lost(rig)
     rig.hold = True
     asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     rig.lose(FULL)
     rig.state.nodes["n3"].boot_id = "boot-later"
     rig.wait(1_000)
@@ -94,10 +94,10 @@ def test_an_operators_request_that_is_forgotten_is_neither_pursued_nor_done_agai
     asked = protocol.FenceAsked(
         serial=1, request="q1", target="n3", action="off", delay_ms=0 if is_under_way else 5_000
     )
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     del rig.state.fences["q1"]
     rig.situation()
-    assert rig.fencer.pursues("n3", "off", rig.state) is is_under_way
+    assert rig.fencer.is_in_progress("n3", "off", rig.state) is is_under_way
     assert len(requests(rig)) == 1 + is_under_way and len(rig.agents()) == is_under_way
 
 
@@ -105,7 +105,7 @@ def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
     rig = rig_with()
     rig.hold = True
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     rig.lose(FULL)
     rig.wait(200)
     rig.deliver()
@@ -114,7 +114,7 @@ def test_an_operators_request_that_was_lost_twice_is_asked_for_once() -> None:
     rig.deliver()
     rig.situation()
     rig.wait(5_000)
-    assert len(rig.agents()) == 1 and not rig.fencer.pursues("n3", "off", rig.state)
+    assert len(rig.agents()) == 1 and not rig.fencer.is_in_progress("n3", "off", rig.state)
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,7 @@ def test_within_the_tolerance_an_equal_success_serves(
     )
     rig.state.fences["r1"] = FenceState(request=request_for("n2", action="off"), result=result)
     asked = protocol.FenceAsked(serial=1, request="q", target="n3", action=action, tolerance_ms=tolerance_ms)
-    assert (just_done(asked, WALL + 30, rig.state) is not None) is served
+    assert (recent_fencing(asked, WALL + 30, rig.state) is not None) is served
 
 
 def test_a_retry_of_the_former_boot_does_not_reach_a_node_that_is_back() -> None:

@@ -54,7 +54,7 @@ def test_an_order_that_was_not_given_yet_is_forgotten() -> None:
     rig.state.fences.clear()
     rig.all_online()
     rig.wait(10_000)
-    assert rig.agents() == [] and len(requests(rig)) == 1 and rig.fencer.running() == ()
+    assert rig.agents() == [] and len(requests(rig)) == 1 and rig.fencer.unfinished_requests() == ()
 
 
 @pytest.mark.parametrize("rules", [entries.ORDERS_END, entries.REFUTED_FENCINGS])

@@ -14,7 +14,7 @@ from .fencer_helpers import lost, request_for, requests, results, rig_with
 
 
 def ask(rig: ControllerRig, request: protocol.FenceAsked | protocol.FenceConfirmed) -> None:
-    rig.carry(rig.fencer.asked(request, "root", rig.now, rig.state, 1_700_000_000))
+    rig.carry(rig.fencer.on_operator_request(request, "root", rig.now, rig.state, 1_700_000_000))
 
 
 def test_an_operators_request_takes_the_same_path_on_any_node() -> None:
@@ -45,7 +45,7 @@ def test_the_last_member_is_not_fenced_later_either() -> None:
     ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n1", action="reboot"))
     (result,) = results(rig)
     assert not result.confirmed and rig.agents() == []
-    assert not rig.fencer.pursues("n1", "reboot", rig.state)
+    assert not rig.fencer.is_in_progress("n1", "reboot", rig.state)
 
 
 def test_what_was_not_begun_in_time_is_never_begun() -> None:
@@ -62,7 +62,9 @@ def test_who_gives_up_does_not_withdraw_what_the_cluster_wants() -> None:
     rig = rig_with()
     rig.situation(synced=False)
     rig.carry(
-        rig.fencer.want("n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state)
+        rig.fencer.request_fencing(
+            "n3", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=rig.now, state=rig.state
+        )
     )
     assert not rig.fencer.withdraw("n3", "reboot")
     rig.all_online()
@@ -105,7 +107,7 @@ def test_an_operators_request_that_another_one_served_is_asked_for_when_that_is_
     rig.situation()
     rig.foreign(request_for("n2", client="quorate-controller"))
     ask(rig, protocol.FenceAsked(serial=1, request="q1", target="n3", action="reboot"))
-    assert requests(rig) == [] and rig.fencer.pursues("n3", "reboot", rig.state)
+    assert requests(rig) == [] and rig.fencer.is_in_progress("n3", "reboot", rig.state)
     void = entries.FenceResult(
         id="r1", target="n3", boot_id="boot-n3", action="reboot", executor="n2", device="", confirmed=False, void=True
     )

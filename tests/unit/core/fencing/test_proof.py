@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.manager.clients.status_page import untrusted_devices
+from quorate.core.manager.clients.status_page import untrusted_device_banners
 from quorate.model.cib import status
 from quorate.model.fencing.advice import fencing_findings, unfenceable_nodes
 from quorate.model.fencing.agents import UNGUARDED
@@ -50,7 +50,7 @@ def test_a_device_that_ends_nobody_is_not_run_and_its_node_stays_unclean(agent: 
     assert any(each.startswith(f"sbd: {agent} ") or each.startswith(f"sbd: stonith:{agent} ") for each in said), said
     assert [each.node for each in unfenceable_nodes(cib, 0, has_watchdogs=False)] == ["n1", "n2", "n3"]
     assert not unfenceable_nodes(cib, 0, has_watchdogs=True)
-    (banner,) = untrusted_devices(rig.state)
+    (banner,) = untrusted_device_banners(rig.state)
     assert in_words(banner).startswith(f"sbd ({agent}) FENCES NOBODY")
     members = [
         Member(name=f"n{number}", id=number, former_id=str(number), votes=1, addresses={}) for number in (1, 2, 3)

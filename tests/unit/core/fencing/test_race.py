@@ -78,7 +78,7 @@ def test_a_third_node_that_was_away_before_is_on_neither_side() -> None:
         )
         rig.presence(**{other: "lost"})
         known = (read_devices(rig.state.cib), 0, options_at(rig.state.cib, WALL), 1_000)
-        position = race.position(rig.state, apart, other, *known, just_parted(rig, node, other))
+        position = race.race_position(rig.state, apart, other, *known, just_parted(rig, node, other))
         assert position is not None
         waits.append(position.first_delay_ms)
     assert waits == [0, HEAD_START_MS]
@@ -171,11 +171,11 @@ def test_what_one_side_did_before_it_noticed_the_loss_does_not_count() -> None:
         rig.presence(n1="online", n2="online")
         serving = rig.fencer.last_owners
         serving.enter_view((1, 2))
-        serving.note(10, rig.state)
+        serving.record_loads(10, rig.state)
         if node == "n1":
             status.erase_node(rig.state.cib, "n1")
             bump_status(rig.state)
-            serving.note(11, rig.state)
+            serving.record_loads(11, rig.state)
         serving.leave_view(lambda index: index <= 10)
         serving.enter_view((1,) if node == "n1" else (2,))
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
@@ -195,9 +195,9 @@ def test_the_node_of_a_primary_in_the_store_is_first_if_both_know_of_it(is_new: 
         rig.presence(n1="online", n2="online")
         serving = rig.fencer.last_owners
         serving.enter_view((1, 2))
-        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.text_of(won.Won(keys=1)))
+        set_private(rig.state.cib, "n2", won.ATTRIBUTE, won.format_attribute(won.Won(keys=1)))
         bump_status(rig.state)
-        serving.note(10, rig.state, with_won=is_new)
+        serving.record_loads(10, rig.state, with_won=is_new)
         serving.leave_view(lambda index: True)
         serving.enter_view((1,) if node == "n1" else (2,))
         rig.presence(**{"n2" if node == "n1" else "n1": "lost"})
@@ -210,10 +210,10 @@ def test_what_all_have_confirmed_counts_until_a_node_comes() -> None:
     rig = half("n1", serves="")
     serving = rig.fencer.last_owners
     serving.enter_view((1, 2))
-    serving.note(10, rig.state)
+    serving.record_loads(10, rig.state)
     started(rig, "n1", "web")
     bump_status(rig.state)
-    serving.note(11, rig.state)
+    serving.record_loads(11, rig.state)
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))
     assert serving.shared is not None and serving.shared["n1"] == (0, 0, 1)
@@ -352,15 +352,15 @@ def test_one_entry_has_one_resource_counted_anew(monkeypatch: pytest.MonkeyPatch
     for number in range(20):
         started(rig, "n1", f"d{number}")
     bump_status(rig.state)
-    serving.note(10, rig.state)
+    serving.record_loads(10, rig.state)
     looked: list[str] = []
     monkeypatch.setattr(
         "quorate.core.fencing.last_owners.resource_priority", lambda cib, resource: looked.append(resource) or 0
     )
     result = started(rig, "n2", "web")
     bump_status(rig.state)
-    serving.applied(result)
-    serving.note(11, rig.state)
+    serving.on_entry_applied(result)
+    serving.record_loads(11, rig.state)
     assert looked == ["web"]
     serving.leave_view(lambda index: True)
     serving.enter_view((1,))

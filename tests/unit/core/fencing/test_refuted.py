@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorate.core.manager.clients.status_page import fence_records, untrusted_devices
+from quorate.core.manager.clients.status_page import fence_records, untrusted_device_banners
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.refuted import RAN_ON, liars, refute
+from quorate.core.replication.refuted import RAN_ON, refute, refuted_devices
 from quorate.model.engine.group import View
 from quorate.model.ids import ViewId
 from quorate.model.messages import protocol
@@ -30,10 +30,10 @@ def test_a_member_that_stays_after_its_power_is_off_proves_the_device_wrong() ->
     rig.wait(1_500)
     (result,) = results(rig)
     assert result.confirmed and result.reason == RAN_ON  # it hears this, and ends itself
-    assert liars(rig.state) == {"f": "n3"}
+    assert refuted_devices(rig.state) == {"f": "n3"}
     assert fence_records(rig.state)[0].state == "failed"
     assert "fencing-refuted" in rig.codes()
-    assert [in_words(each).partition(":")[0] for each in untrusted_devices(rig.state)] == [
+    assert [in_words(each).partition(":")[0] for each in untrusted_device_banners(rig.state)] == [
         "f SAID THAT n3 IS OFF, AND n3 RAN ON"
     ]
 
@@ -43,10 +43,10 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
     lost(rig)
     want(rig)
     rig.agent_exits(rc=0)
-    assert results(rig)[0].confirmed and liars(rig.state) == {}
+    assert results(rig)[0].confirmed and refuted_devices(rig.state) == {}
     refute(rig.state, "n3", "boot-n3")  # it comes back from the same boot
     returns(rig, "boot-later")
-    assert liars(rig.state) == {"f": "n3"}
+    assert refuted_devices(rig.state) == {"f": "n3"}
     for node in ("n2", "n3"):  # the next loss, of whichever node
         lost(rig, node)
         want(rig, node)
@@ -55,11 +55,11 @@ def test_a_device_that_lied_fences_no_lost_node_until_it_has_proved_itself() -> 
         rig.presence(**{node: "online"})
         rig.situation()
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="reboot")  # the test that the status names
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     assert len(rig.agents()) == 2
     rig.agent_exits(rc=0)
     lost(rig)
-    assert results(rig)[-1].confirmed and liars(rig.state) == {}
+    assert results(rig)[-1].confirmed and refuted_devices(rig.state) == {}
 
 
 def test_an_engine_that_is_still_heard_is_no_node_that_is_off() -> None:
@@ -81,9 +81,9 @@ def test_a_wrong_word_of_a_person_is_no_fault_of_a_device() -> None:
     rig = rig_with()
     lost(rig)
     asked = protocol.FenceConfirmed(serial=1, request="c1", target="n3")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, WALL))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, WALL))
     refute(rig.state, "n3", "boot-n3")
-    assert liars(rig.state) == {}
+    assert refuted_devices(rig.state) == {}
 
 
 def test_a_node_whose_disks_were_taken_away_runs_until_its_watchdog_resets_it() -> None:
@@ -93,4 +93,4 @@ def test_a_node_whose_disks_were_taken_away_runs_until_its_watchdog_resets_it() 
     (result,) = results(rig)
     assert result.confirmed and not result.reason
     refute(rig.state, "n3", "boot-n3")  # it was cut off, and came back before that
-    assert liars(rig.state) == {}
+    assert refuted_devices(rig.state) == {}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NodeId
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from tests.build import device
 from tests.unit.core.controller.rig import WALL, ControllerRig, cib_with, operation, result_of
 
@@ -64,7 +64,7 @@ def test_the_steps_are_one_sequence_with_their_times() -> None:
     rig.now += 500 * MILLISECOND
     starts(rig, "web", "nginx")
     (story,) = stories(rig)
-    assert sentence("takeover", story) == (
+    assert format_report("takeover", story) == (
         "Takeover from n3: [1] heartbeats lost on every path (net1, net0); [2] reset sent +0.100 s reboot by n1: lost; "
         "[3] +1.000 s the power is off (device f); [4] no access by n3 from here on; "
         "[5] started: +1.100 s address (start) on n2, +1.600 s web (start) on n2; [6] neighbours told (ARP): +1.100 s address"
@@ -74,7 +74,7 @@ def test_the_steps_are_one_sequence_with_their_times() -> None:
 def test_other_nodes_keep_the_times_and_say_nothing() -> None:
     rig = rig_of(node="n2")
     loses(rig)
-    assert "n3" in rig.fencer.takeovers.stories
+    assert "n3" in rig.fencer.takeovers.timelines
     from .fencer_helpers import request_for
 
     rig.foreign(request_for("n1"))
@@ -88,7 +88,7 @@ def test_other_nodes_keep_the_times_and_say_nothing() -> None:
     )
     starts(rig, "address", "IPaddr2")
     starts(rig, "web", "nginx")
-    assert stories(rig) == [] and rig.fencer.takeovers.stories == {}
+    assert stories(rig) == [] and rig.fencer.takeovers.timelines == {}
 
 
 def test_what_never_starts_is_missing_in_the_end() -> None:
@@ -99,7 +99,7 @@ def test_what_never_starts_is_missing_in_the_end() -> None:
     starts(rig, "address", "IPaddr2")
     rig.wait(121_000)
     (story,) = stories(rig)
-    assert story["missing"] == "web" and "missing=web" in sentence("takeover", story)
+    assert story["missing"] == "web" and "missing=web" in format_report("takeover", story)
 
 
 def test_a_node_that_comes_back_untouched_is_no_takeover() -> None:
@@ -108,7 +108,7 @@ def test_a_node_that_comes_back_untouched_is_no_takeover() -> None:
     rig.presence(n3="online")
     rig.situation()
     rig.wait(200_000)
-    assert stories(rig) == [] and rig.fencer.takeovers.stories == {}
+    assert stories(rig) == [] and rig.fencer.takeovers.timelines == {}
 
 
 def test_a_member_that_must_be_fenced_has_its_story_too() -> None:
@@ -129,4 +129,4 @@ def test_a_fencing_of_a_member_that_fails_is_no_takeover() -> None:
     want(rig)
     rig.agent_exits(rc=1)
     rig.agent_exits(rc=1)
-    assert rig.fencer.takeovers.stories == {} and stories(rig) == []
+    assert rig.fencer.takeovers.timelines == {} and stories(rig) == []

@@ -219,7 +219,7 @@ def test_nothing_is_asked_for_against_a_postponed_node_but_by_an_operator() -> N
     rig.wait(120_000)
     assert requests(rig) == [] and rig.codes().count("fencing-postponed") == 1
     asked = protocol.FenceAsked(serial=1, request="q1", target="n3", action="off")
-    rig.carry(rig.fencer.asked(asked, "root", rig.now, rig.state, 1_700_000_000))
+    rig.carry(rig.fencer.on_operator_request(asked, "root", rig.now, rig.state, 1_700_000_000))
     assert [request.id for request in requests(rig)] == ["q1"] and len(rig.agents()) == 1
 
 

@@ -77,7 +77,7 @@ class Station:
         self.carry_out(interface.ManagerRequest(request))
 
     def drop_manager(self) -> None:
-        self.engine.manager_gone("died")
+        self.engine.on_manager_gone("died")
         self.carry_out(interface.ManagerGone("the manager died"))
 
     def from_engine(self, event: group.EngineEvent) -> None:

@@ -117,7 +117,7 @@ def test_programs_use_a_part_of_the_engines_queue_and_are_held_at_the_bound(trio
         trio.say(one, bytes(applications.MESSAGE_BYTES_MAX))
     assert one.held and not two.held
     layer = trio.stations[1].layer
-    assert layer._outstanding <= OUTSTANDING_BYTES_MAX
+    assert layer._outstanding_bytes <= OUTSTANDING_BYTES_MAX
     trio.network.heal()
     trio.run(30)
     assert not one.held and len(one.payloads) + sum(isinstance(e, applications.GroupLost) for e in one.told) == one.sent

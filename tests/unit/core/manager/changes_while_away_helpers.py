@@ -12,15 +12,15 @@ LOCK = Arbiter(name="office", kind="lock", options={"url": "https://lock.example
 Change = Callable[[Agreed], Agreed]
 
 CHANGES: dict[str, Change] = {
-    "arbiter remove": lambda agreed: changes.arbiter_removed(agreed, "office"),
-    "arbiter change": lambda agreed: changes.arbiter_changed(
+    "arbiter remove": lambda agreed: changes.remove_arbiter(agreed, "office"),
+    "arbiter change": lambda agreed: changes.change_arbiter(
         agreed, "office", {"url": "https://lock2.example.net:5480"}
     ),
-    "arbiter add": lambda agreed: changes.arbiter_added(
+    "arbiter add": lambda agreed: changes.add_arbiter(
         agreed, "second", "lock", {"url": "https://lock3.example.net:5480", "token_file": "/token"}
     ),
-    "node rename": lambda agreed: changes.node_renamed(agreed, "n2", "n12"),
-    "node remove": lambda agreed: changes.node_removed(agreed, "n2"),
-    "node add": lambda agreed: changes.node_added(agreed, "n9", ["10.0.0.9"]),
+    "node rename": lambda agreed: changes.rename_node(agreed, "n2", "n12"),
+    "node remove": lambda agreed: changes.remove_node(agreed, "n2"),
+    "node add": lambda agreed: changes.add_node(agreed, "n9", ["10.0.0.9"]),
     "set": lambda agreed: changes.options_set(agreed, {"token_ms": "2000"}),
 }

@@ -18,19 +18,19 @@ class Life(AdministeredCluster):
 
     def until(self, is_so: object, longest_s: int = 120) -> None:
         assert callable(is_so)
-        assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
+        assert self.wait(is_so, longest_s * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
 
     def is_calm(self) -> bool:
-        found = [self.agreed(name) for name in self.nodes]
+        found = [self.agreed_settings(name) for name in self.nodes]
         is_agreed = all(each is not None and each.former is None and each == found[0] for each in found)
-        return is_agreed and not idle.busy(self) and not idle.missing(self)
+        return is_agreed and not idle.busy_reason(self) and not idle.missing_service(self)
 
     @property
     def engines(self) -> dict[str, str]:
         return {name: node.runs_engine for name, node in self.nodes.items()}
 
     def present_of(self, name: str) -> Agreed:
-        agreed = self.agreed(name)
+        agreed = self.agreed_settings(name)
         assert agreed is not None
         return agreed
 

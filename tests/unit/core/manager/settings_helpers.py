@@ -9,7 +9,7 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsReply
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import Health, Owners
+from quorate.simulation.campaigns.daily.checkers import FencingChecker, OwnerChecker
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
@@ -19,14 +19,14 @@ class Life(AdministeredCluster):
 
     def __init__(self, *names: str, arbiters: tuple[Arbiter, ...] = ()) -> None:
         super().__init__(World(1), names, arbiters)
-        self.observers += [Owners(self), Health(self)]
-        self.until(lambda: self.epoch("n1") == 1 and not idle.busy(self) and not idle.missing(self))
+        self.observers += [OwnerChecker(self), FencingChecker(self)]
+        self.until(lambda: self.epoch("n1") == 1 and not idle.busy_reason(self) and not idle.missing_service(self))
 
     def until(self, is_so: Callable[[], bool]) -> None:
-        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
+        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
 
     def epoch(self, name: str) -> int:
-        agreed = self.agreed(name)
+        agreed = self.agreed_settings(name)
         return agreed.epoch if agreed is not None else 0
 
     def tell(self, name: str, following: Agreed | None = None, *, force: bool = False) -> SettingsReply:

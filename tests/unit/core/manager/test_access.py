@@ -10,7 +10,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.access import changes
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.model.cib import Cib
 from quorate.model.engine.group import EngineGone
 from quorate.model.entries import Position
@@ -85,7 +85,7 @@ def test_a_journal_is_read_again_without_judging_anew(node: ManagerRig) -> None:
     records = [record for each in node.effects if isinstance(each, fx.AppendJournal) for record in each.records]
     bare = node.manager.state.cib.copy()
     bare.configuration.remove(bare.section("acls"))
-    done = replayed(bare.serialize(), records[-1:])
+    done = replay_journal(bare.serialize(), records[-1:])
     assert not done.problem and done.reached == records[-1][0] != Position(0, 0)
 
 

@@ -14,7 +14,7 @@ from .settings_helpers import Life
 
 CASES = {
     "another service": CHANGES["arbiter change"],
-    "other times": lambda agreed: changes.arbiter_changed(agreed, "office", {"interval_ms": "1500"}),
+    "other times": lambda agreed: changes.change_arbiter(agreed, "office", {"interval_ms": "1500"}),
     "a first one": CHANGES["arbiter add"],
     "none any more": CHANGES["arbiter remove"],
 }
@@ -24,12 +24,12 @@ def test_other_times_or_another_token_make_no_other_third_party() -> None:
     later = msgspec.structs.replace(
         LOCK, interval_ms=900, lease_ms=5_000, hold=True, options={**LOCK.options, "token_file": "/new"}
     )
-    assert LOCK.is_as(later)
-    assert not LOCK.is_as(msgspec.structs.replace(LOCK, options={**LOCK.options, "name": "another"}))
-    assert not LOCK.is_as(msgspec.structs.replace(LOCK, votes=2))
-    assert not LOCK.is_as(msgspec.structs.replace(LOCK, kind="witness"))
+    assert LOCK.is_equivalent(later)
+    assert not LOCK.is_equivalent(msgspec.structs.replace(LOCK, options={**LOCK.options, "name": "another"}))
+    assert not LOCK.is_equivalent(msgspec.structs.replace(LOCK, votes=2))
+    assert not LOCK.is_equivalent(msgspec.structs.replace(LOCK, kind="witness"))
     ping = Arbiter(name="gate", kind="reference", options={"addresses": "10.0.0.1"})
-    assert not ping.is_as(msgspec.structs.replace(ping, options={"addresses": "10.0.0.1 10.0.0.2"}))
+    assert not ping.is_equivalent(msgspec.structs.replace(ping, options={"addresses": "10.0.0.1 10.0.0.2"}))
 
 
 @pytest.mark.parametrize("lost", ["n1", "n2"])
@@ -42,24 +42,24 @@ def test_the_other_node_goes_on(change: str, lost: str) -> None:
             life.arbiters.add(arbiter)
     life.ask_later("n1", following)
     (other,) = {"n1", "n2"} - {lost}
-    while life.agreed(other).former is None:
+    while life.agreed_settings(other).former is None:
         life.world.step()
     life.nodes[lost].power_off()
     here = life.nodes[other].manager
     life.until(lambda: life.owners("vip") == life.owners("db") == [other])
     assert here.situation.rights.quorate
-    life.until(lambda: life.agreed(other).former is None)
+    life.until(lambda: life.agreed_settings(other).former is None)
 
 
 def test_a_node_fails_while_a_quorum_disk_moves() -> None:
     """The next disk is asked before the change is over, so the other node goes on."""
     disk = Arbiter(name="disk", kind="disk", options={"device": "/dev/old"})
     life = Life("n1", "n2", arbiters=(disk,))
-    life.ask_later("n1", changes.arbiter_changed(life.holds(), "disk", {"device": "/dev/new"}))
-    while life.agreed("n1").former is None:
+    life.ask_later("n1", changes.change_arbiter(life.holds(), "disk", {"device": "/dev/new"}))
+    while life.agreed_settings("n1").former is None:
         life.world.step()
     life.nodes["n2"].power_off()
     here = life.nodes["n1"].manager
     life.until(lambda: life.owners("vip") == life.owners("db") == ["n1"])
     assert here.situation.rights.quorate
-    life.until(lambda: life.agreed("n1").former is None)
+    life.until(lambda: life.agreed_settings("n1").former is None)

@@ -86,7 +86,7 @@ def test_a_member_does_not_take_the_dcs_grant_into_a_view_of_its_own() -> None:
     nodes.views((1, 2))
     nodes.words = {("n2", "lock"): None}
     nodes.views((1,), (2,))
-    assert nodes.managers["n2"].arbitration_inputs.standing(nodes.now).granted == 0
+    assert nodes.managers["n2"].arbitration_inputs.arbiter_verdicts(nodes.now).granted == 0
     assert not nodes.rights("n2").fence
 
 
@@ -381,5 +381,5 @@ def test_the_engine_gone_ends_what_was_granted() -> None:
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     nodes.give("n1", ev.FromEngine(event=group.EngineGone(cause="killed")))
-    assert nodes.managers["n1"].arbitration_inputs.standing(nodes.now).granted == 0
+    assert nodes.managers["n1"].arbitration_inputs.arbiter_verdicts(nodes.now).granted == 0
     assert nodes.managers["n1"].state.presence("n2") is Presence.LOST

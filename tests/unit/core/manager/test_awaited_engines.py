@@ -7,7 +7,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core.replication.state import FenceState
 from quorate.model.messages import protocol
-from quorate.model.words.reports import sentence
+from quorate.model.words.reports import format_report
 from tests.unit.core.fencing.fencer_helpers import request_for
 
 from .fates_helpers import Several
@@ -23,7 +23,7 @@ def test_a_node_that_boots_while_it_is_being_fenced_is_no_news() -> None:
     judge = both.managers["n1"].arbitration_inputs
 
     def told() -> list[str]:
-        return [effect.code for effect in judge._machine_lives("n2", both.now) if hasattr(effect, "code")]
+        return [effect.code for effect in judge._on_sign_of_life("n2", both.now) if hasattr(effect, "code")]
 
     assert told() == []
     assert judge.engine_restarts.names == ("n2",)
@@ -45,7 +45,7 @@ def test_what_follows_is_told_as_it_is_configured(enabled: str, end: str) -> Non
     both.views((1,))
     (told,) = [
         effect
-        for effect in both.managers["n1"].arbitration_inputs._machine_lives("n2", both.now)
+        for effect in both.managers["n1"].arbitration_inputs._on_sign_of_life("n2", both.now)
         if isinstance(effect, fx.Report)
     ]
-    assert sentence(told.code, told.fields).endswith(end)
+    assert format_report(told.code, told.fields).endswith(end)

@@ -119,7 +119,7 @@ def test_the_log_carries_ids(node: Watched) -> None:
         and b"@id='l1'" in all_others.xml
         and b"//" not in all_others.xml
     )
-    assert not paths.quick(node.manager.state.cib.root, "//rsc_location")
+    assert not paths.quick_search(node.manager.state.cib.root, "//rsc_location")
 
 
 def test_what_matches_nothing_is_answered_without_the_log(node: Watched) -> None:
@@ -131,12 +131,12 @@ def test_what_matches_nothing_is_answered_without_the_log(node: Watched) -> None
 
 def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
     from quorate.tools import pacemaker_commands as cli
-    from quorate.tools.invocation import captured
+    from quorate.tools.invocation import capturing_invocation
 
     wire = UserWire(node, "mover")
 
     def run(*args: str) -> tuple[int, str]:
-        call, out, err = captured("cibadmin", *args)
+        call, out, err = capturing_invocation("cibadmin", *args)
         call.wire = wire
         return cli.execute(call), out.getvalue() + err.getvalue()
 
@@ -150,7 +150,7 @@ def test_commands_do_the_costly_searches_themselves(node: Watched) -> None:
     assert run("--delete", "--xpath", "//rsc_location[last()]")[0] == 0
     assert run("--modify", "--xpath", "//rsc_location[last()]", "--xml-text", "<rsc_location/>")[0] == 105
     assert run("--delete", "--xpath", "//primitive[last()]")[0] == 4
-    assert not paths.quick(node.manager.state.cib.root, "//rsc_location")
+    assert not paths.quick_search(node.manager.state.cib.root, "//rsc_location")
 
 
 def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
@@ -173,7 +173,7 @@ def test_an_older_release_may_have_logged_a_search(node: Watched) -> None:
     payload = msgspec.msgpack.encode([node.view.id, old])
     assert isinstance(entries.decode(payload).message, entries.Change)
     node.give(ev.FromEngine(event=group.Delivered(view=node.view.id, sender=1, payload=payload, token=0)))
-    kept = paths.quick(node.manager.state.cib.root, "//rsc_location") or []
+    kept = paths.quick_search(node.manager.state.cib.root, "//rsc_location") or []
     assert [each.get("id") for each in kept] == ["l0"]
 
 
@@ -230,7 +230,7 @@ def test_what_nobody_foresaw_in_a_trial_is_a_refusal(node: Watched, monkeypatch:
     def fail(*_: object) -> None:
         raise RecursionError("too deep")
 
-    monkeypatch.setattr(changes, "tried", fail)
+    monkeypatch.setattr(changes, "dry_run", fail)
     answer = ask(node, "mover", kind="delete", xpath="//rsc_location[@id='l1']")
     assert answer.rc == 70 and "too deep" in answer.message and not node.logged
 

@@ -25,7 +25,7 @@ def test_a_change_while_a_node_is_away_takes_nobodys_quorum(
     here = life.nodes["n1"]
     life.nodes["n2"].ask_to_stop()
     life.until(lambda: "n2" not in here.manager.situation.online and here.manager.situation.rights.quorate)
-    life.rests()
+    life.wait_until_idle()
     try:
         following = CHANGES[change](life.holds())
     except ChangeError as error:
@@ -63,7 +63,7 @@ def test_a_long_token_takes_nobodys_quorum_between_two_renewals(token_ms: int) -
     life.nodes["n3"].power_off()
     here = [life.nodes[name].manager for name in ("n1", "n2")]
     life.until(lambda: all("n3" not in each.situation.online and each.situation.rights.quorate for each in here))
-    life.rests()
+    life.wait_until_idle()
 
     def lacks_quorum() -> bool:
         return not all(each.situation.rights.quorate for each in here)

@@ -43,5 +43,5 @@ def test_a_node_that_starts_counts_by_what_was_agreed_and_not_by_its_file() -> N
     life = Life("n1", "n2")
     assert life.tell("n1", options_set(life.holds(), {"token_ms": "4000"})).rc == 0
     life.restart("n2")  # its file is as it was
-    life.until(lambda: life.agreed("n2") is not None)
+    life.until(lambda: life.agreed_settings("n2") is not None)
     assert counted(life, "n2") == {4_000}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.manager.signs import ATTRIBUTE, Sign, written
+from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
@@ -36,7 +36,7 @@ class Parted(Life):
             manager = self.nodes[name].manager
             here = manager is not None and other in manager.situation.online
             serial, request = self.new_request("signs")
-            value = None if here else written([Sign(kind="answers", node=other, link="net0")])
+            value = None if here else encode_signs([Sign(kind="answers", node=other, link="net0")])
             said = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=value, private=True)
             self.ask(name, said, lambda answer: None)
         self.world.after(2 * SECOND, self._look)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.arbitration.lost_node_waits import ENDS_MAX, SIGN_NS, STEADY_NS
+from quorate.core.arbitration.lost_node_waits import LOSSES_MAX, SIGN_OF_LIFE_NS, STEADY_NS
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
@@ -12,7 +12,7 @@ PATIENCE = 5 * SECOND
 
 
 def spared(returning: EngineRestarts, presences: dict[str, Presence], now: int) -> bool:
-    returning.look(presences, PATIENCE, now)
+    returning.refresh(presences, PATIENCE, now)
     return returning.names == ("n2",)
 
 
@@ -20,30 +20,30 @@ def test_a_machine_without_a_sign_is_not_waited_for() -> None:
     returning = EngineRestarts()
     assert not spared(returning, LOST, 0)
     returning = EngineRestarts()
-    returning.sign("n2", 0)
+    returning.record_sign("n2", 0)
     assert not spared(returning, HERE, 0)
-    assert not spared(returning, LOST, SIGN_NS), "the sign is from before the power went"
+    assert not spared(returning, LOST, SIGN_OF_LIFE_NS), "the sign is from before the power went"
 
 
 def test_it_is_waited_for_while_signs_come_and_no_longer_than_its_patience() -> None:
     returning = EngineRestarts()
     for second in range(10):
-        returning.sign("n2", second * SECOND)
+        returning.record_sign("n2", second * SECOND)
         assert spared(returning, LOST, second * SECOND) is (second < 5)
 
 
 def test_a_machine_that_dies_meanwhile_is_noticed() -> None:
     returning = EngineRestarts()
-    returning.sign("n2", 0)
+    returning.record_sign("n2", 0)
     assert spared(returning, LOST, 0)
-    assert returning.look(LOST, PATIENCE, 0) == SIGN_NS
-    assert not spared(returning, LOST, SIGN_NS)
+    assert returning.refresh(LOST, PATIENCE, 0) == SIGN_OF_LIFE_NS
+    assert not spared(returning, LOST, SIGN_OF_LIFE_NS)
 
 
 def test_the_signs_of_one_loss_say_nothing_of_the_next() -> None:
     """Else the right one of two nodes waits after a cut until the other one's head start is over, and both shoot."""
     returning = EngineRestarts()
-    returning.sign("n2", 0)
+    returning.record_sign("n2", 0)
     assert spared(returning, LOST, 0)
     assert not spared(returning, HERE, SECOND // 5)
     assert not spared(returning, LOST, SECOND)
@@ -52,9 +52,9 @@ def test_the_signs_of_one_loss_say_nothing_of_the_next() -> None:
 def crash(returning: EngineRestarts, now: int, seconds: float) -> bool:
     """Whether a node that is away for so long was spared to the end."""
     end = now + int(seconds * SECOND)
-    returning.sign("n2", now)
+    returning.record_sign("n2", now)
     spared(returning, LOST, now)
-    returning.sign("n2", end)
+    returning.record_sign("n2", end)
     kept = spared(returning, LOST, end)
     spared(returning, HERE, end)
     return kept
@@ -72,7 +72,7 @@ def test_an_engine_that_crashes_again_and_again_uses_the_patience_up() -> None:
 
 def test_many_short_crashes_are_too_many() -> None:
     returning = EngineRestarts()
-    assert [crash(returning, n * 2 * SECOND, 0.1) for n in range(ENDS_MAX + 1)] == [True] * ENDS_MAX + [False]
+    assert [crash(returning, n * 2 * SECOND, 0.1) for n in range(LOSSES_MAX + 1)] == [True] * LOSSES_MAX + [False]
     spared(returning, {"n2": Presence.DOWN}, 30 * SECOND)
     assert not spared(returning, LOST, 35 * SECOND), "no sign of this boot"
     spared(returning, HERE, 36 * SECOND)
@@ -82,17 +82,17 @@ def test_many_short_crashes_are_too_many() -> None:
 def test_who_is_reloaded_again_and_again_is_waited_for_each_time() -> None:
     """Whatever its engine has been through: it is asked for."""
     returning, now = EngineRestarts(), 0
-    for _ in range(3 * ENDS_MAX):
-        returning.expect("n2", now)
+    for _ in range(3 * LOSSES_MAX):
+        returning.expect_restart("n2", now)
         assert crash(returning, now, 2.5)
         now += 5 * SECOND
 
 
 def test_one_whose_engine_is_changed_is_spared_until_it_has_stopped_what_it_runs() -> None:
     returning = EngineRestarts()
-    returning.changes("n2", 20 * SECOND)
+    returning.expect_engine_change("n2", 20 * SECOND)
     assert spared(returning, LOST, 9 * SECOND), "without a sign"
-    returning.sign("n2", 10 * SECOND)
+    returning.record_sign("n2", 10 * SECOND)
     assert spared(returning, LOST, 20 * SECOND - 1)
     assert not spared(returning, LOST, 20 * SECOND)
     spared(returning, HERE, 21 * SECOND)
@@ -103,22 +103,22 @@ def test_one_whose_engine_is_changed_is_spared_until_it_has_stopped_what_it_runs
 
 def test_a_manager_that_is_started_again_spares_those_whose_engine_changes() -> None:
     former, following = EngineRestarts(), EngineRestarts()
-    former.changes("n2", 20 * SECOND)
-    former.sign("n3", SECOND)
-    assert former.changing() == (("n2", 20 * SECOND),)
-    for name, until in former.changing():
-        following.changes(name, until)
-    following.look({"n2": Presence.ONLINE}, SECOND, 2 * SECOND)
-    following.look({"n2": Presence.LOST}, SECOND, 3 * SECOND)
+    former.expect_engine_change("n2", 20 * SECOND)
+    former.record_sign("n3", SECOND)
+    assert former.engine_change_deadlines() == (("n2", 20 * SECOND),)
+    for name, until in former.engine_change_deadlines():
+        following.expect_engine_change(name, until)
+    following.refresh({"n2": Presence.ONLINE}, SECOND, 2 * SECOND)
+    following.refresh({"n2": Presence.LOST}, SECOND, 3 * SECOND)
     assert following.names == ("n2",)
-    following.look({"n2": Presence.LOST}, SECOND, 21 * SECOND)
+    following.refresh({"n2": Presence.LOST}, SECOND, 21 * SECOND)
     assert following.names == ()
 
 
 def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None:
     returning = EngineRestarts()
-    returning.changes("n2", 20 * SECOND)
-    returning.expect("n2", SECOND)
+    returning.expect_engine_change("n2", 20 * SECOND)
+    returning.expect_restart("n2", SECOND)
     assert spared(returning, LOST, 10 * SECOND)
     assert not spared(returning, LOST, 20 * SECOND)
 
@@ -126,7 +126,7 @@ def test_who_is_reloaded_while_its_engine_is_changed_is_spared_as_long() -> None
 def test_it_is_known_for_how_long_it_is_spared_at_most() -> None:
     """The next sign only decides whether it is spared until then."""
     returning = EngineRestarts()
-    returning.sign("n2", 0)
+    returning.record_sign("n2", 0)
     assert spared(returning, LOST, SECOND)
     assert returning.latest == {"n2": SECOND + PATIENCE}
     assert not spared(returning, HERE, 2 * SECOND) and returning.latest == {}

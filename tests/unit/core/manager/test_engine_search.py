@@ -19,7 +19,7 @@ class Fenced(Observer):
     def __init__(self) -> None:
         self.seen: list[str] = []
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self.seen.append(node)
 
 

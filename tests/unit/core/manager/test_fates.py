@@ -7,7 +7,7 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.attributes import Attributes
-from quorate.core.manager.machine import until_the_end
+from quorate.core.manager.machine import truncate_at_stop
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
 from quorate.model.cib import status
@@ -100,8 +100,10 @@ def test_a_fencing_that_is_given_up_is_not_told_as_a_boot():
     ask = protocol.FenceAsked(serial=1, request="f", target="n2", action="reboot", timeout_ms=20_000)
     assert nodes.ask("n1", ask) is None
     manager = nodes.managers["n1"]
-    manager.fencer.want("n2", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=nodes.now, state=manager.state)
-    manager.fencer.want_only(())
+    manager.fencer.request_fencing(
+        "n2", "reboot", cause="lost", delay_ms=0, timeout_ms=60_000, now=nodes.now, state=manager.state
+    )
+    manager.fencer.retain_only(())
     nodes.deaf = set()
     nodes.views((1, 2))
     (answer,) = nodes.answers["n1"]
@@ -137,7 +139,7 @@ def test_who_gives_up_first_does_not_drop_the_fencing_that_others_wait_for() -> 
     nodes.give("n1", ev.TimerFired(name="request-deadline"))
     (answer,) = nodes.answers["n1"]
     assert answer.rc != 0
-    assert nodes.managers["n1"].fencer.pursues("n2", "off", nodes.managers["n1"].state)
+    assert nodes.managers["n1"].fencer.is_in_progress("n2", "off", nodes.managers["n1"].state)
 
 
 def test_a_node_asked_to_stop_while_the_view_changes_still_leaves():
@@ -181,8 +183,8 @@ def test_a_manager_that_ends_begins_nothing_more() -> None:
     begun = fx.ToEngine(request=group.Leave())
     said = fx.Report(severity="notice", code="all-stopped", fields={})
     end = fx.StopNode(how="left", cause="asked to stop")
-    assert until_the_end([begun, end, begun, said]) == [begun, end, said]
-    assert until_the_end([begun, said]) == [begun, said]
+    assert truncate_at_stop([begun, end, begun, said]) == [begun, end, said]
+    assert truncate_at_stop([begun, said]) == [begun, said]
 
 
 def test_a_disk_that_does_not_answer_ends_the_manager():
@@ -268,8 +270,8 @@ def test_what_is_set_at_once_is_not_undone_by_what_was_dampened_before():
 def test_an_attribute_for_which_there_was_no_room_is_said_again_unless_a_newer_value_waits():
     attributes = Attributes()
     first, newer = (entries.AttributeUpdate(request=value, node="n1", name="pingd", value=value) for value in "12")
-    (timer,) = attributes.lost(first, 0, pauses=True)
+    (timer,) = attributes.on_lost(first, 0, is_queue_full=True)
     assert isinstance(timer, fx.SetTimer)
     attributes.set(newer, 5_000, 0)
-    assert attributes.lost(first, 0, pauses=True) == []
-    assert attributes.timer(timer.name) == [fx.Log(entry=newer)]
+    assert attributes.on_lost(first, 0, is_queue_full=True) == []
+    assert attributes.on_timer(timer.name) == [fx.Log(entry=newer)]

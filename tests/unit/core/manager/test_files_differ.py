@@ -13,11 +13,11 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.settings.agreed import Agreed
 from quorate.simulation import idle
-from quorate.simulation.campaigns.daily.checkers import Health, Owners
+from quorate.simulation.campaigns.daily.checkers import FencingChecker, OwnerChecker
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster, first_settings
 from quorate.simulation.world import World
 
-PAIR, THREE = (Agreed.of(first_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))
+PAIR, THREE = (Agreed.from_settings(first_settings(names)) for names in (["n1", "n2"], ["n1", "n2", "n3"]))
 
 
 class Edited(AdministeredCluster):
@@ -30,10 +30,10 @@ class Edited(AdministeredCluster):
         self.edit("n1", THREE)
         for node in self.nodes.values():
             node.boot()
-        self.observers += [Owners(self), Health(self)]
+        self.observers += [OwnerChecker(self), FencingChecker(self)]
 
     def until(self, is_so: Callable[[], bool]) -> None:
-        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy(self)])
+        assert self.wait(is_so, 90 * SECOND), "\n".join([*list(self.world.trace)[-60:], idle.busy_reason(self)])
 
     def pass_time(self, seconds: int) -> None:
         self.world.run_until(self.world.now + seconds * SECOND)
@@ -44,7 +44,7 @@ class Edited(AdministeredCluster):
         return manager
 
     def told(self, name: str) -> str:
-        return " ".join(each.told.text for each in self.manager(name).waiting_for.waiting(self.world.now))
+        return " ".join(each.for_client.text for each in self.manager(name).waiting_for.current_waits(self.world.now))
 
     def restart(self, name: str) -> None:
         self.nodes[name].ask_to_stop()
@@ -58,7 +58,7 @@ def test_they_have_no_rights_together_and_say_what_differs() -> None:
     for name in ("n1", "n2"):
         rights = cluster.manager(name).situation.rights
         assert (rights.quorate, rights.fence, rights.write, rights.take_over) == (False, False, False, False)
-        assert cluster.agreed(name) is None
+        assert cluster.agreed_settings(name) is None
     assert not cluster.owners("vip")
     assert "in the quorate.toml of n2 node n3 is missing" in cluster.told("n1")
     assert "in the quorate.toml of n1 node n3 is added" in cluster.told("n2")
@@ -85,8 +85,12 @@ def test_it_is_over_when_the_file_is_mended() -> None:
     cluster.pass_time(30)
     cluster.edit("n1", PAIR)
     cluster.restart("n1")
-    cluster.until(lambda: cluster.agreed("n1") is not None and cluster.agreed("n1") == cluster.agreed("n2"))
-    cluster.until(lambda: not idle.busy(cluster) and len(cluster.owners("vip")) == 1)
+    cluster.until(
+        lambda: (
+            cluster.agreed_settings("n1") is not None and cluster.agreed_settings("n1") == cluster.agreed_settings("n2")
+        )
+    )
+    cluster.until(lambda: not idle.busy_reason(cluster) and len(cluster.owners("vip")) == 1)
 
 
 def test_a_command_to_stop_is_obeyed_though_nobody_can_let_the_node_go() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.model.ids import SECOND
-from quorate.model.settings.changes import node_removed
+from quorate.model.settings.changes import remove_node
 from quorate.simulation.campaigns.life.cluster import AdministeredCluster
 from quorate.simulation.world import World
 
@@ -13,7 +13,7 @@ from .settings_helpers import Life
 def test_what_was_stopped_at_the_end_is_not_taken_for_running_at_the_next_start() -> None:
     """Else a node that finds no quorum reboots because of a service that it does not have."""
     life = AdministeredCluster(World(1), ["n1", "n2"])
-    assert life.rests()
+    assert life.wait_until_idle()
     owner = life.nodes[life.owners("vip")[0]]
     owner.ask_to_stop()
     assert life.wait(lambda: owner.departed, 30 * SECOND)
@@ -29,7 +29,7 @@ def test_a_node_that_was_removed_is_not_started_again() -> None:
     gone = life.nodes["n3"]
     gone.ask_to_stop()
     life.until(lambda: gone.departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == "n3"))
-    told = life.tell("n1", node_removed(life.holds(), "n3"))
+    told = life.tell("n1", remove_node(life.holds(), "n3"))
     assert told.rc == 0 and told.agreed is not None
     gone.machine.disk.settings = told.agreed  # it was there when that was agreed
     gone.start_software()

@@ -15,37 +15,37 @@ def view(*members: int) -> group.ViewChanged:
 
 def test_views_wait_until_all_are_there_and_keep_their_order() -> None:
     meeting = Meeting()
-    assert meeting.hear(view(1), 0) == [view(1)]
+    assert meeting.on_event(view(1), 0) == [view(1)]
     meeting.begin({1, 2}, 100)
-    assert meeting.hear(view(1), 1) == [view(1)]  # the former engine's
-    assert meeting.hear(GONE, 2) == [GONE]
-    assert meeting.hear(view(1), 3) == meeting.hear(WORD, 4) == []
-    assert meeting.hear(group.FlowControl(room_bytes=1), 5) == [group.FlowControl(room_bytes=1)]
-    assert meeting.hear(view(1, 2), 6) == [view(1), WORD, view(1, 2)]
-    assert meeting.hear(view(1), 7) == [view(1)]
+    assert meeting.on_event(view(1), 1) == [view(1)]  # the former engine's
+    assert meeting.on_event(GONE, 2) == [GONE]
+    assert meeting.on_event(view(1), 3) == meeting.on_event(WORD, 4) == []
+    assert meeting.on_event(group.FlowControl(room_bytes=1), 5) == [group.FlowControl(room_bytes=1)]
+    assert meeting.on_event(view(1, 2), 6) == [view(1), WORD, view(1, 2)]
+    assert meeting.on_event(view(1), 7) == [view(1)]
 
 
 def test_they_do_not_wait_for_ever() -> None:
     meeting = Meeting()
     meeting.begin({1, 2}, 100)
-    meeting.hear(GONE, 1)
-    assert meeting.hear(view(1), 2) == []
-    assert meeting.hear(WORD, 100) == [view(1), WORD]
+    meeting.on_event(GONE, 1)
+    assert meeting.on_event(view(1), 2) == []
+    assert meeting.on_event(WORD, 100) == [view(1), WORD]
     meeting.begin({1, 2}, 200)
-    meeting.hear(GONE, 101)
-    assert meeting.hear(view(1), 102) == []
-    assert meeting.over() == [view(1)]
+    meeting.on_event(GONE, 101)
+    assert meeting.on_event(view(1), 102) == []
+    assert meeting.finish() == [view(1)]
 
 
 def test_what_the_engine_said_that_was_tried_is_forgotten_on_the_way_back() -> None:
     meeting = Meeting()
     meeting.begin({1, 2}, 100)
-    meeting.hear(GONE, 1)
-    assert meeting.hear(view(1), 2) == []
+    meeting.on_event(GONE, 1)
+    assert meeting.on_event(view(1), 2) == []
     meeting.begin(
         {1, 2}, 100
     )  # all go back; the next engine has not come yet, or the one that was tried is still there
-    assert meeting.hear(view(1), 50) == []
-    assert meeting.hear(GONE, 51) == [GONE]
-    assert meeting.hear(view(1), 52) == []
-    assert meeting.hear(view(1, 2), 53) == [view(1), view(1, 2)]
+    assert meeting.on_event(view(1), 50) == []
+    assert meeting.on_event(GONE, 51) == [GONE]
+    assert meeting.on_event(view(1), 52) == []
+    assert meeting.on_event(view(1, 2), 53) == [view(1), view(1, 2)]

@@ -17,7 +17,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.controller import Controller
 from quorate.core.fencing import Fencer
-from quorate.core.manager.situation import TURN_TIMER
+from quorate.core.manager.situation import OPTION_CHANGE_TIMER
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.scheduler import unpack
 from quorate.model.arbiters import Arbiter
@@ -26,8 +26,8 @@ from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.options import CLUSTER_OPTIONS, DEFAULTS, ClusterOptions, Option, ValueKind
 from quorate.model.options.reading import field_name
-from quorate.model.time import moment_text
-from quorate.model.zones import LocalTime, fixed
+from quorate.model.time import format_utc_moment
+from quorate.model.zones import LocalTime, fixed_zone
 
 from .arbitration_inputs_helpers import WithArbiters
 
@@ -201,7 +201,7 @@ def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
     nodes = WithArbiters(Arbiter(name="lock", kind="lock"))
     nodes.views((1, 2))
     wall = 1_700_000_000  # when these nodes began
-    end = moment_text(wall + 60)
+    end = format_utc_moment(wall + 60)
     xml = (
         '<crm_config><cluster_property_set id="tonight" score="5"><rule id="r" score="INFINITY"><date_expression id="e" '
         f'operation="lt" end="{end}"/></rule><nvpair id="p" name="no-quorum-policy" value="freeze"/>'
@@ -214,12 +214,14 @@ def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
     for name in ("n1", "n2"):
         assert nodes.rights(name).policy == "freeze"
         timers = [
-            effect for effect in nodes.effects[name] if isinstance(effect, fx.SetTimer) and effect.name == TURN_TIMER
+            effect
+            for effect in nodes.effects[name]
+            if isinstance(effect, fx.SetTimer) and effect.name == OPTION_CHANGE_TIMER
         ]
         assert [(timer.at - nodes.now) // SECOND for timer in timers] == [60]
         nodes.now = timers[0].at
         nodes.give(name, ev.WallClock(wall=wall + 60))
-        nodes.give(name, ev.TimerFired(name=TURN_TIMER))
+        nodes.give(name, ev.TimerFired(name=OPTION_CHANGE_TIMER))
         assert nodes.rights(name).policy == "stop"
         nodes.now -= 60 * SECOND
 
@@ -227,5 +229,5 @@ def test_a_date_turns_an_option_though_nothing_else_happens() -> None:
 def test_the_same_second_in_two_zones_is_read_apart() -> None:
     rule = '<rule id="r" score="0"><date_expression id="e" operation="lt" end="2027-01-15 09:00:00"/></rule>'
     cib = cib_with("maintenance-mode", "true", rule)
-    east = LocalTime(NOON, fixed(2 * 3600))  # 10 o'clock there, 8 o'clock in UTC
+    east = LocalTime(NOON, fixed_zone(2 * 3600))  # 10 o'clock there, 8 o'clock in UTC
     assert [options_at(cib, now).maintenance_mode for now in (NOON, east, NOON)] == [True, False, True]

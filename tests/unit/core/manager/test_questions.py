@@ -5,7 +5,7 @@ from __future__ import annotations
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager.clients.questions import WallTimes
-from quorate.core.manager.waiting_for import TIMER, TOLD_NS
+from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
 from quorate.model.arbiters import Verdict
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
@@ -87,7 +87,7 @@ def test_whether_a_node_is_off_is_asked_when_the_cluster_has_waited_for_it() -> 
     nodes.views((1, 2))
     nodes.views((1,), (2,))
     assert status(nodes).waiting and status(nodes).questions == ()  # a device may settle it in a moment
-    nodes.now += TOLD_NS
+    nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=TIMER))
     (question,) = status(nodes).questions
     assert (question.node, question.words) == ("n2", ("off",)) and "not fenced" in question.text

@@ -11,7 +11,7 @@ from quorate.model.cib import Cib, acl
 from quorate.model.messages import protocol
 from quorate.model.secrets import SECRET_NAMES, names_a_secret
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.build import primitive
 from tests.recipes import HARM, PROMISED, READER, history, options, reader, recipes, record, transient
 
@@ -53,7 +53,9 @@ def lists(tmp_path_factory: pytest.TempPathFactory) -> str:
     file.write_bytes(Cib.empty().serialize())
 
     def crm(*words: str) -> None:
-        call, _, err = captured("crm", "-F", "configure", *words, environ={"CIB_file": str(file), "USER": "root"})
+        call, _, err = capturing_invocation(
+            "crm", "-F", "configure", *words, environ={"CIB_file": str(file), "USER": "root"}
+        )
         assert pacemaker_commands.execute(call) == 0, err.getvalue()
 
     crm("role", READER, *reader())
@@ -158,7 +160,7 @@ def test_a_reader_sees_no_secret(lists: str) -> None:
     cib = Cib.parse(
         f"<cib><configuration>{SWITCH}<resources>{device}</resources>{lists}</configuration><status/></cib>".encode()
     )
-    seen = acl.readable(cib, "cleaner")
+    seen = acl.readable_copy(cib, "cleaner")
     assert seen is not None
     text = seen.serialize()
     assert b"s3cret" not in text and b"::1" in text and b"acl_role" not in text

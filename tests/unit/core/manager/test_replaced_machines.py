@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.manager.clients.doubts import MOMENT_NS
-from quorate.core.manager.signs import ATTRIBUTE, Sign, written
+from quorate.core.manager.clients.doubts import HOLD_NS
+from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import node_moved, node_renamed
+from quorate.model.settings.changes import rename_node, set_node_addresses
 
 from .engine_search_helpers import Life
 
@@ -48,7 +48,9 @@ def stopped() -> Life:
 
 def sees(life: Life, *signs: Sign) -> None:
     serial, request = life.new_request("signs")
-    said = protocol.AttributeSet(serial=serial, request=request, name=ATTRIBUTE, value=written(signs), private=True)
+    said = protocol.AttributeSet(
+        serial=serial, request=request, name=ATTRIBUTE, value=encode_signs(signs), private=True
+    )
     life.ask("n2", said, lambda answer: None)
     life.world.run_until(life.world.now + SECOND)
 
@@ -82,16 +84,16 @@ def test_a_node_that_lives_outside_the_cluster_keeps_its_place(how: str) -> None
     life = stopped()
     sees(life, KEY)
     agreed = life.present_of("n1")
-    following = {"renamed": node_renamed(agreed, "n3", "db3"), "replaced": agreed}.get(
-        how, node_moved(agreed, "n3", ["10.0.0.9"])
+    following = {"renamed": rename_node(agreed, "n3", "db3"), "replaced": agreed}.get(
+        how, set_node_addresses(agreed, "n3", ["10.0.0.9"])
     )
     name = "" if how == "renamed" else "n3"
     began = life.world.now
     told = asked(life, following, replaces=name)
     assert told.rc == 107 and "n3 is alive" in told.message and "--force" in told.message
-    assert life.world.now - began >= MOMENT_NS
+    assert life.world.now - began >= HOLD_NS
     assert asked(life, following, replaces=name, force=True).rc == 0
-    assert msgspec.structs.replace(life.present_of("n1"), epoch=agreed.epoch).says_the_same(following)
+    assert msgspec.structs.replace(life.present_of("n1"), epoch=agreed.epoch).is_equivalent(following)
 
 
 def test_a_living_node_is_not_given_another_id() -> None:

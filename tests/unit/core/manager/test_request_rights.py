@@ -11,7 +11,7 @@ import pytest
 from quorate.core import events as ev
 from quorate.host import ipc
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, RequestRights, Share, granted
+from quorate.model.messages.rights import ROWS, RequestRights, Share, format_grants
 from quorate.tools.reference.access import page
 from tests import REPO_ROOT
 from tests.unit.host.sockets.ipc_helpers import House, inside
@@ -45,7 +45,7 @@ def test_every_request_has_a_row_and_the_page_is_current() -> None:
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.request.__name__)
 def test_the_manager_grants_what_the_table_says(row: RequestRights) -> None:
-    for user, words in zip(USERS, granted(row), strict=False):
+    for user, words in zip(USERS, format_grants(row), strict=False):
         if row.request is protocol.SettingsChange and words == "yes":
             continue  # tests/unit/model/settings asks it
         answer = cluster(user).ask(example(row.request), user=user)
@@ -64,7 +64,7 @@ def test_what_is_shared_by_the_lists_ends_where_they_end() -> None:
 def test_other_users_are_let_in_for_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ipc, "peer_of", lambda connection: (os.getpid(), 4_711, 4_711))
     monkeypatch.setattr(ipc, "is_in_group", lambda *_: False)
-    assert {granted(row)[4] for row in ROWS} == {"no"}
+    assert {format_grants(row)[4] for row in ROWS} == {"no"}
 
     async def test(house: House) -> None:
         for row in ROWS:

@@ -13,8 +13,8 @@ from quorate.core.manager.clients import open_requests
 from quorate.core.parts import Moment
 from quorate.core.quorum.agreement import settings_xml
 from quorate.core.recording import moments
-from quorate.core.replication.stored import replayed
-from quorate.host.manager.own_attributes import OwnWord
+from quorate.core.replication.stored import replay_journal
+from quorate.host.manager.own_attributes import OwnAttribute
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.patchset import diff
@@ -24,8 +24,8 @@ from quorate.model.ids import SECOND, ViewId
 from quorate.model.messages import protocol
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import link_changed, node_removed
-from quorate.model.words import has_words
+from quorate.model.settings.changes import change_link, remove_node
+from quorate.model.words import can_localize
 from quorate.simulation.campaigns.life.cluster import first_settings
 
 from .requests_helpers import OPTION, change
@@ -77,7 +77,7 @@ def test_a_refusal_by_the_schema_is_told_as_a_sentence():
     node = ManagerRig()
     node.form()
     refused = node.ask(change(1, OPTION.replace(b'name="x"', b'nome="x"')))
-    assert refused.said.code == "configuration.invalid-and-more" and has_words(refused.said, "chinese")
+    assert refused.said.code == "configuration.invalid-and-more" and can_localize(refused.said, "chinese")
     assert refused.message == (
         "Update does not conform to the configured schema: <nvpair id='x'>, line 1: attribute nome='x' is not known here "
         "(remove it; known are: id, id-ref, name, value) (and 1 more)"
@@ -211,7 +211,7 @@ def test_a_step_is_added_when_it_is_applied(monkeypatch):
 
 def test_what_a_node_says_of_itself_before_it_has_joined_is_not_lost():
     node = ManagerRig()
-    OwnWord("#health-disk", node.give).say("red")
+    OwnAttribute("#health-disk", node.give).publish("red")
     node.pass_deadlines(30)
     node.form()
     assert status.get_attribute(node.manager.state.cib, "n1", "#health-disk") == "red"
@@ -341,7 +341,7 @@ def test_a_changed_address_is_listed_while_the_engine_goes_on():
     node.give(ev.FromEngine(event=status))
     node.give(ev.FromEngine(event=group.LinkChanged(peer=2, link="net0", up=True, cause="")))
     node.form()
-    changed = link_changed(Agreed.of(first_settings(["n1", "n2"])), "net0", {"n2": "10.0.0.9"}, {})
+    changed = change_link(Agreed.from_settings(first_settings(["n1", "n2"])), "net0", {"n2": "10.0.0.9"}, {})
     agreed = msgspec.structs.replace(changed, epoch=2, identity="a")
     node.manager.state.cib.section("crm_config").append(etree.fromstring(settings_xml(agreed.text)))
     node.manager.state.cib.touch()
@@ -356,7 +356,7 @@ def test_links_of_what_was_removed_are_not_listed():
     for peer, link in ((2, "net0"), (2, "former"), (3, "net0")):
         node.give(ev.FromEngine(event=group.LinkChanged(peer=peer, link=link, up=False, cause="silent")))
     settings = first_settings(["n1", "n2", "n3"])
-    agreed = msgspec.structs.replace(node_removed(Agreed.of(settings), "n3"), epoch=2, identity="a")
+    agreed = msgspec.structs.replace(remove_node(Agreed.from_settings(settings), "n3"), epoch=2, identity="a")
     node.manager.state.cib.section("crm_config").append(etree.fromstring(settings_xml(agreed.text)))
     node.manager.state.cib.touch()
     node.manager.settings.start()
@@ -414,7 +414,7 @@ def test_a_change_that_would_not_repeat_itself_without_the_status_is_kept_as_its
     assert answer.rc == 0, answer.message
     assert not any(isinstance(effect, fx.AppendJournal) for effect in node.effects)
     (saved,) = [effect for effect in node.effects if isinstance(effect, fx.SaveState)]
-    assert replayed(saved.cib.serialize(), ()).cib.configuration.xpath("string(//nvpair[@id='x']/@value)") == "2"
+    assert replay_journal(saved.cib.serialize(), ()).cib.configuration.xpath("string(//nvpair[@id='x']/@value)") == "2"
 
 
 def test_a_request_with_a_character_that_xml_cannot_hold_is_refused_by_name():

@@ -13,7 +13,7 @@ from quorate.model.cib import status
 from quorate.model.messages import protocol
 from quorate.model.messages.rights import ROWS, RequestRights
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 from .request_rights_helpers import example
 from .restricted_helpers import UserWire
@@ -49,7 +49,7 @@ def node() -> ManagerRig:
 
 
 def run(node: ManagerRig, who: str, *words: str) -> tuple[int, str, str]:
-    call, out, err = captured(*words)
+    call, out, err = capturing_invocation(*words)
     call.wire = UserWire(node, who)
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from quorate.core.manager import ManagerConfiguration
-from quorate.core.manager.upkeep import rests_on_fencing
+from quorate.core.manager.upkeep import relies_on_fencing
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import options_at
-from quorate.model.cib.nvpairs import cluster_options_place, values
+from quorate.model.cib.nvpairs import cluster_options_location, values
 from quorate.model.messages import protocol
 
 from .fates_helpers import Several
@@ -47,7 +47,7 @@ THREE = (*TWO, ("n3", 3, 1))
 )
 def test_when_nothing_but_fencing_keeps_two_nodes_apart(settings: dict[str, Any], policy: str, expected: bool) -> None:
     configuration = ManagerConfiguration(**{"cluster": "c", "node": "n1", "nodes": TWO, **settings})
-    assert rests_on_fencing(configuration, policy) is expected
+    assert relies_on_fencing(configuration, policy) is expected
 
 
 def said(nodes: Several, name: str = "n1") -> str | None:
@@ -89,7 +89,7 @@ def test_a_configuration_that_knows_nothing_of_it_leaves_it_in_place() -> None:
         request = protocol.CibChange(serial=serial, request=f"q{serial}", kind=kind, section="crm_config", xml=xml)
         assert nodes.ask("n1", request).rc == 0
         assert said(nodes) == said(nodes, "n2") == "refused"
-    assert "a" not in values(nodes.managers["n2"].state.cib, cluster_options_place())
+    assert "a" not in values(nodes.managers["n2"].state.cib, cluster_options_location())
 
 
 def test_three_nodes_that_all_go_on_are_refused_with_the_same_ways_out() -> None:

@@ -13,7 +13,7 @@ from quorate.model.graph import Graph
 from quorate.model.messages import protocol
 from quorate.model.messages.protocol import Waiting
 from quorate.model.words import in_words
-from quorate.tools.explain.command import answer
+from quorate.tools.explain.command import format_explanation
 from tests.unit.core.doctor.clusters import facts
 
 from .requests_helpers import OPTION, change
@@ -80,6 +80,8 @@ def test_explain_and_doctor_name_it(node: ManagerRig) -> None:
     waiting = tuple(told(node))
     cib = node.manager.state.cib.root
     for as_json in (False, True):
-        assert INPUT in answer(cib, 0, "web", None, as_json, waiting)  # without running the scheduler itself
-    (finding,) = live.waiting(facts(running=Running(status=node.ask(protocol.StatusQuery(serial=9)))))
+        assert INPUT in format_explanation(
+            cib, 0, "web", None, as_json, waiting
+        )  # without running the scheduler itself
+    (finding,) = live.waiting_findings(facts(running=Running(status=node.ask(protocol.StatusQuery(serial=9)))))
     assert in_words(finding.what).startswith("THE SCHEDULER FAILS on n1") and INPUT in in_words(finding.remedy)

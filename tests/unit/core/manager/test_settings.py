@@ -7,12 +7,12 @@ import pytest
 from lxml import etree
 
 from quorate.core.manager import Manager, ManagerConfiguration
-from quorate.core.manager.settings.steps import still_in_ring
+from quorate.core.manager.settings.steps import ring_obstacle
 from quorate.core.quorum import agreement
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import node_added, node_removed, options_set
+from quorate.model.settings.changes import add_node, options_set, remove_node
 from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.campaigns.life.cluster import address, first_settings
@@ -23,9 +23,9 @@ from .settings_helpers import Life
 
 def test_the_first_settings_are_those_of_the_files() -> None:
     life = Life("n1", "n2")
-    assert life.agreed("n1") == life.agreed("n2")
+    assert life.agreed_settings("n1") == life.agreed_settings("n2")
     agreed = life.holds()
-    assert (agreed.epoch, agreed.former, agreed.says_the_same(Agreed.of(first_settings(["n1", "n2"])))) == (
+    assert (agreed.epoch, agreed.former, agreed.is_equivalent(Agreed.from_settings(first_settings(["n1", "n2"])))) == (
         1,
         None,
         True,
@@ -50,22 +50,28 @@ def test_a_cluster_grows_and_shrinks_under_its_service(size: int) -> None:
     names = [f"n{i + 1}" for i in range(size)]
     life = Life(*names)
     owner, new = life.owners("vip"), f"n{size + 1}"
-    told = life.tell("n1", node_added(life.holds(), new, [address(new)]))
+    told = life.tell("n1", add_node(life.holds(), new, [address(new)]))
     assert told.rc == 0, told
     assert told.agreed is not None and told.agreed.awaited == (new,)
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner  # nobody fences it, or waits for it
     life.add_machine(new, told.agreed)
-    life.until(lambda: life.agreed(new) == life.agreed("n1") and not life.holds().awaited and not idle.busy(life))
+    life.until(
+        lambda: (
+            life.agreed_settings(new) == life.agreed_settings("n1")
+            and not life.holds().awaited
+            and not idle.busy_reason(life)
+        )
+    )
     assert life.holds().quorum.two_node is (size == 1)
     assert life.owners("vip") == owner
-    refused = life.tell("n1", node_removed(life.holds(), new))
+    refused = life.tell("n1", remove_node(life.holds(), new))
     assert (refused.rc, refused.said) == (107, say("refusals.node-runs", node=new))
     life.nodes[new].ask_to_stop()
     life.until(
         lambda: life.nodes[new].departed and not any(each.is_here for each in life.tell("n1").nodes if each.node == new)
     )
-    assert life.tell("n1", node_removed(life.holds(), new)).rc == 0
+    assert life.tell("n1", remove_node(life.holds(), new)).rc == 0
     manager = life.nodes["n1"].manager
     assert (
         manager is not None
@@ -81,7 +87,7 @@ def test_a_file_that_was_edited_on_one_node_counts_for_nothing_and_is_told() -> 
     edited = msgspec.structs.replace(life.holds().bare, token_ms=5_000)
     life.edit("n2", edited)
     life.restart("n2")
-    life.until(lambda: life.agreed("n2") is not None and not idle.busy(life))
+    life.until(lambda: life.agreed_settings("n2") is not None and not idle.busy_reason(life))
     told = life.tell("n1")
     assert told.agreed is not None and (told.agreed.epoch, told.agreed.token_ms) == (1, 1_000)
     assert [each.file for each in told.nodes] == [None, edited]
@@ -103,8 +109,8 @@ def test_files_that_were_edited_alike_everywhere_are_taken() -> None:
     for name in ("n1", "n2"):
         life.edit(name, edited)
         life.restart(name)
-    life.until(lambda: life.epoch("n1") == 2 and not idle.busy(life))
-    assert life.holds().says_the_same(edited)
+    life.until(lambda: life.epoch("n1") == 2 and not idle.busy_reason(life))
+    assert life.holds().is_equivalent(edited)
 
 
 def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
@@ -112,15 +118,15 @@ def test_a_file_that_was_edited_before_the_last_change_is_no_wish() -> None:
     life = Life("n1", "n2")
     life.edit("n1", msgspec.structs.replace(life.holds().bare, token_ms=5_000))
     life.restart("n1")
-    life.until(lambda: life.agreed("n1") is not None and not idle.busy(life))
+    life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
     life.nodes["n2"].ask_to_stop()
     life.until(lambda: life.nodes["n2"].departed and not life.tell("n1").nodes[1].is_here)
-    assert life.tell("n1", node_removed(life.holds(), "n2")).rc == 0
+    assert life.tell("n1", remove_node(life.holds(), "n2")).rc == 0
     for _ in range(2):
         life.world.run_until(life.world.now + 30 * SECOND)
         assert life.holds().names == ("n1",) and life.holds().token_ms == 1_000
         life.restart("n1")
-        life.until(lambda: life.agreed("n1") is not None and not idle.busy(life))
+        life.until(lambda: life.agreed_settings("n1") is not None and not idle.busy_reason(life))
 
 
 def test_nobody_changes_settings_while_a_node_may_act_by_the_former_ones() -> None:
@@ -163,7 +169,7 @@ class Stops(Observer):
     def __init__(self) -> None:
         self.seen: list[str] = []
 
-    def ended_life(self, node: str, resource: str) -> None:
+    def on_service_stopped(self, node: str, resource: str) -> None:
         self.seen.append(f"{resource} on {node}")
 
 
@@ -186,7 +192,7 @@ def test_all_nodes_change_their_engine_together_and_nothing_moves(size: int) -> 
         assert (told.rc, told.message) == (0, "")
         assert told.agreed is not None and (told.agreed.engine, told.agreed.former) == (engine, None)
         assert engines(life) == {engine}
-        life.until(lambda: not idle.busy(life))
+        life.until(lambda: not idle.busy_reason(life))
         assert life.owners("vip") == owner
     life.world.run_until(life.world.now + 60 * SECOND)
     assert life.owners("vip") == owner and stops == []
@@ -199,7 +205,7 @@ def test_where_one_cannot_start_the_new_engine_all_go_back(size: int) -> None:
     life.nodes["n2"].lacks_engines.add("corosync")
     told = life.tell("n1", on(life, "corosync"))
     assert told.rc == 107 and "the nodes did not meet on corosync within 8 s; heartbeat is back" in told.message
-    life.until(lambda: engines(life) == {"heartbeat"} and not idle.busy(life) and not idle.missing(life))
+    life.until(lambda: engines(life) == {"heartbeat"} and not idle.busy_reason(life) and not idle.missing_service(life))
     assert life.holds().engine == "heartbeat" and life.epoch("n1") == 1
     assert life.owners("vip") == owner and stops == []
 
@@ -210,19 +216,19 @@ def test_on_a_busy_machine_engines_start_late_and_nothing_is_stopped(there_s: in
     owner, stops = life.owners("vip"), stops_of(life)
     life.nodes[owner[0]].slow_engines = {"corosync": there_s * SECOND, "heartbeat": back_s * SECOND}
     assert life.tell("n1", on(life, "corosync")).rc == code
-    life.until(lambda: not idle.busy(life) and not idle.missing(life))
+    life.until(lambda: not idle.busy_reason(life) and not idle.missing_service(life))
     assert engines(life) == {"heartbeat" if code else "corosync"}
     assert life.owners("vip") == owner and stops == []
 
 
 def test_without_fencing_the_others_wait_for_all_stops_of_a_node_that_does_not_come_back() -> None:
-    """It stops one service after the other. `Owners` looks whether one runs twice."""
+    """It stops one service after the other. `OwnerChecker` looks whether one runs twice."""
     life = Life("n1")  # so all runs there, and stays
     for name in ("n2", "n3"):
-        following = node_added(life.holds(), name, [address(name)])
+        following = add_node(life.holds(), name, [address(name)])
         assert life.tell("n1", following).rc == 0
         life.add_machine(name, life.holds())
-        life.until(lambda: not idle.busy(life) and not idle.missing(life))
+        life.until(lambda: not idle.busy_reason(life) and not idle.missing_service(life))
     assert life.owners("vip") == life.owners("db") == ["n1"]
     assert life.set_option("n1", "stonith-enabled", "false")
     life.agents.times = lambda node, effect: 15 * SECOND if effect.operation == "stop" else None
@@ -248,9 +254,9 @@ def test_the_engine_changes_only_while_everybody_is_here() -> None:
 def test_a_file_that_the_cluster_had_no_time_to_write_is_no_wish(by_cluster: bool) -> None:
     """The manager ended between the agreement and the file: it is started again with one that is behind."""
     settings = first_settings(["n1", "n2"])
-    configuration = ManagerConfiguration.of(settings, "0.1.0")
+    configuration = ManagerConfiguration.from_settings(settings, "0.1.0")
     manager = Manager(msgspec.structs.replace(configuration, is_file_written=by_cluster))
-    alone = msgspec.structs.replace(node_removed(Agreed.of(settings), "n2"), epoch=3, identity="a")
+    alone = msgspec.structs.replace(remove_node(Agreed.from_settings(settings), "n2"), epoch=3, identity="a")
     manager.state.cib.section("crm_config").append(etree.fromstring(agreement.settings_xml(alone.text)))
     manager.state.cib.touch()
     manager.settings.start()
@@ -262,10 +268,10 @@ def test_under_corosync_a_node_is_removed_when_its_corosync_has_left_the_ring() 
     manager = life.nodes["n1"].manager
     assert manager is not None and manager.settings.agreed is not None
     agreed, view = msgspec.structs.replace(manager.settings.agreed, engine="corosync"), manager.situation.view
-    without = node_removed(agreed, "n3")
-    assert still_in_ring(view, agreed, without) == say("refusals.still-in-ring", nodes=("n3",))
-    assert still_in_ring(view, agreed, agreed) == ""
-    assert still_in_ring(view, agreed, msgspec.structs.replace(without, engine="heartbeat"))
+    without = remove_node(agreed, "n3")
+    assert ring_obstacle(view, agreed, without) == say("refusals.still-in-ring", nodes=("n3",))
+    assert ring_obstacle(view, agreed, agreed) == ""
+    assert ring_obstacle(view, agreed, msgspec.structs.replace(without, engine="heartbeat"))
 
 
 def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
@@ -277,14 +283,14 @@ def test_who_has_only_the_first_step_of_a_change_learns_of_its_end() -> None:
     manager = life.nodes["n1"].manager
     assert manager is not None and manager.settings.agreed is not None
     life.until(lambda: not manager.situation.rights.write)
-    first = agreement.begun(manager.settings.agreed, node_removed(manager.settings.agreed, "n2"))
+    first = agreement.begin_change(manager.settings.agreed, remove_node(manager.settings.agreed, "n2"))
     manager.settings.agreed = first
-    assert len(manager.settings._heard(agreement.ended(first))) == 1
-    manager.settings.agreed = last = agreement.ended(first)
+    assert len(manager.settings._on_peer_settings(agreement.complete_change(first))) == 1
+    manager.settings.agreed = last = agreement.complete_change(first)
     assert (
-        len(manager.settings._heard(last)) == 1
+        len(manager.settings._on_peer_settings(last)) == 1
     )  # it lost the others before its engine was told: who was added is a stranger to that
-    assert manager.settings._heard(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
+    assert manager.settings._on_peer_settings(msgspec.structs.replace(last, epoch=last.epoch - 1)) == []
 
 
 def test_a_member_of_a_former_release_must_be_upgraded_before_the_token_adapts() -> None:
@@ -304,5 +310,5 @@ def test_a_member_cannot_take_the_name_of_a_remote_node() -> None:
     cib = manager._cluster.state.cib
     cib.configuration.replace(cib.configuration.find("resources"), etree.fromstring(remote))
     cib.touch()
-    told = life.tell("n1", node_added(life.holds(), "n3", [address("n3")]))
+    told = life.tell("n1", add_node(life.holds(), "n3", [address("n3")]))
     assert told.rc == 78 and "n3 is a remote node" in told.message

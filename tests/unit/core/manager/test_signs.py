@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.manager.clients.doubts import HELD_MAX, MOMENT_NS
-from quorate.core.manager.signs import ATTRIBUTE, KINDS, Sign, kind_of, read, written
-from quorate.core.manager.waiting_for import TIMER, TOLD_NS
+from quorate.core.manager.clients.doubts import HELD_MAX, HOLD_NS
+from quorate.core.manager.signs import ATTRIBUTE, KINDS, Sign, decode_signs, encode_signs, kind_of
+from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict
 from quorate.model.ids import SECOND
@@ -27,7 +27,7 @@ def sees(nodes: Several, member: str, *signs: Sign) -> None:
     """As the manager's process of this member tells it (`host/manager/absent_nodes`)."""
     nodes.now += 1
     said = protocol.AttributeSet(
-        serial=1, request=f"sees-{member}-{nodes.now}", name=ATTRIBUTE, value=written(signs), private=True
+        serial=1, request=f"sees-{member}-{nodes.now}", name=ATTRIBUTE, value=encode_signs(signs), private=True
     )
     assert nodes.ask(member, said).rc == 0
 
@@ -45,7 +45,7 @@ def answer(nodes: Several, name: str, request: protocol.Request) -> Any:
     nodes.give(name, ev.Asked(client=1, uid=0, user="root", request=request))
     nodes.run()
     if len(nodes.answers[name]) == before:
-        later(nodes, name, MOMENT_NS)
+        later(nodes, name, HOLD_NS)
     return nodes.answers[name][-1]
 
 
@@ -98,7 +98,7 @@ def test_a_word_that_waits_is_forgotten_with_its_client() -> None:
     nodes.give("n1", ev.Asked(client=1, uid=0, user="root", request=off()))
     nodes.give("n1", ev.ClientGone(client=1))
     sees(nodes, "n1")
-    later(nodes, "n1", MOMENT_NS)
+    later(nodes, "n1", HOLD_NS)
     assert nodes.managers["n1"].state.presence("n3") is Presence.LOST
 
 
@@ -155,9 +155,9 @@ def test_the_status_names_the_cause_first_and_asks_nobody_to_declare_a_living_no
     nodes.views((1, 2), (3,))
     assert "stonith_admin --confirm n3" in status(nodes).waiting[0].text
     sees(nodes, "n2", Sign(kind=kind, node="n3", link="net0", address="10.0.0.3"))
-    nodes.now += TOLD_NS
+    nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=TIMER))
-    nodes.now += TOLD_NS
+    nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=TIMER))
     seen = status(nodes)
     assert seen.waiting[0].text.startswith("n3 IS ALIVE") and not any("--confirm" in each for each in seen.banners)
@@ -184,10 +184,10 @@ def test_a_node_that_cannot_join_is_told_with_the_cause() -> None:
 
 
 def test_what_is_written_is_read_again_and_a_newer_release_may_say_more() -> None:
-    text = written([ANSWERS, KEY, Sign(kind="answers", node="n3", link="net1", address="fd00::3")])
+    text = encode_signs([ANSWERS, KEY, Sign(kind="answers", node="n3", link="net1", address="fd00::3")])
     assert text is not None
-    assert list(read(text + " smells|n3|net0|10.0.0.3 answers")) == [KEY, ANSWERS]
-    assert written([]) is None
+    assert list(decode_signs(text + " smells|n3|net0|10.0.0.3 answers")) == [KEY, ANSWERS]
+    assert encode_signs([]) is None
     assert [kind_of(code) for code in ("wrong-key", "key-epoch", "other-engine", "version")] == [
         "key",
         "key",

@@ -39,7 +39,7 @@ def test_it_gets_nothing_and_nobody_fences_it() -> None:
     life.world.run_until(life.world.now + 90 * SECOND)
     assert life.owners("vip") == owner
     assert life.nodes["n3"].machine.is_on
-    agreed = life.agreed("n3")
+    agreed = life.agreed_settings("n3")
     assert agreed is not None and agreed.identity == "f" * 32
     for name in ("n1", "n3"):
         assert say("manager.stranger", node="n3") in warnings(life, name)

@@ -9,12 +9,12 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts.news import REPORTS
-from quorate.core.doctor import as_line, verdict
+from quorate.core.doctor import format_point_with_command, verdict
 from quorate.core.manager.updating import TIMER
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
-from quorate.model.update import WORD, OrderResult, Survey, Turn, UpdateStep
+from quorate.model.update import RESULT_ATTRIBUTE, OrderResult, Survey, Turn, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
 from quorate.tools.monitor.headlines import first_lines
 
@@ -33,7 +33,12 @@ def status(node: ManagerRig) -> Any:
 
 def tell(node: ManagerRig, **fields: Any) -> None:
     word = OrderResult(boot_id="b", key=status(node).updates.run.key, **fields)
-    assert node.ask(protocol.AttributeSet(serial=1, request=word.key, name=WORD, value=word.text, private=True)).rc == 0
+    assert (
+        node.ask(
+            protocol.AttributeSet(serial=1, request=word.key, name=RESULT_ATTRIBUTE, value=word.text, private=True)
+        ).rc
+        == 0
+    )
 
 
 def begun() -> ManagerRig:
@@ -61,8 +66,10 @@ def test_a_stop_is_shown_first_and_is_an_alert() -> None:
     cib, cause = Cib.parse(told.cib), "An update has stopped: n1: the disk is full"
     assert [line for line in first_lines(cib.root, 1, told) if cause in line] == [told.banners[0]]
     first = verdict(cib, 1, told)[0]
-    assert first.level == "warning" and in_words(as_line(first, 1)).startswith(cause)
-    assert all("quorate update resume" in in_words(as_line(first, 1), language) for language in LANGUAGES)
+    assert first.level == "warning" and in_words(format_point_with_command(first, 1)).startswith(cause)
+    assert all(
+        "quorate update resume" in in_words(format_point_with_command(first, 1), language) for language in LANGUAGES
+    )
     alerts = [
         each
         for each in node.effects

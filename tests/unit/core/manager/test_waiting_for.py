@@ -10,7 +10,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.waiting_for import TIMER, TOLD_NS
+from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
 from quorate.core.membership.links import FailureDetector
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.state import FenceState
@@ -132,7 +132,7 @@ def test_without_a_majority_nobody_is_asked_whether_lost_nodes_are_off() -> None
     nodes.views((1, 2, 3))
     nodes.views((1,), (2,), (3,))
     assert [code for code, _ in waiting(nodes)] == ["votes"]
-    nodes.now += TOLD_NS
+    nodes.now += REPORT_AFTER_NS
     nodes.give("n1", ev.TimerFired(name=TIMER))
     assert nodes.ask("n1", protocol.StatusQuery(serial=9, cib=False)).questions == ()
 
@@ -192,7 +192,7 @@ def test_of_a_lost_node_it_is_said_what_waits_why_and_what_to_do() -> None:
     nodes, manager = with_database(ended("start", 0))
     nodes.views((1,), (2,))
     tried(manager, "lost")
-    (each,) = (each.told for each in manager.waiting_for.waiting(nodes.now))
+    (each,) = (each.for_client for each in manager.waiting_for.current_waits(nodes.now))
     assert each.text == (
         "n2 was lost and is not fenced, so these are not started elsewhere: db. "
         "Its fencing fails (bmc reboot: login failed (exit code 1)). Ask the device now: `stonith_admin --query bmc`. "
@@ -207,7 +207,7 @@ def test_while_devices_are_tried_no_person_is_asked() -> None:
     tried(manager, "lost")
     (fence,) = manager.state.fences.values()
     fence.result = None
-    (each,) = manager.waiting_for.waiting(nodes.now)
+    (each,) = manager.waiting_for.current_waits(nodes.now)
     assert each.command == "" and in_words(each.said).startswith("n2 was lost and is being fenced (bmc)")
 
 
@@ -217,7 +217,7 @@ def test_a_member_that_cannot_be_fenced_is_named_with_the_resource_until_somebod
     tried(manager, "asked for by root")
     assert waiting(nodes) == [], "that was a person's wish"
     tried(manager, "db could not be stopped there (exit code 1; target is busy)")
-    (each,) = (each.told for each in manager.waiting_for.waiting(nodes.now))
+    (each,) = (each.for_client for each in manager.waiting_for.current_waits(nodes.now))
     assert each.text.startswith(
         "n2 must be fenced and is not, so db is not started elsewhere. The cause: db could not be stopped there"
     )
@@ -254,7 +254,7 @@ def reports(nodes: Several, name: str = "n1") -> list[str]:
 def test_the_log_is_told_once_it_has_lasted_and_again_when_it_is_over() -> None:
     nodes = Several(2, two_node=True, wait_for_all=True)
     nodes.views((1,), (2,))
-    nodes.now += TOLD_NS - 1
+    nodes.now += REPORT_AFTER_NS - 1
     nodes.give("n1", ev.TimerFired(name=TIMER))
     assert reports(nodes) == [], "a common start is no news"
     nodes.now += 1
@@ -294,9 +294,9 @@ def test_a_node_whose_engine_has_ended_is_given_a_moment() -> None:
 def test_the_engine_tells_its_peers_end_by_these_causes() -> None:
     detector = FailureDetector(engine_configuration(1, 3, ("net0",), 1000))
     for beat in range(4):
-        detector.heard(NodeId(2), "net0", 1, True, beat)
-    (left,) = detector.farewell(NodeId(2), 9)
+        detector.on_packet(NodeId(2), "net0", 1, True, beat)
+    (left,) = detector.on_goodbye(NodeId(2), 9)
     for beat in range(10, 14):
-        detector.heard(NodeId(2), "net0", 2, True, beat)
-    (restarted,) = detector.heard(NodeId(2), "net0", 3, True, 20) or ()
+        detector.on_packet(NodeId(2), "net0", 2, True, beat)
+    (restarted,) = detector.on_packet(NodeId(2), "net0", 3, True, 20) or ()
     assert {left.cause, restarted.cause} == group.ENGINE_ENDED

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.conclusion import MARKS_PER_NODE, came_with_most, conclude, packed_marks
+from quorate.core.membership.conclusion import MARKS_PER_NODE, conclude_round, is_in_largest_section, pack_marks
 from quorate.model.engine.wire import NO_KEY, Install, Section, StatePacket, ViewKey
 
 ROUND = (9, 1)
@@ -21,7 +21,7 @@ def state(
 
 
 def test_the_cut_is_the_highest_number_the_members_hold_together() -> None:
-    install = conclude(
+    install = conclude_round(
         ROUND,
         {
             1: state(received=10),
@@ -36,12 +36,12 @@ def test_the_cut_is_the_highest_number_the_members_hold_together() -> None:
 
 
 def test_each_old_view_has_its_own_section_and_newcomers_none() -> None:
-    install = conclude(ROUND, {1: state((5, 1), 3), 2: state((6, 2), 7), 3: state(NO_KEY)})
+    install = conclude_round(ROUND, {1: state((5, 1), 3), 2: state((6, 2), 7), 3: state(NO_KEY)})
     assert [(s.view, s.cut, s.transitional) for s in install.sections] == [((5, 1), 3, (1,)), ((6, 2), 7, (2,))]
 
 
 def test_marks_are_merged_over_all_views_and_up_to_the_cut_only() -> None:
-    install = conclude(
+    install = conclude_round(
         ROUND,
         {
             1: state((5, 1), 3, marks=((1, 100, 4, 5), (2, 100, 9, 5))),
@@ -52,14 +52,14 @@ def test_marks_are_merged_over_all_views_and_up_to_the_cut_only() -> None:
 
 
 def test_who_has_no_manager_or_another_one_did_not_come_along() -> None:
-    install = conclude(ROUND, {1: state(), 2: state(manager=0), 3: state(manager=8)})
+    install = conclude_round(ROUND, {1: state(), 2: state(manager=0), 3: state(manager=8)})
     assert install.members == ((1, 100, 1), (2, 100, 0), (3, 100, 8))
     assert install.sections[0].transitional == (1,)
 
 
 def test_marks_of_dead_runs_are_bounded() -> None:
     marks = {(1, run): (run, run) for run in range(20)}
-    packed = packed_marks(marks, {(1, 3)})
+    packed = pack_marks(marks, {(1, 3)})
     assert len(packed) == MARKS_PER_NODE
     assert [entry[1] for entry in packed] == [3, 19, 18, 17]
 
@@ -69,9 +69,9 @@ def test_who_comes_with_most_keeps_its_age() -> None:
     from_older = Section((5, 1), 0, ((3, 0, ()),), ())
     from_newer = Section((6, 1), 0, ((1, 0, ()), (2, 0, ())), ())
     install = Install((7, 1), (), (from_older, from_newer), ())
-    assert came_with_most(install, [(6, 1)]) and not came_with_most(install, [(5, 1)])
-    assert came_with_most(install, [(5, 1), (6, 1)])
+    assert is_in_largest_section(install, [(6, 1)]) and not is_in_largest_section(install, [(5, 1)])
+    assert is_in_largest_section(install, [(5, 1), (6, 1)])
     alone = Section((6, 1), 0, ((1, 0, ()),), ())
     even = Install((7, 1), (), (from_older, alone), ())
-    assert came_with_most(even, [(5, 1)]) and not came_with_most(even, [(6, 1)])
-    assert not came_with_most(Install((7, 1), (), (), ()), [NO_KEY])
+    assert is_in_largest_section(even, [(5, 1)]) and not is_in_largest_section(even, [(6, 1)])
+    assert not is_in_largest_section(Install((7, 1), (), (), ()), [NO_KEY])

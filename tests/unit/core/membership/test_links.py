@@ -17,7 +17,7 @@ def detector(*links: str) -> FailureDetector:
 def beat(subject: FailureDetector, at: int, times: int, run: int = 7, link: str = "lan") -> int:
     """`times` beats, one each interval; returns the time after the last."""
     for _ in range(times):
-        subject.heard(PEER, link, run, True, at)
+        subject.on_packet(PEER, link, run, True, at)
         at += BEAT
     return at
 
@@ -26,7 +26,7 @@ def test_first_run_of_a_peer_is_believed_after_three_beats() -> None:
     subject = detector()
     beat(subject, 0, BEATS_TO_PROVE - 1)
     assert not subject.hears(PEER)
-    turns = subject.heard(PEER, "lan", 7, True, BEAT * 2)
+    turns = subject.on_packet(PEER, "lan", 7, True, BEAT * 2)
     assert turns is not None and [(turn.link, turn.up) for turn in turns] == [("lan", True)]
     assert subject.heard_peers == (PEER,)
 
@@ -34,21 +34,21 @@ def test_first_run_of_a_peer_is_believed_after_three_beats() -> None:
 def test_other_packets_keep_a_link_up_but_do_not_prove_it() -> None:
     subject = detector()
     for at in range(0, SECOND, BEAT):
-        subject.heard(PEER, "lan", 7, False, at)
+        subject.on_packet(PEER, "lan", 7, False, at)
     assert not subject.hears(PEER)
     at = beat(subject, SECOND, 3)
     for step in range(20):
-        subject.heard(PEER, "lan", 7, False, at + step * BEAT)
-        assert subject.judge(at + step * BEAT) == []
+        subject.on_packet(PEER, "lan", 7, False, at + step * BEAT)
+        assert subject.check_timeouts(at + step * BEAT) == []
     assert subject.hears(PEER)
 
 
 def test_silence_of_a_token_takes_the_link_down_and_not_a_moment_less() -> None:
     subject = detector()
     last = beat(subject, 0, 3) - BEAT
-    assert subject.judge(last + SECOND - 1) == []
+    assert subject.check_timeouts(last + SECOND - 1) == []
     assert subject.deadline() == last + SECOND
-    turns = subject.judge(last + SECOND)
+    turns = subject.check_timeouts(last + SECOND)
     assert [(turn.peer, turn.up, turn.cause) for turn in turns] == [
         (PEER, False, "no heartbeat within the token time-out")
     ]
@@ -59,23 +59,23 @@ def test_the_peer_is_heard_while_one_link_is_up() -> None:
     subject = detector("lan", "ring")
     beat(subject, 0, 3, link="lan")
     beat(subject, 0, 15, link="ring")
-    turns = subject.judge(1_300 * MILLISECOND)
+    turns = subject.check_timeouts(1_300 * MILLISECOND)
     assert [turn.link for turn in turns] == ["lan"]
     assert subject.hears(PEER)
-    assert subject.ways(PEER)[0] == "ring"
+    assert subject.send_links(PEER)[0] == "ring"
 
 
 def test_a_link_silent_for_some_beats_goes_behind_a_slow_one() -> None:
     subject = detector("lan", "serial0")
     for at in range(0, SECOND, BEAT):
         for link in ("lan", "serial0"):
-            subject.heard(PEER, link, 7, True, at)
+            subject.on_packet(PEER, link, 7, True, at)
             subject.peers[PEER].links[link].heard_there = True
-    assert subject.ways(PEER) == ("lan",)
+    assert subject.send_links(PEER) == ("lan",)
     for at in range(SECOND, SECOND + 5 * BEAT, BEAT):
-        subject.heard(PEER, "serial0", 7, True, at)
-    assert subject.judge(SECOND + 4 * BEAT) == []
-    assert subject.ways(PEER) == ("serial0",) and subject.is_slow(PEER)
+        subject.on_packet(PEER, "serial0", 7, True, at)
+    assert subject.check_timeouts(SECOND + 4 * BEAT) == []
+    assert subject.send_links(PEER) == ("serial0",) and subject.is_slow(PEER)
 
 
 def test_a_lost_link_proves_itself_for_a_token_and_doubles_when_it_flaps() -> None:
@@ -84,21 +84,21 @@ def test_a_lost_link_proves_itself_for_a_token_and_doubles_when_it_flaps() -> No
     now = beat(subject, 0, 3)
     for expected in (1, 2, 4, 8, 16, 32, 32):
         now += 2 * SECOND
-        subject.judge(now)
+        subject.check_timeouts(now)
         assert not link.up
         assert subject.proving_ns(link) == expected * SECOND
         beats = 0
         while not link.up:
-            assert subject.waits_ns(link, now) == (expected * SECOND - beats * BEAT if beats >= 3 else 0)
+            assert subject.remaining_probation_ns(link, now) == (expected * SECOND - beats * BEAT if beats >= 3 else 0)
             now = beat(subject, now, 1)
             beats += 1
-        assert beats == expected * 10 + 1 and subject.waits_ns(link, now) == 0
+        assert beats == expected * 10 + 1 and subject.remaining_probation_ns(link, now) == 0
 
 
 def test_a_hole_while_proving_starts_anew() -> None:
     subject = detector()
     now = beat(subject, 0, 3) + 2 * SECOND
-    subject.judge(now)
+    subject.check_timeouts(now)
     now = beat(subject, now, 8) + SECOND
     now = beat(subject, now, 10)
     assert not subject.hears(PEER)
@@ -110,16 +110,16 @@ def test_a_link_that_was_long_up_is_no_flapper() -> None:
     subject = detector()
     link = subject.peers[PEER].links["lan"]
     now = beat(subject, 0, 3) + 2 * SECOND
-    subject.judge(now)
+    subject.check_timeouts(now)
     now = beat(subject, now, 700)
-    subject.judge(now + 2 * SECOND)
+    subject.check_timeouts(now + 2 * SECOND)
     assert not link.up and subject.proving_ns(link) == SECOND
 
 
 def test_a_new_run_means_that_the_peer_restarted() -> None:
     subject = detector()
     now = beat(subject, 0, 5)
-    turns = subject.heard(PEER, "lan", 8, True, now)
+    turns = subject.on_packet(PEER, "lan", 8, True, now)
     assert turns is not None and [turn.cause for turn in turns] == ["the peer restarted"]
     beat(subject, now + BEAT, 2, run=8)
     assert subject.hears(PEER)
@@ -132,7 +132,7 @@ def test_a_peer_that_restarts_again_and_again_is_believed_at_once_each_time() ->
     for run in range(8, 28):
         if run % 2:
             now += 2 * SECOND
-            subject.judge(now)
+            subject.check_timeouts(now)
             assert not subject.hears(PEER)
         now = beat(subject, now, BEATS_TO_PROVE, run=run)
         assert subject.hears(PEER)
@@ -146,36 +146,36 @@ def test_the_same_run_heard_again_shows_that_the_link_lost_it() -> None:
     now = beat(subject, 0, 3)
     for _ in range(2):
         now += 2 * SECOND
-        subject.judge(now)
+        subject.check_timeouts(now)
         while not link.up:
             now = beat(subject, now, 1)
     assert link.flaps == 2
     now = beat(subject, now, BEATS_TO_PROVE, run=8)
     assert link.up and link.flaps == 2
     now += 2 * SECOND
-    subject.judge(now)
+    subject.check_timeouts(now)
     assert subject.proving_ns(link) == 4 * SECOND
 
 
 def test_after_good_bye_the_run_is_void() -> None:
     subject = detector()
     now = beat(subject, 0, 5)
-    assert [turn.up for turn in subject.farewell(PEER, now)] == [False]
-    assert subject.heard(PEER, "lan", 7, True, now) is None
+    assert [turn.up for turn in subject.on_goodbye(PEER, now)] == [False]
+    assert subject.on_packet(PEER, "lan", 7, True, now) is None
     beat(subject, now, 3, run=8)
     assert subject.hears(PEER)
 
 
 def test_strangers_and_unknown_links_are_void() -> None:
     subject = detector()
-    assert subject.heard(NodeId(9), "lan", 1, True, 0) is None
-    assert subject.heard(PEER, "nowhere", 1, True, 0) is None
+    assert subject.on_packet(NodeId(9), "lan", 1, True, 0) is None
+    assert subject.on_packet(PEER, "nowhere", 1, True, 0) is None
 
 
 def test_a_stall_of_our_own_defers_judgement() -> None:
     subject = detector()
     beat(subject, 0, 3)
     subject.judge_after = 2 * SECOND
-    assert subject.judge(2 * SECOND - 1) == []
+    assert subject.check_timeouts(2 * SECOND - 1) == []
     assert subject.deadline() == 2 * SECOND
-    assert len(subject.judge(2 * SECOND)) == 1
+    assert len(subject.check_timeouts(2 * SECOND)) == 1

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.links import FailureDetector, LinkTurn
-from quorate.core.membership.steadiness import CALM_AFTER_TROUBLE_NS, CALM_NS, Steadiness
+from quorate.core.membership.links import FailureDetector, LinkChange
+from quorate.core.membership.steadiness import CALM_AFTER_INSTABILITY_NS, CALM_NS, Steadiness
 from quorate.model.ids import MILLISECOND, SECOND, NodeId
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
@@ -15,7 +15,7 @@ SHORTEST, TOKEN = 250 * MILLISECOND, SECOND
 def after(subject: Steadiness, begin: int, length: int, gap: int = BEAT) -> int:
     """Packets with this gap for so long; returns the time after the last."""
     for now in range(begin + gap, begin + length + 1, gap):
-        subject.heard(gap, SHORTEST, TOKEN, now)
+        subject.on_packet(gap, SHORTEST, TOKEN, now)
     return begin + length
 
 
@@ -31,13 +31,13 @@ def test_the_wait_shrinks_only_after_a_calm_time_and_not_below_the_shortest() ->
 
 def test_a_late_packet_makes_it_longer_at_once_and_for_long() -> None:
     subject = Steadiness(SHORTEST, 0)
-    subject.heard(90 * MILLISECOND, SHORTEST, TOKEN, SECOND)
+    subject.on_packet(90 * MILLISECOND, SHORTEST, TOKEN, SECOND)
     assert subject.wait_ns == 2 * SHORTEST
-    now = after(subject, SECOND, CALM_AFTER_TROUBLE_NS - BEAT)
+    now = after(subject, SECOND, CALM_AFTER_INSTABILITY_NS - BEAT)
     assert subject.wait_ns == 2 * SHORTEST
     after(subject, now, BEAT)
     assert subject.wait_ns == SHORTEST
-    subject.heard(5 * SECOND, SHORTEST, TOKEN, now)
+    subject.on_packet(5 * SECOND, SHORTEST, TOKEN, now)
     assert subject.wait_ns == TOKEN
 
 
@@ -57,12 +57,12 @@ def steady(subject: FailureDetector, *links: str, nodes: tuple[NodeId, ...] = (P
     for now in range(0, last + 1, BEAT):
         for node in nodes:
             for link in links or ("lan",):
-                subject.heard(node, link, 7, True, now)
+                subject.on_packet(node, link, 7, True, now)
                 subject.peers[node].token_ms = 250
     return last
 
 
-def lost(turns: list[LinkTurn]) -> list[NodeId]:
+def lost(turns: list[LinkChange]) -> list[NodeId]:
     return [turn.peer for turn in turns if not turn.up]
 
 
@@ -70,9 +70,9 @@ def test_a_peer_with_steady_links_is_lost_after_the_shortest_token() -> None:
     subject = detector()
     last = steady(subject)
     assert subject.own_wait_ns == subject.wait_ns == SHORTEST
-    assert subject.judge(last + SHORTEST - 1) == []
+    assert subject.check_timeouts(last + SHORTEST - 1) == []
     assert subject.deadline() == last + SHORTEST
-    assert lost(subject.judge(last + SHORTEST)) == [PEER]
+    assert lost(subject.check_timeouts(last + SHORTEST)) == [PEER]
     assert not subject.hears(PEER)
 
 
@@ -80,23 +80,23 @@ def test_without_the_setting_only_the_token_counts() -> None:
     subject = detector(shortest_ms=0)
     last = steady(subject)
     assert subject.wait_ns == TOKEN
-    assert subject.judge(last + TOKEN - 1) == []
-    assert lost(subject.judge(last + TOKEN)) == [PEER]
+    assert subject.check_timeouts(last + TOKEN - 1) == []
+    assert lost(subject.check_timeouts(last + TOKEN)) == [PEER]
 
 
 def test_one_link_that_is_heard_keeps_the_peer() -> None:
     subject = detector("lan", "ring")
     last = steady(subject, "lan", "ring")
     for now in range(last, last + TOKEN, BEAT):
-        subject.heard(PEER, "ring", 7, True, now)
-        assert subject.judge(now) == []
+        subject.on_packet(PEER, "ring", 7, True, now)
+        assert subject.check_timeouts(now) == []
 
 
 def test_what_another_node_needs_counts_here_too() -> None:
     subject = detector()
     last = steady(subject, nodes=(PEER, OTHER))
     subject.peers[OTHER].token_ms = 500
-    assert subject.judge(last + 2 * SHORTEST - 1) == []
+    assert subject.check_timeouts(last + 2 * SHORTEST - 1) == []
     subject.peers[OTHER].token_ms = 0  # of a release that does not say
     assert subject.wait_ns == TOKEN
 
@@ -105,8 +105,8 @@ def test_silence_from_before_the_end_of_an_own_pause_does_not_count() -> None:
     subject = detector()
     last = steady(subject)
     subject.awake_since = last + 200 * MILLISECOND
-    assert subject.judge(last + SHORTEST) == []
-    assert lost(subject.judge(subject.awake_since + SHORTEST)) == [PEER]
+    assert subject.check_timeouts(last + SHORTEST) == []
+    assert lost(subject.check_timeouts(subject.awake_since + SHORTEST)) == [PEER]
 
 
 def pair(*links: str) -> FailureDetector:
@@ -116,38 +116,38 @@ def pair(*links: str) -> FailureDetector:
 def test_a_peer_whose_only_cable_has_no_carrier_is_lost_after_two_beats() -> None:
     subject = pair("cable")
     last = steady(subject, "cable")
-    subject.carrier_turned("cable", False, last + 1)
+    subject.on_carrier_changed("cable", False, last + 1)
     assert subject.deadline() == last + 1 + 2 * BEAT
-    assert subject.judge(last + 2 * BEAT) == []
-    assert lost(subject.judge(last + 1 + 2 * BEAT)) == [PEER]
+    assert subject.check_timeouts(last + 2 * BEAT) == []
+    assert lost(subject.check_timeouts(last + 1 + 2 * BEAT)) == [PEER]
 
 
 def test_a_carrier_that_comes_and_goes_is_no_evidence_before_the_link_is_steady() -> None:
     subject = pair("cable")
     last = 0
     for last in range(0, 2 * SECOND, BEAT):
-        subject.heard(PEER, "cable", 7, True, last)
+        subject.on_packet(PEER, "cable", 7, True, last)
     assert subject.hears(PEER) and subject.wait_ns == TOKEN
-    subject.carrier_turned("cable", False, last + 1)
-    assert subject.judge(last + TOKEN - 1) == []
+    subject.on_carrier_changed("cable", False, last + 1)
+    assert subject.check_timeouts(last + TOKEN - 1) == []
     assert subject.deadline() == last + TOKEN
 
 
 def test_with_one_dark_link_half_of_the_wait_is_enough_on_the_other() -> None:
     subject = pair("cable", "lan")
     last = steady(subject, "cable", "lan")
-    subject.carrier_turned("cable", False, last + 1)
-    assert subject.judge(last + SHORTEST // 2 - 1) == []
-    assert lost(subject.judge(last + SHORTEST // 2)) == [PEER, PEER]
+    subject.on_carrier_changed("cable", False, last + 1)
+    assert subject.check_timeouts(last + SHORTEST // 2 - 1) == []
+    assert lost(subject.check_timeouts(last + SHORTEST // 2)) == [PEER, PEER]
 
 
 def test_a_pulled_cable_alone_loses_nobody() -> None:
     subject = pair("cable", "lan")
     last = steady(subject, "cable", "lan")
-    subject.carrier_turned("cable", False, last + 1)
+    subject.on_carrier_changed("cable", False, last + 1)
     for now in range(last + BEAT, last + 2 * SECOND, BEAT):
-        subject.heard(PEER, "lan", 7, True, now)
-        subject.judge(now)
+        subject.on_packet(PEER, "lan", 7, True, now)
+        subject.check_timeouts(now)
         assert subject.hears(PEER)
 
 
@@ -155,23 +155,23 @@ def test_a_carrier_that_is_back_and_a_packet_since_are_no_evidence() -> None:
     for is_back in (True, False):
         subject = pair("cable")
         last = steady(subject, "cable")
-        subject.carrier_turned("cable", False, last + 1)
+        subject.on_carrier_changed("cable", False, last + 1)
         if is_back:
-            subject.carrier_turned("cable", True, last + 2)
+            subject.on_carrier_changed("cable", True, last + 2)
         else:
-            subject.heard(PEER, "cable", 7, True, last + 2)
-        assert subject.judge(last + SHORTEST - 1) == []
+            subject.on_packet(PEER, "cable", 7, True, last + 2)
+        assert subject.check_timeouts(last + SHORTEST - 1) == []
 
 
 def test_among_three_nodes_a_dark_card_is_this_nodes_own_trouble() -> None:
     subject = detector()
     last = steady(subject)
-    subject.carrier_turned("lan", False, last + 1)
-    assert subject.judge(last + SHORTEST - 1) == []
+    subject.on_carrier_changed("lan", False, last + 1)
+    assert subject.check_timeouts(last + SHORTEST - 1) == []
 
 
 def test_without_the_setting_a_carrier_changes_nothing() -> None:
     subject = FailureDetector(engine_configuration(1, 2, ("cable",), 1000))
     last = steady(subject, "cable")
-    subject.carrier_turned("cable", False, last + 1)
-    assert subject.judge(last + TOKEN - 1) == []
+    subject.on_carrier_changed("cable", False, last + 1)
+    assert subject.check_timeouts(last + TOKEN - 1) == []

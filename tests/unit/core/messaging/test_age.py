@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from quorate.core.membership.conclusion import conclude
+from quorate.core.membership.conclusion import conclude_round
 from quorate.core.membership.links import FailureDetector
-from quorate.core.messaging.conversation import Conversation
+from quorate.core.messaging.conversation import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
 
-def newcomer() -> Conversation:
+def newcomer() -> OrderedDelivery:
     configuration = engine_configuration(2, 3, ("lan",), 1000)
     detector = FailureDetector(configuration)
-    subject = Conversation(configuration, detector, Outbox(configuration, detector))
+    subject = OrderedDelivery(configuration, detector, Outbox(configuration, detector))
     subject.start(22)
     return subject
 
@@ -26,9 +26,9 @@ def test_who_has_no_view_yet_gets_an_age_with_its_first() -> None:
     """Also when it agreed to the view of the others, and did not see that begin."""
     subject = newcomer()
     subject.freeze()
-    subject.standing((5, 1))  # the Install is lost; the others begin without waiting for it
+    subject.state_packet((5, 1))  # the Install is lost; the others begin without waiting for it
     subject.freeze()
-    states = {**others((6, 1), (5, 1)), 2: subject.standing((6, 1))}
-    assert subject.prepare(conclude((6, 1), states), 0)
+    states = {**others((6, 1), (5, 1)), 2: subject.state_packet((6, 1))}
+    assert subject.prepare(conclude_round((6, 1), states), 0)
     subject.complete(0)
     assert subject.since == 6

@@ -5,14 +5,19 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.membership.configuration import EngineConfiguration, NotForThisNode, changed, configuration_of
-from quorate.core.messaging.changeover import Changeover, both
+from quorate.core.membership.configuration import (
+    EngineConfiguration,
+    NotForThisNode,
+    configuration_of,
+    next_configuration,
+)
+from quorate.core.messaging.changeover import Changeover, merge_configurations
 from quorate.core.messaging.engine import HeartbeatEngine
-from quorate.core.messaging.interface import LinkTrouble, ManagerRequest, Started
+from quorate.core.messaging.interface import LinkProblem, ManagerRequest, Started
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId
 from quorate.model.settings import SerialLink
-from quorate.simulation.campaigns.group.changes import ChangingCluster, agreed
+from quorate.simulation.campaigns.group.changes import ChangingCluster, make_settings
 
 ME = NodeId(1)
 
@@ -21,11 +26,13 @@ def configuration(
     nodes: tuple[int, ...] = (1, 2, 3), token_ms: int = 1000, epoch: int = 1, **networks: str
 ) -> EngineConfiguration:
     links = {int(name[1:]): network for name, network in networks.items()} or {0: "blue"}
-    return configuration_of(agreed(nodes, links, token_ms, epoch), ME)
+    return configuration_of(make_settings(nodes, links, token_ms, epoch), ME)
 
 
 def test_meanwhile_it_works_by_all_nodes_and_links_of_both() -> None:
-    union = both(configuration((1, 2), _0="blue", _1="green"), configuration((1, 3), _1="red", _2="blue", epoch=2))
+    union = merge_configurations(
+        configuration((1, 2), _0="blue", _1="green"), configuration((1, 3), _1="red", _2="blue", epoch=2)
+    )
     assert [node.id for node in union.nodes] == [1, 3, 2] and union.leaving == (2,)
     assert [(link.number, link.is_leaving) for link in union.links] == [(1, False), (2, False), (0, True)]
     assert [peer for peer, _ in union.links[0].peers] == [3, 2]
@@ -57,7 +64,10 @@ def test_the_token_adapts_meanwhile_only_as_far_as_both_allow(former: int, follo
 
 def test_what_is_no_business_of_an_engine_is_no_change() -> None:
     present = configuration()
-    assert changed(present, msgspec.structs.replace(present.agreed, identity="other", watchdog_ms=15_000)) == present
+    assert (
+        next_configuration(present, msgspec.structs.replace(present.agreed, identity="other", watchdog_ms=15_000))
+        == present
+    )
 
 
 def test_a_change_during_another_goes_on_from_both() -> None:
@@ -86,27 +96,27 @@ def test_settings_that_change_nothing_here_are_taken_at_once() -> None:
 def test_it_is_said_once_that_somebody_is_late() -> None:
     changeover = Changeover(configuration())
     changeover.begin(configuration(_0="green", epoch=2), 0)
-    assert [changeover.is_late(second * SECOND) for second in (1, 11, 12)] == [False, True, False]
+    assert [changeover.should_report_delay(second * SECOND) for second in (1, 11, 12)] == [False, True, False]
 
 
 def test_what_a_running_engine_cannot_take() -> None:
     present = configuration()
     with pytest.raises(NotForThisNode, match="not in these settings"):
-        changed(present, agreed((2, 3), {0: "blue"}, 1000, 2))
-    other = msgspec.structs.replace(agreed((1, 2), {0: "blue"}, 1000, 2), cluster="another")
+        next_configuration(present, make_settings((2, 3), {0: "blue"}, 1000, 2))
+    other = msgspec.structs.replace(make_settings((1, 2), {0: "blue"}, 1000, 2), cluster="another")
     with pytest.raises(NotForThisNode, match="gets another name only while all its nodes are stopped"):
-        changed(present, other)
+        next_configuration(present, other)
 
 
 def test_another_port_or_another_end_here_is_another_link() -> None:
-    first = agreed((1, 2), {0: "blue"}, 1000)
+    first = make_settings((1, 2), {0: "blue"}, 1000)
     link = first.links[0]
     moved = msgspec.structs.replace(first, links=(msgspec.structs.replace(link, port=7000),))
     assert configuration_of(first, ME).links != configuration_of(moved, ME).links
 
 
 def test_a_serial_line_that_does_not_end_here_is_none_of_ours() -> None:
-    three = agreed((1, 2, 3), {0: "blue"}, 1000)
+    three = make_settings((1, 2, 3), {0: "blue"}, 1000)
     line = SerialLink(name="cable", number=1, baud=115200, devices={"node2": "/dev/ttyS0", "node3": "/dev/ttyS0"})
     three = msgspec.structs.replace(three, links=(*three.links, line))
     assert len(configuration_of(three, ME).links) == 1
@@ -117,7 +127,7 @@ def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
     engine = HeartbeatEngine(configuration())
     engine.handle(Started(incarnation=1, counter_floor=0), 0)
     engine.handle(ManagerRequest(request=group.Join(incarnation=5)), 0)
-    trouble = LinkTrouble(code="unknown-node", peer=None, link="link0")
+    trouble = LinkProblem(code="unknown-node", peer=None, link="link0")
     told = []
     for tenth in range(1, 250):
         for effect in engine.handle(trouble, tenth * SECOND // 10):
@@ -128,16 +138,16 @@ def test_what_a_node_with_other_settings_sends_is_told_when_it_lasts() -> None:
 
 def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_know() -> None:
     """Three of four are together without it, and it could join no view with the fourth."""
-    first = agreed((1, 2, 3), {0: "blue"}, 1000)
+    first = make_settings((1, 2, 3), {0: "blue"}, 1000)
     cluster = ChangingCluster(1, first)
-    cluster.run_until_together(20)
+    cluster.run_until_common_view(20)
     cluster.stop(3)
     cluster.run(3)
-    following = agreed((1, 2, 3, 4), {0: "blue"}, 1000, 2)
+    following = make_settings((1, 2, 3, 4), {0: "blue"}, 1000, 2)
     cluster.change(following, {})
     cluster.run(1)
     cluster.start(4)
-    cluster.run_until_together(20)
+    cluster.run_until_common_view(20)
     seen = {node: len(cluster.events[node]) for node in (1, 2, 3, 4)}
     cluster.agreed = first  # what node 3 finds on its disk
     cluster.start(3)
@@ -149,4 +159,4 @@ def test_a_node_that_comes_back_with_older_settings_is_told_whom_it_does_not_kno
     heard = [event.agreed for event in news[3] if isinstance(event, group.SettingsHeard)]
     assert heard and heard[0] == following
     cluster.nodes[3].request(group.Reconfigure(agreed=heard[0]))  # as its manager does
-    cluster.run_until_together(20)
+    cluster.run_until_common_view(20)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.membership.links import LinkTurn
+from quorate.core.membership.links import LinkChange
 from quorate.core.messaging.engine import HeartbeatEngine
 from quorate.core.messaging.interface import (
     Effect,
     EngineReport,
     Event,
     LinkFault,
-    LinkTrouble,
+    LinkProblem,
     ManagerBack,
     ManagerGone,
     ManagerRequest,
@@ -139,7 +139,7 @@ def test_its_own_pause_is_told_and_reforms_the_view() -> None:
 def test_troubles_below_are_told_once_in_ten_seconds() -> None:
     alone = EngineRig()
     alone.ask(group.Join(incarnation=9))
-    trouble = LinkTrouble(code="wrong-key", peer=None, link="lan", fields=(("from", "10.0.0.9"),))
+    trouble = LinkProblem(code="wrong-key", peer=None, link="lan", fields=(("from", "10.0.0.9"),))
     assert len(told(alone.give(trouble))) == 1
     assert told(alone.give(trouble)) == []
     assert len(told(alone.give(LinkFault(link="lan", cause="no route to host")))) == 1
@@ -154,7 +154,7 @@ def test_a_link_that_cannot_send_again_is_told_at_once_though_it_was_up_in_betwe
     fault = LinkFault(link="lan", cause="no carrier")
     assert len(told(pair.give(fault))) == 1
     assert told(pair.give(fault)) == []
-    pair.engine._on_turns([LinkTurn(peer=NodeId(2), link="lan", up=True, cause="beats heard")], pair.now)
+    pair.engine._on_link_changes([LinkChange(peer=NodeId(2), link="lan", up=True, cause="beats heard")], pair.now)
     assert [each.code for each in told(pair.give(fault)) if isinstance(each, group.Diagnosis)] == ["send-error"]
 
 

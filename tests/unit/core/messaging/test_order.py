@@ -72,7 +72,7 @@ def test_the_window_stops_numbering_until_the_slowest_has_acknowledged() -> None
     assert len(numbered(sequencer)) == 4
     sequencer.acknowledge(1, 4, 0)
     sequencer.acknowledge(2, 4, 0)
-    assert sequencer.stable == 0 and sequencer.behind() == (3,)
+    assert sequencer.stable == 0 and sequencer.lagging_members() == (3,)
     sequencer.acknowledge(3, 2, 0)
     assert sequencer.stable == 2 and len(numbered(sequencer)) == 2
     sequencer.acknowledge(3, 99, 0)

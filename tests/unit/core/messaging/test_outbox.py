@@ -24,8 +24,8 @@ def ack(number: int) -> wire.Ack:
 
 def test_control_goes_by_all_links_data_by_the_best() -> None:
     subject, _ = outbox("lan", "ring")
-    subject.control((PEER,), ack(1))
-    subject.data((PEER,), ack(2))
+    subject.send_control((PEER,), ack(1))
+    subject.send_data((PEER,), ack(2))
     assert [(e.link, e.packet) for e in subject.take(0) if isinstance(e, SendPacket)] == [
         ("lan", ack(1)),
         ("ring", ack(1)),
@@ -38,11 +38,11 @@ def test_large_control_spares_the_slow_link_beside_a_quick_one() -> None:
     large = wire.GoodBye("x" * 600)
     for at in (0, 1, 2):
         for link in ("lan", "serial0"):
-            detector.heard(PEER, link, 1, True, at)
-    subject.control((PEER,), large)
+            detector.on_packet(PEER, link, 1, True, at)
+    subject.send_control((PEER,), large)
     assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["lan"]
     detector.peers[PEER].links["lan"].up = False
-    subject.control((PEER,), large)
+    subject.send_control((PEER,), large)
     assert {e.link for e in subject.take(0) if isinstance(e, SendPacket)} == {"lan", "serial0"}
 
 
@@ -50,20 +50,20 @@ def test_what_was_lost_goes_by_every_quick_link() -> None:
     subject, detector = outbox("lan", "ring", "serial0")
     for at in (0, 1, 2):
         for link in ("lan", "ring", "serial0"):
-            detector.heard(PEER, link, 1, True, at)
-    subject.again(PEER, ack(1))
+            detector.on_packet(PEER, link, 1, True, at)
+    subject.resend(PEER, ack(1))
     assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["lan", "ring"]
     for link in ("lan", "ring"):
         detector.peers[PEER].links[link].up = False
     detector.peers[PEER].links["serial0"].heard_there = True
-    subject.again(PEER, ack(1))
+    subject.resend(PEER, ack(1))
     assert [e.link for e in subject.take(0) if isinstance(e, SendPacket)] == ["serial0"]
 
 
 def test_a_slow_link_sends_no_faster_than_it_can_and_in_order_of_priority() -> None:
     subject, _ = outbox("serial0")
     for number in range(40):
-        subject.data((PEER,), wire.Filled((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
+        subject.send_data((PEER,), wire.Filled((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
     subject.send("serial0", (PEER,), wire.Top((1, 1), 1, 1), Priority.CONTROL)
     now, sent, order = 0, 0, []
     while now < SECOND:
@@ -85,7 +85,7 @@ def test_a_slow_link_sends_no_faster_than_it_can_and_in_order_of_priority() -> N
 def test_only_the_newest_beat_waits_and_the_queue_is_bounded() -> None:
     subject, _ = outbox("serial0")
     for number in range(100):
-        subject.data((PEER,), wire.Filled((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
+        subject.send_data((PEER,), wire.Filled((1, number), 1, (wire.Block(1, 1, 1, (bytes(200),)),)))
     assert subject.dropped == 100 - PACED_PACKETS_MAX
     for number in range(5):
         subject.send("serial0", (PEER,), ack(number), Priority.BEAT)

@@ -16,7 +16,7 @@ HELLO = wire.GoodBye("any packet")
 def opened(
     keeper: Gatekeeper, incarnation: int, sequence: int, packet: wire.Packet = HELLO, now: int = 0, nonce: int = 42
 ) -> PacketVerdict:
-    return keeper.opened(PEER, 0, incarnation, sequence, packet, now, nonce)
+    return keeper.check_packet(PEER, 0, incarnation, sequence, packet, now, nonce)
 
 
 def admit(keeper: Gatekeeper, incarnation: int, now: int = 0, nonce: int = 42) -> PacketVerdict:
@@ -41,7 +41,7 @@ def test_a_new_incarnation_is_challenged_and_admitted_by_its_answer() -> None:
     first = opened(keeper, 7, 1, nonce=99)
     assert not first.deliver and first.answers == (wire.Challenge(99),)
     answered = opened(keeper, 7, 2, wire.ChallengeAnswer(99))
-    assert answered.admitted and keeper.admitted(PEER) == 7
+    assert answered.admitted and keeper.admitted_incarnation(PEER) == 7
     assert opened(keeper, 7, 3).deliver
 
 
@@ -58,11 +58,11 @@ def test_an_old_recording_cannot_answer_a_fresh_challenge() -> None:
     keeper = Gatekeeper((PEER,))
     admit(keeper, 7, nonce=1)
     admit(keeper, 8, nonce=2)
-    assert keeper.admitted(PEER) == 8
+    assert keeper.admitted_incarnation(PEER) == 8
     for packet in (HELLO, wire.ChallengeAnswer(1), wire.ChallengeAnswer(2)):
         outcome = opened(keeper, 7, 1, packet, now=MILLISECOND, nonce=3)
         assert outcome.code == "replay" and not outcome.deliver
-    assert keeper.admitted(PEER) == 8
+    assert keeper.admitted_incarnation(PEER) == 8
 
 
 def test_a_nonce_dies() -> None:
@@ -77,7 +77,7 @@ def test_two_living_nodes_with_one_id_are_told() -> None:
     admit(keeper, 8, nonce=2)
     opened(keeper, 7, 9, nonce=3)
     assert opened(keeper, 7, 10, wire.ChallengeAnswer(3)).code == "duplicate-id"
-    assert keeper.admitted(PEER) == 8
+    assert keeper.admitted_incarnation(PEER) == 8
 
 
 def test_challenges_of_strangers_are_answered_so_that_both_can_admit_each_other() -> None:

@@ -20,10 +20,10 @@ def blocks(queue: SubmissionQueue, must_be_full: bool = False) -> list[wire.Bloc
 
 
 def deliver(queue: SubmissionQueue, each: wire.Block) -> list[int | None]:
-    queue.seen()
+    queue.on_block_ordered()
     if each.kind == wire.KIND_MESSAGES:
-        return [queue.delivered(each.start + i) for i in range(len(each.items))]
-    return [queue.delivered(each.start)] if each.kind == wire.KIND_LAST else []
+        return [queue.pop_delivered(each.start + i) for i in range(len(each.items))]
+    return [queue.pop_delivered(each.start)] if each.kind == wire.KIND_LAST else []
 
 
 def test_small_ones_share_a_block_large_ones_are_cut() -> None:
@@ -76,7 +76,7 @@ def test_when_the_manager_goes_nothing_new_is_sent_for_it() -> None:
         queue.add(token, bytes(250), False)
     sent = [queue.next_block(FRAGMENT, False) for _ in range(4)]
     assert queue.forget_manager() == [1, 2]
-    queue.control(wire.KIND_LEAVE, 77)
+    queue.add_control(wire.KIND_LEAVE, 77)
     rest = blocks(queue)
     assert [(b.kind, b.items) for b in rest] == [(wire.KIND_LEAVE, (b"77",))]
     assert [token for entry in sent if entry for token in deliver(queue, entry[1])] == [None]
@@ -101,16 +101,16 @@ def test_every_submission_is_put_together_again(sizes: list[tuple[int, bool]], i
             assert queue.begin_view(last) == []
             parts.clear()
             continue
-        queue.seen()
+        queue.on_block_ordered()
         block = entry[1]
         if block.kind == wire.KIND_MESSAGES:
             for number, item in enumerate(block.items, block.start):
-                got.append((queue.delivered(number), item))
+                got.append((queue.pop_delivered(number), item))
                 last = number
         else:
             parts.append(block.items[0])
             if block.kind == wire.KIND_LAST:
-                got.append((queue.delivered(block.start), b"".join(parts)))
+                got.append((queue.pop_delivered(block.start), b"".join(parts)))
                 last = block.start
                 parts.clear()
     assert got == list(payloads.items())

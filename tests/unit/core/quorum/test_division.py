@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorate.core.quorum.rights import POLICIES, Electorate, one_may_take_over, sides_may_overlap
+from quorate.core.quorum.rights import POLICIES, Electorate, can_any_partition_take_over, partitions_may_overlap
 
 
 def electorate(size: int, **more: Any) -> Electorate:
@@ -18,8 +18,8 @@ def electorate(size: int, **more: Any) -> Electorate:
 def test_a_majority_takes_over_and_some_policies_let_the_others_go_on(size: int, policy: str) -> None:
     has_majority = size > 2  # of two nodes neither side has one
     goes_on = policy in ("ignore", "freeze", "demote")
-    assert sides_may_overlap(electorate(size), policy) is (policy == "ignore" or (has_majority and goes_on))
-    assert one_may_take_over(electorate(size), policy) is (policy == "ignore" or has_majority)
+    assert partitions_may_overlap(electorate(size), policy) is (policy == "ignore" or (has_majority and goes_on))
+    assert can_any_partition_take_over(electorate(size), policy) is (policy == "ignore" or has_majority)
 
 
 @pytest.mark.parametrize(
@@ -39,4 +39,4 @@ def test_a_majority_takes_over_and_some_policies_let_the_others_go_on(size: int,
     ],
 )
 def test_what_shares_or_decides_quorum(size: int, more: dict[str, Any], policy: str, expected: bool) -> None:
-    assert sides_may_overlap(electorate(size, **more), policy) is expected
+    assert partitions_may_overlap(electorate(size, **more), policy) is expected

@@ -10,7 +10,7 @@ from quorate.core.quorum.conditions import Presence
 from quorate.core.quorum.last_man import SET, Voters, change_of_voters, current, next_voters, parse, text_in
 from quorate.core.quorum.rights import Electorate, QuorumFacts, is_quorate
 from quorate.core.replication.apply import operation_of
-from quorate.core.replication.guard import CLIENT, guarded
+from quorate.core.replication.guard import CLIENT, apply_guarded
 from quorate.model.cib import Cib, Operation
 from quorate.model.ids import SECOND
 
@@ -23,7 +23,8 @@ def cib_with(voters: Voters | None) -> Cib:
     cib = Cib.empty(feature_set="3.16.1", cluster_name="c")
     if voters is not None:
         assert (
-            guarded(cib, operation_of(change_of_voters(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc == 0
+            apply_guarded(cib, operation_of(change_of_voters(voters, node="n1", incarnation=1, at=0, client=CLIENT))).rc
+            == 0
         )
     return cib
 
@@ -146,7 +147,7 @@ def test_the_fast_count_is_the_real_one() -> None:
 def test_other_changes_leave_the_electorate_as_it_is(operation: Operation) -> None:
     voters = Voters(number=2, names=("n1", "n2", "n3"))
     cib = cib_with(voters)
-    assert guarded(cib, operation).rc == 0
+    assert apply_guarded(cib, operation).rc == 0
     assert parse(text_in(cib)) == voters
 
 

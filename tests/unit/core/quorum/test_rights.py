@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Method, Presence, blocks_takeover, is_present, settled_by
-from quorate.core.quorum.rights import POLICIES, Electorate, QuorumFacts, Standing, rights
+from quorate.core.quorum.rights import POLICIES, ArbiterAnswers, Electorate, QuorumFacts, rights
 
 PRESENT = (Presence.ONLINE, Presence.GRACED)
 
@@ -96,9 +96,9 @@ def test_who_shuts_out_the_others_is_right(size: int, options: dict[str, object]
     for count in range(1, size + 1):
         for side in itertools.combinations(voters.votes, count):
             rest = {name: Presence.LOST if name in side else Presence.ONLINE for name in voters.votes}
-            all_grants = Standing(granted=voters.arbiter_votes)
+            all_grants = ArbiterAnswers(granted=voters.arbiter_votes)
             others = msgspec.structs.replace(known(rest), standing=all_grants)
-            if voters.shuts_out(side):
+            if voters.denies_others_quorum(side):
                 says += 1
                 assert count == size or not rights(voters, others).quorate
     assert says
@@ -137,4 +137,4 @@ def test_of_a_pair_nobody_alone_is_a_majority_for_the_log() -> None:
     """Else what one of them changes while the other is off is lost when that one, with more votes, comes back by itself first."""
     pair = Electorate(votes={"n1": 1, "n2": 3}, two_node=True)
     assert not pair.has_majority(("n2",)) and pair.has_majority(("n1", "n2"))
-    assert pair.counted == (({"n1": 1, "n2": 3}, 4),) and pair.needed == 1
+    assert pair.voter_sets == (({"n1": 1, "n2": 3}, 4),) and pair.needed == 1

@@ -47,7 +47,7 @@ def record(monkeypatch: pytest.MonkeyPatch, value: object) -> bytes:
         for cls, tag in {Obsolete: "obsolete", ObsoleteValue: "obsolete-value", Before: "changing"}.items():
             earlier.setitem(tags.CLASS_TAGS, cls, tag)
         earlier.setitem(tags.METHOD_TAGS, Obsolete.callback, "obsolete.callback")
-        return checkpoint.taken(manager)
+        return checkpoint.take_checkpoint(manager)
 
 
 @pytest.fixture
@@ -101,15 +101,15 @@ def test_an_added_attribute_is_computed_only_if_it_is_missing(monkeypatch: pytes
     )
     manager = new_manager()
     token_ms = manager.effective_token.token_ms
-    assert restore(checkpoint.taken(manager)).effective_token.token_ms == token_ms
+    assert restore(checkpoint.take_checkpoint(manager)).effective_token.token_ms == token_ms
     del manager.effective_token.token_ms
-    assert restore(checkpoint.taken(manager)).effective_token.token_ms == token_ms + 1
+    assert restore(checkpoint.take_checkpoint(manager)).effective_token.token_ms == token_ms + 1
 
 
 def test_the_replica_gets_the_attributes_that_it_lacks() -> None:
     manager = new_manager()
     manager.handle(STARTED, 1)
     del manager.replication.seen_all, manager.replication.serves
-    restored = restore(checkpoint.taken(manager))
+    restored = restore(checkpoint.take_checkpoint(manager))
     assert restored.replication.seen_all is False
     assert restored.replication.serves.__self__ is restored

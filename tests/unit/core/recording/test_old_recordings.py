@@ -10,17 +10,17 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.analysis.replay.player import Player
-from quorate.analysis.replay.sources import Film
+from quorate.analysis.replay.sources import RecordingSegment
 from quorate.cli import replay
 from quorate.core.manager import Manager
 from quorate.core.recording import checkpoint, migrations, moments
-from quorate.core.recording.masked import masked
+from quorate.core.recording.masked import mask_recording
 from quorate.core.recording.reading import PickleReader
 from quorate.core.recording.restoring import restore
 from quorate.model.entries import Position
-from quorate.model.state.recording import Frames, opened
+from quorate.model.state.recording import Frames, decode_recording
 from quorate.tools.failure import Exit
-from quorate.tools.report.recordings import Marks
+from quorate.tools.report.recordings import PlaceholderMasks
 
 from .tags_helpers import STARTED
 
@@ -44,7 +44,7 @@ LOCK = CASES["8512d10f-lock-watchdog"].data
 
 
 def new_player(data: bytes) -> Player:
-    return Player(Film("00000001.rec", data, opened(data)[0]))
+    return Player(RecordingSegment("00000001.rec", data, decode_recording(data)[0]))
 
 
 @pytest.mark.parametrize("name", CASES)
@@ -96,16 +96,16 @@ def test_a_fencing_of_8512d10f_keeps_its_fields() -> None:
 
 def test_an_old_checkpoint_can_be_written_again() -> None:
     """A report does this when it takes the secrets out."""
-    opening, frames = opened(LOCK)
+    opening, frames = decode_recording(LOCK)
     assert (
-        restore(checkpoint.taken(restore(opening.checkpoint))).state.position
+        restore(checkpoint.take_checkpoint(restore(opening.checkpoint))).state.position
         == restore(opening.checkpoint).state.position
     )
-    assert masked(opening.checkpoint, moments.decode(next(frames)), Marks()) is None
+    assert mask_recording(opening.checkpoint, moments.decode(next(frames)), PlaceholderMasks()) is None
 
 
 def test_a_retired_event_is_skipped_and_is_not_passed_on_in_a_report(monkeypatch: pytest.MonkeyPatch) -> None:
-    opening, frames = opened(LOCK)
+    opening, frames = decode_recording(LOCK)
     events, writer = next(frames), Frames()
     obsolete = msgspec.msgpack.encode([(opening.at, "ObsoleteEvent", {}, 0)])
     data = writer.begin(opening) + writer.frame(obsolete) + writer.frame(events)
@@ -116,12 +116,14 @@ def test_a_retired_event_is_skipped_and_is_not_passed_on_in_a_report(monkeypatch
     player = new_player(data)
     assert len(list(player.steps())) == len(list(new_player(LOCK).steps()))
     assert player.problem == "" and player.differing > 0
-    _, passed_on = masked(opening.checkpoint, moments.decode(obsolete) + moments.decode(events), Marks())
+    _, passed_on = mask_recording(
+        opening.checkpoint, moments.decode(obsolete) + moments.decode(events), PlaceholderMasks()
+    )
     assert "ObsoleteEvent" not in {event.kind for event in passed_on}
 
 
 def test_replay_fails_only_if_no_recording_can_be_played(tmp_path: Path) -> None:
-    damaged = msgspec.structs.replace(opened(LOCK)[0], node="n9", checkpoint=b"damaged")
+    damaged = msgspec.structs.replace(decode_recording(LOCK)[0], node="n9", checkpoint=b"damaged")
     (tmp_path / "00000001.rec").write_bytes(Frames().begin(damaged))
     result = CliRunner().invoke(replay.replay, [str(tmp_path)])
     assert result.exit_code == Exit.DATAERR and "cannot be played" in result.output

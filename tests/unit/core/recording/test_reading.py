@@ -48,7 +48,7 @@ def read(value: object) -> object:
 
 def test_a_manager_comes_back_with_its_configuration_and_its_wires():
     first = manager()
-    again = restore(checkpoint.taken(first))
+    again = restore(checkpoint.take_checkpoint(first))
     assert again.configuration == first.configuration
     assert again.state.cib.serialize() == first.state.cib.serialize()
     assert again.state.cib.configuration_changes == first.state.cib.configuration_changes
@@ -59,7 +59,7 @@ def test_so_does_one_that_has_started():
     """Then its log asks it, too."""
     first = manager()
     first.handle(STARTED, 1)
-    again = restore(checkpoint.taken(first))
+    again = restore(checkpoint.take_checkpoint(first))
     assert again._cluster.log.active.__self__ is again  # type: ignore[attr-defined]
 
 
@@ -68,7 +68,7 @@ def test_what_an_earlier_release_did_not_have_is_added(name: str):
     """Any attribute, with all that is behind it; a new part works with the restored ones."""
     first = manager()
     delattr(first, name)
-    again = restore(checkpoint.taken(first))
+    again = restore(checkpoint.take_checkpoint(first))
     again.handle(STARTED, 1)
     part = getattr(again, name)
     assert getattr(part, "_cluster", again._cluster) is again._cluster
@@ -120,9 +120,9 @@ def test_plain_values_come_back():
         Call(open, "/dev/null"),
         Call(type, "x", (), {}),
         Call(__import__, "os"),
-        Call(RestartFacts.recall, 1),
+        Call(RestartFacts.load, 1),
         os.path.join,
-        EffectiveToken(1).pass_time,
+        EffectiveToken(1).advance_time,
         ValueError("x"),
         msgspec.msgpack.Encoder,
         Call(Presence, "Made", "up"),
@@ -135,20 +135,20 @@ def test_no_function_can_be_named_or_called(value: object):
 
 def test_no_class_is_changed():
     """A pickle may give any object a state, a class too."""
-    before = EffectiveToken.pass_time
+    before = EffectiveToken.advance_time
     named = pickle.dumps(EffectiveToken, 5)[2:-1].partition(b"\x8c")[2]
     attack = b"\x80\x05\x8c" + named + b"N}\x8c\x09pass_timeK\x01s\x86b."
-    assert pickle.loads(attack) is EffectiveToken and EffectiveToken.pass_time == 1  # so it would be
-    EffectiveToken.pass_time = before  # type: ignore[method-assign]
+    assert pickle.loads(attack) is EffectiveToken and EffectiveToken.advance_time == 1  # so it would be
+    EffectiveToken.advance_time = before  # type: ignore[method-assign]
     with pytest.raises(CheckpointError):
         PickleReader(attack, {}).read()
-    assert EffectiveToken.pass_time is before
+    assert EffectiveToken.advance_time is before
 
 
 @pytest.mark.parametrize("length", [0, 1, 50, 2_000, -1])
 def test_a_truncated_one_is_refused(length: int):
     with pytest.raises(CheckpointError):
-        restore(checkpoint.taken(manager())[:length])
+        restore(checkpoint.take_checkpoint(manager())[:length])
 
 
 def test_what_is_no_manager_is_refused():

@@ -40,9 +40,9 @@ CHANGED = {
 
 def test_a_released_manager_with_an_arbiter_is_built_again_and_goes_on() -> None:
     arbitration = restore(gzip.decompress(WITH_ARBITER.read_bytes())).arbitration_inputs.arbitration
-    (line,) = arbitration.lines
+    (line,) = arbitration.states
     assert line.last is not None and line.last.verdict is Verdict.GRANTED
-    assert arbitration.timer(line.next_at + 1)
+    assert arbitration.on_timer(line.next_at + 1)
 
 
 @pytest.mark.parametrize("wait", IN_WAITS)

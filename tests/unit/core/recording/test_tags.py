@@ -74,7 +74,7 @@ def test_migrations_name_classes_that_exist() -> None:
 def test_a_checkpoint_names_no_module_of_quorate() -> None:
     manager = new_manager()
     manager.handle(STARTED, 1)
-    pickled = pickle_of(checkpoint.taken(manager))
+    pickled = pickle_of(checkpoint.take_checkpoint(manager))
     strings = [argument for _, argument, _ in pickletools.genops(pickled) if isinstance(argument, str)]
     assert "manager" in strings
     assert [string for string in strings if string.startswith("quorate.")] == []
@@ -82,14 +82,14 @@ def test_a_checkpoint_names_no_module_of_quorate() -> None:
 
 def test_a_recording_is_replayed_exactly_after_all_classes_are_renamed() -> None:
     manager = new_manager()
-    start = checkpoint.taken(manager)
+    start = checkpoint.take_checkpoint(manager)
     (recorded,) = moments.decode(moments.encode([(1, STARTED, manager.handle(STARTED, 1))]))
     names = {cls: cls.__name__ for cls in tags.CLASSES.values()}
     try:
         for number, cls in enumerate(names):
             cls.__name__ = cls.__qualname__ = f"Renamed{number}"
         assert moments.digest(restore(start).handle(moments.event_of(recorded), 1)) == recorded.effects
-        assert pickle_of(checkpoint.taken(new_manager())) == pickle_of(start)
+        assert pickle_of(checkpoint.take_checkpoint(new_manager())) == pickle_of(start)
     finally:
         for cls, name in names.items():
             cls.__name__ = cls.__qualname__ = name

@@ -8,8 +8,8 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment
-from quorate.core.remotes import Absent
-from quorate.core.remotes.absent import CALL_NS, CALL_OF_OTHERS_NS, PAUSE_NS_MIN, TIMER, away
+from quorate.core.remotes import OfflineRemotePoller
+from quorate.core.remotes.absent import DC_POLL_NS, NON_DC_POLL_NS, PAUSE_NS_MIN, TIMER, offline_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -67,16 +67,16 @@ def with_connection(*histories: str, wish: str = "", resources: str = CONNECTION
     ],
 )
 def test_a_remote_node_is_called_only_while_it_is_away(document: Cib, found: tuple[bool, bool] | None) -> None:
-    assert [(each.name, each.address, each.port, each.has_left, each.has_failed) for each in away(document)] == (
-        [("far", "10.0.0.9", remote.PORT, *found)] if found else []
-    )
+    assert [
+        (each.name, each.address, each.port, each.has_left, each.has_failed) for each in offline_remotes(document)
+    ] == ([("far", "10.0.0.9", remote.PORT, *found)] if found else [])
 
 
 def test_a_connection_may_have_a_template() -> None:
     template = f'<template id="t" {AGENT}>{SERVER}</template><primitive id="far" template="t"/><primitive id="web" template="u"/>'
     document = with_connection(FAILED, resources=template)
     assert remote_names(document) == {"far"}
-    assert [each.address for each in away(document)] == ["10.0.0.9"]
+    assert [each.address for each in offline_remotes(document)] == ["10.0.0.9"]
 
 
 class AbsentRig(Rig):
@@ -85,7 +85,7 @@ class AbsentRig(Rig):
     def __init__(self, dc: str = "n1") -> None:
         super().__init__(SECOND)
         self.near = Near(Far())
-        self.absent = Absent("n1", self.near.hosts)
+        self.absent = OfflineRemotePoller("n1", self.near.hosts)
         self.cib = with_connection(FAILED, wish=WISH)
         self.does(msgspec.structs.replace(situation(), dc=dc))
 
@@ -108,13 +108,13 @@ class AbsentRig(Rig):
 @pytest.mark.parametrize("port", ["0", "65536", "9" * 5_000, "\u00b2", "x"])
 def test_what_is_no_port_is_not_called(port: str) -> None:
     given = f'<instance_attributes id="i"><nvpair id="p" name="port" value="{port}"/></instance_attributes>'
-    assert not [*away(with_connection(FAILED, resources=f'<primitive id="far" {AGENT}>{given}</primitive>'))]
+    assert not [*offline_remotes(with_connection(FAILED, resources=f'<primitive id="far" {AGENT}>{given}</primitive>'))]
 
 
 def test_what_kept_it_away_is_forgotten_when_it_answers() -> None:
     node = AbsentRig()
     (call,) = node.calls()
-    assert (call.address, node.now) == ("10.0.0.9", SECOND + CALL_NS)
+    assert (call.address, node.now) == ("10.0.0.9", SECOND + DC_POLL_NS)
     assert node.does(ev.RemoteLost(node="far", call=call.call, cause="no answer")) == []
     (call,) = node.calls()
     logged = [effect.entry for effect in node.answers(call) if isinstance(effect, fx.Log)]
@@ -136,7 +136,7 @@ def test_one_that_answers_and_cannot_be_connected_is_called_less_and_less() -> N
 
 def test_others_than_the_dc_call_too_and_who_may_start_nothing_does_not() -> None:
     node = AbsentRig(dc="n2")
-    assert node.timers[TIMER] == SECOND + CALL_OF_OTHERS_NS
+    assert node.timers[TIMER] == SECOND + NON_DC_POLL_NS
     none = msgspec.structs.replace(situation().rights, take_over=False)
     node.does(situation(none))
     assert node.calls() == []

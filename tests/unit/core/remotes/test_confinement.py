@@ -14,10 +14,10 @@ from quorate.core.replication.apply import Rules, apply_entry
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.private import known_attribute
-from quorate.model.cib.update_marks import holder
+from quorate.model.cib.update_marks import property_set_xml
 from quorate.model.messages import protocol, remote
 from quorate.model.sentences import Said, say
-from quorate.model.update import WORD, Updates, read_word
+from quorate.model.update import RESULT_ATTRIBUTE, Updates, parse_order_result
 from tests.unit.core.manager.requests_helpers import change
 from tests.unit.core.manager.rig import ManagerRig
 from tests.unit.core.remotes.rights_helpers import ask, attribute, node, on_node, result
@@ -67,8 +67,10 @@ def test_its_public_attribute_stays_private_on_members(node: ManagerRig) -> None
 
 
 def test_private_is_not_logged_while_a_member_would_apply_it_to_all_nodes() -> None:
-    for name, is_kept in (("pingd", False), (WORD, True)):
-        request = rights.confined("far", attribute(name, "far", private=True), delayed_count=0, has_own_privacy=False)
+    for name, is_kept in (("pingd", False), (RESULT_ATTRIBUTE, True)):
+        request = rights.confine_request(
+            "far", attribute(name, "far", private=True), delayed_count=0, has_own_privacy=False
+        )
         assert isinstance(request, protocol.AttributeSet) and request.private == is_kept
 
 
@@ -118,7 +120,7 @@ NEEDED_IDS = (
 )
 
 
-@pytest.mark.parametrize("taken", [*sorted(guard.OWN), *NEEDED_IDS])
+@pytest.mark.parametrize("taken", [*sorted(guard.INTERNAL_SETS), *NEEDED_IDS])
 def test_it_takes_no_id_that_the_cluster_needs(node: ManagerRig, taken: str) -> None:
     xml = on_node("far", "colour", 'uname="far" type="remote"')
     for usual in (b'"nodes-far"', b'"nodes-far-colour"'):
@@ -150,22 +152,22 @@ def test_its_request_id_does_not_cancel_the_request_of_a_member(node: ManagerRig
 
 def test_it_reports_no_result_of_a_connection(node: ManagerRig) -> None:
     forged = msgspec.structs.replace(result("db", "stop", "far"), provider="pacemaker", agent="remote")
-    assert not rights.counts(node.manager.state.cib, {}, "far", forged)
+    assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", forged)
 
 
 def test_nested_json_in_its_attributes_counts_as_no_value(node: ManagerRig) -> None:
-    for name in (WORD, "#left-running"):
+    for name in (RESULT_ATTRIBUTE, "#left-running"):
         assert ask(node, protocol.AttributeSet(serial=1, request=name, node="far", name=name, value=NESTED)).rc == 0
     node.give(ev.WallClock(wall=2_000_000_000))
     assert isinstance(node.ask(protocol.StatusQuery(serial=1)), protocol.StatusReply)
-    assert read_word(NESTED) is None
+    assert parse_order_result(NESTED) is None
 
 
 def test_its_update_result_fits_into_the_configuration() -> None:
     survey = {"manager": "m" * 9000, "kept_back": ["k" * 200] * 900}
-    word = read_word(json.dumps({"boot_id": "b", "problem": "\uffff\x00" * 900, "survey": survey}))
+    word = parse_order_result(json.dumps({"boot_id": "b", "problem": "\uffff\x00" * 900, "survey": survey}))
     assert word is not None and len(word.text) < 64 * 1024
-    assert holder(Updates(request=word.problem))
+    assert property_set_xml(Updates(request=word.problem))
 
 
 def test_a_message_that_is_too_deep_to_pass_on_is_refused() -> None:

@@ -152,17 +152,17 @@ def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig)
         )
 
     cib, said = node.manager.state.cib, result("web", "stop", "far")
-    assert not rights.counts(cib, {"k": action("n2")}, "far", said)
-    assert not rights.counts(cib, {"k": action("far", "db")}, "far", said)
-    assert rights.counts(cib, {"k": action("far")}, "far", said)
+    assert not rights.is_result_acceptable(cib, {"k": action("n2")}, "far", said)
+    assert not rights.is_result_acceptable(cib, {"k": action("far", "db")}, "far", said)
+    assert rights.is_result_acceptable(cib, {"k": action("far")}, "far", said)
 
 
 def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: ManagerRig) -> None:  # noqa: F811
     """The cluster would stop it, with all that its agent needs for that."""
     cib = node.manager.state.cib
-    assert rights.counts(cib, {}, "far", result("db:1", "monitor", "far"))
-    assert not rights.counts(cib, {}, "far", result("web", "start", "far"))  # never looked for there
-    assert not rights.counts(
+    assert rights.is_result_acceptable(cib, {}, "far", result("db:1", "monitor", "far"))
+    assert not rights.is_result_acceptable(cib, {}, "far", result("web", "start", "far"))  # never looked for there
+    assert not rights.is_result_acceptable(
         cib, {}, "far", msgspec.structs.replace(result("db:0", "start", "far"), agent_class="stonith")
     )
 
@@ -172,8 +172,8 @@ def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: Manage
 )
 def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:  # noqa: F811
     said = result("db:0", "monitor", "far")
-    assert rights.counts(node.manager.state.cib, {}, "far", said)
-    assert not rights.counts(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
+    assert rights.is_result_acceptable(node.manager.state.cib, {}, "far", said)
+    assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
 
 
 def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:  # noqa: F811

@@ -7,7 +7,7 @@ import pytest
 
 from quorate.core import events as ev
 from quorate.core.parts import Moment
-from quorate.core.remotes.hosts import RESULTS_MAX, RETURN_NS
+from quorate.core.remotes.hosts import RECONNECT_GRACE_NS, RESULTS_MAX
 from quorate.model.cib.status import ERROR, NOT_CONNECTED, RC_REFUSED
 from quorate.model.entries import ActionResult, AttributeUpdate
 from quorate.model.ids import SECOND
@@ -16,7 +16,7 @@ from tests.unit.core.remotes.wire import ALL, Far, Near, situation
 
 from .sessions_helpers import connected
 
-PATIENCE_S = RETURN_NS // SECOND
+PATIENCE_S = RECONNECT_GRACE_NS // SECOND
 
 
 def test_an_action_runs_there_and_its_result_is_logged_once() -> None:

@@ -1,4 +1,4 @@
-"""A manager's `Hosts` and a `RemoteNode`, joined without a network: what one says the other hears at once, unless the cable is cut."""
+"""A manager's `RemoteHosts` and a `RemoteNode`, joined without a network: what one says the other hears at once, unless the cable is cut."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import Moment
-from quorate.core.remotes import Hosts, RemoteNode
+from quorate.core.remotes import RemoteHosts, RemoteNode
 from quorate.core.remotes.hosts import Out
 from quorate.core.remotes.node import Out as NodeOut
-from quorate.core.remotes.node import Say
+from quorate.core.remotes.node import SendToHost
 from quorate.model import entries
 from quorate.model.ids import SECOND
 from quorate.model.messages import remote
@@ -59,7 +59,7 @@ class Far:
     def do(self, outs: Sequence[NodeOut]) -> None:
         for out in outs:
             match out:
-                case Say(message=message) if self.near is not None:
+                case SendToHost(message=message) if self.near is not None:
                     self.near.hear(message)
                 case fx.RunAgent():
                     self.agents[out.key] = out
@@ -101,7 +101,7 @@ class Near:
         self.exited: dict[str, ev.AgentExited] = {}
         self.log: list[entries.Entry] = []
         self.said: list[str] = []
-        self.hosts = Hosts(name, lambda: self.epoch, self.count)
+        self.hosts = RemoteHosts(name, lambda: self.epoch, self.count)
         self.give(ev.Started(boot_id="b", incarnation=1, stored=NOTHING, wall=1_000))
         self.give(situation())
 
@@ -132,16 +132,16 @@ class Near:
                     self.tell(message)
                 case fx.HangUp() if self.far.near is self:
                     self.far.near = None
-                    self.far.do(self.far.node.lost(self.now))
+                    self.far.do(self.far.node.on_session_lost(self.now))
                 case _:
                     pass
 
     def tell(self, message: remote.ToRemote) -> None:
         far = self.far
         if isinstance(message, remote.Begin):
-            outs, former = far.node.begins(message, self.now), far.near
+            outs, former = far.node.on_begin(message, self.now), far.near
             first = outs[0]
-            if isinstance(first, Say) and isinstance(first.message, remote.CallerRefused):
+            if isinstance(first, SendToHost) and isinstance(first.message, remote.CallerRefused):
                 self.hear(first.message)
                 return
             far.near = self
@@ -149,7 +149,7 @@ class Near:
                 former.hear(remote.CallerRefused(why="another one has come"))
             far.do(outs)
         elif far.near is self:
-            far.do(far.node.hears(message, self.now))
+            far.do(far.node.on_message(message, self.now))
 
     def hear(self, message: remote.FromRemote) -> None:
         if self.plugged:
@@ -159,7 +159,7 @@ class Near:
         self.plugged = False
         if self.far.near is self:
             self.far.near = None
-            self.far.do(self.far.node.lost(self.now))
+            self.far.do(self.far.node.on_session_lost(self.now))
         self.give(ev.RemoteLost(node="far", call=self.call, cause="silent"))
 
     def heal(self) -> None:

@@ -26,16 +26,16 @@ class Former(Replication):
             message = msgspec.structs.replace(message, rules=entries.REFUTED_FENCINGS)
         super()._send(message)
 
-    def _snapshot(self, message: entries.Snapshot) -> None:
+    def _on_snapshot(self, message: entries.Snapshot) -> None:
         type(self).given = zlib.decompress(message.state)
-        super()._snapshot(message)
+        super()._on_snapshot(message)
 
-    def _message(self, sender: int, message: Any, *, mine: bool, now: int) -> None:
+    def _on_message(self, sender: int, message: Any, *, mine: bool, now: int) -> None:
         if isinstance(message, entries.FenceResult):
             message = msgspec.structs.replace(message, took_ms=msgspec.UNSET, said=msgspec.UNSET)
         elif isinstance(message, entries.FenceRequest):
             message = msgspec.structs.replace(message, said=msgspec.UNSET)
-        super()._message(sender, message, mine=mine, now=now)
+        super()._on_message(sender, message, mine=mine, now=now)
 
 
 GONE = say("reasons.gone")

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import apply_entry, drop_requests, settle
+from quorate.core.replication.apply import apply_entry, drop_requests, mark_stopped
 from quorate.core.replication.state import ReplicatedState, _NodeRow
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.core.scheduler import schedule
-from quorate.core.scheduler.outcome import left_alone
+from quorate.core.scheduler.outcome import filter_unmanaged
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.holdings import forget_what_is_probed, held, holders
+from quorate.model.cib.holdings import forget_what_is_probed, holders, possibly_active
 from quorate.model.entries import Position
 
 from .holdings_helpers import CIB, RULES, UUID, cluster, done, tasks
@@ -37,9 +37,9 @@ def test_a_clean_departure_proves_only_what_was_emptied(operations: list[tuple[s
     state = cluster()
     for operation, rc in operations:
         done(state, operation, rc, target=7 if operation == "monitor" else 0)
-    settle(state, "n2", Presence.LEFT)
+    mark_stopped(state, "n2", Presence.LEFT)
     assert state.presence("n2") is (Presence.HOLDING if holds else Presence.LEFT)
-    assert held(state.cib, "n2") == (("ip",) if holds else ())
+    assert possibly_active(state.cib, "n2") == (("ip",) if holds else ())
     assert holders(state.cib) == ({"n2": "boot-n2"} if holds else {})
 
 
@@ -60,7 +60,7 @@ def test_an_operation_under_way_is_remembered() -> None:
         parameters={},
     )
     apply_entry(state, request, RULES)
-    settle(state, "n2", Presence.LEFT)
+    mark_stopped(state, "n2", Presence.LEFT)
     assert state.presence("n2") is Presence.HOLDING
 
 
@@ -87,7 +87,7 @@ def test_a_question_that_was_not_heard_any_more_holds_nothing(ran: bool) -> None
         parameters={},
     )
     apply_entry(state, probe, RULES)
-    settle(state, "n2", Presence.LEFT)
+    mark_stopped(state, "n2", Presence.LEFT)
     assert state.presence("n2") is (Presence.HOLDING if ran else Presence.LEFT)
     assert ran or ("stonith", "n2") not in tasks(state)
 
@@ -95,7 +95,7 @@ def test_a_question_that_was_not_heard_any_more_holds_nothing(ran: bool) -> None
 def left_with_a_service(fencing: bool = True) -> ReplicatedState:
     state = cluster(fencing)
     done(state, "start")
-    settle(state, "n2", Presence.LEFT)
+    mark_stopped(state, "n2", Presence.LEFT)
     return state
 
 
@@ -106,7 +106,7 @@ def test_with_fencing_it_is_fenced_and_then_replaced_once_it_is_managed() -> Non
 def test_without_fencing_it_starts_nowhere_until_that_is_settled() -> None:
     state = left_with_a_service(fencing=False)
     assert ("start", "n1") not in tasks(state)
-    settle(state, "n2", Presence.DOWN)
+    mark_stopped(state, "n2", Presence.DOWN)
     assert ("start", "n1") in tasks(state)
 
 
@@ -117,14 +117,14 @@ def test_no_cleanup_forgets_it(node: str | None, failures_only: bool) -> None:
     apply_entry(
         state, entries.HistoryCleared(request="q", node=node, resource=None, failures_only=failures_only), RULES
     )
-    assert held(state.cib, "n2") == ("ip",)
+    assert possibly_active(state.cib, "n2") == ("ip",)
 
 
 def test_the_disk_keeps_who_holds_something_and_nothing_else_of_the_status() -> None:
     state = left_with_a_service()
-    back = replayed(state.cib.serialize(), ()).cib
+    back = replay_journal(state.cib.serialize(), ()).cib
     assert [each.get("uname") for each in back.status] == ["n2"]
-    assert held(back, "n2") == ("ip",)
+    assert possibly_active(back, "n2") == ("ip",)
 
 
 def test_a_snapshot_carries_it_and_who_does_not_know_it_reads_a_node_that_left() -> None:
@@ -159,14 +159,14 @@ def test_to_delete_a_primitive_leaves_the_instances_that_bear_its_name() -> None
     apply_entry(
         state, entries.HistoryCleared(request="q", node="n2", resource="s", failcounts=False, exact=True), RULES
     )
-    assert held(state.cib, "n2") == ("s:0", "s:1")
+    assert possibly_active(state.cib, "n2") == ("s:0", "s:1")
     apply_entry(
         state, entries.HistoryCleared(request="r", node="n2", resource="s"), RULES
     )  # an operator's refresh means all
     assert {("monitor", "n2")} <= tasks(state)
     for name in ("s:0", "s:1"):
         done(state, "monitor", 7, 7, resource=name)
-    assert held(state.cib, "n2") == ()
+    assert possibly_active(state.cib, "n2") == ()
 
 
 MAINTENANCE = b'<nvpair id="o-m" name="maintenance-mode" value="true"/>'
@@ -202,14 +202,14 @@ def test_what_was_deleted_while_it_ran_is_looked_for_before_it_is_forgotten(
 ) -> None:
     state = with_a_deleted_one(("start", 0), last)
     apply_entry(state, entries.HistoryCleared(**{"request": "q", "node": None, **clearing}), RULES)
-    assert held(state.cib, "n2") == ("old",)
+    assert possibly_active(state.cib, "n2") == ("old",)
     if state.cib.status.find(".//lrm_resource[@id='old']/lrm_rsc_op") is None:
         assert old(state) == {"monitor"}
     done(state, "monitor", 0, 7, resource="old")
-    assert held(state.cib, "n2") == ("old",)
+    assert possibly_active(state.cib, "n2") == ("old",)
     assert old(state) == set(), "it is in maintenance"
     done(state, "monitor", 7, 7, resource="old")
-    assert held(state.cib, "n2") == ()
+    assert possibly_active(state.cib, "n2") == ()
 
 
 BY_HAND = {
@@ -228,7 +228,7 @@ def test_nor_is_it_forgotten_when_somebody_deletes_the_status(change: dict[str, 
     state.nodes["n2"].presence = presence
     made = entries.Change(**{"request": "q", "origin": "n1", "client": "cibadmin", "user": "root", **change})
     assert apply_entry(state, made, RULES).rc == 0
-    assert held(state.cib, "n2") == (() if presence is Presence.DOWN else ("old",))
+    assert possibly_active(state.cib, "n2") == (() if presence is Presence.DOWN else ("old",))
     assert len(state.cib.status.findall(".//lrm_rsc_op")) == (presence is Presence.HOLDING), "a member can be asked"
     if presence is Presence.ONLINE:
         assert ("stonith", "n2") not in tasks(state)
@@ -279,7 +279,7 @@ def test_a_stop_that_nobody_knows_the_end_of_is_no_reason_to_forget() -> None:
     apply_entry(state, request, RULES)
     forget_what_is_probed(state.cib, "n2")
     drop_requests(state, "n2", keep=())
-    assert held(state.cib, "n2") == ("old",)
+    assert possibly_active(state.cib, "n2") == ("old",)
     assert old(state) == {"monitor"}
 
 
@@ -290,7 +290,7 @@ def test_what_is_deleted_before_the_probe_has_found_it_is_looked_for_all_the_sam
     state.cib = Cib.parse(
         state.cib.serialize().replace(b'<primitive id="ip" class="ocf" provider="heartbeat" type="Dummy"/>', b"")
     )
-    assert held(state.cib, "n2") == ("ip",)
+    assert possibly_active(state.cib, "n2") == ("ip",)
     assert ("monitor", "n2") in tasks(state)
 
 
@@ -301,7 +301,7 @@ def test_a_new_manager_remembers_what_no_probe_would_find() -> None:
         done(state, "start", resource=name)
         done(state, "monitor", resource=name, interval_ms=10_000)
     forget_what_is_probed(state.cib, "n2")
-    assert held(state.cib, "n2") == ("deleted", "ip:0")
+    assert possibly_active(state.cib, "n2") == ("deleted", "ip:0")
     assert {each.get("interval") for each in state.cib.status.iter("lrm_rsc_op")} == {"0"}
 
 
@@ -320,4 +320,4 @@ def test_what_is_left_alone_by_the_configuration(option: str, node: str, alone: 
         % node.encode()
     )
     text = text.replace(b'<node id="2" uname="n2"/>', b'<node id="2" uname="n2">%s</node>' % inner)
-    assert left_alone(Cib.parse(text).root, 2_000, "n2", ["ip"]) == alone
+    assert filter_unmanaged(Cib.parse(text).root, 2_000, "n2", ["ip"]) == alone

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import apply_entry, settle
+from quorate.core.replication.apply import apply_entry, mark_stopped
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 
 from .never_seen_helpers import RULES, Cluster
 
@@ -24,8 +24,8 @@ def test_it_is_started_nowhere_else(asked: bool, fencing: bool) -> None:
     apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc"), RULES)
     if asked:
         cluster.asked("monitor", "n1")
-    settle(cluster.state, "n1", Presence.LEFT)
-    assert cluster.state.presence("n1") is Presence.HOLDING and held(cluster.state.cib, "n1") == ("svc",)
+    mark_stopped(cluster.state, "n1", Presence.LEFT)
+    assert cluster.state.presence("n1") is Presence.HOLDING and possibly_active(cluster.state.cib, "n1") == ("svc",)
     assert cluster.where() == ["n1"] and cluster.actions() == set()
 
 
@@ -33,5 +33,5 @@ def test_an_older_member_would_not_know() -> None:
     cluster = Cluster()
     cluster.did("start", "n1")
     apply_entry(cluster.state, entries.HistoryCleared(request="", node="n1", resource="svc"), RULES)
-    settle(cluster.state, "n1", Presence.LEFT, entries.REFUTED_FENCINGS)
+    mark_stopped(cluster.state, "n1", Presence.LEFT, entries.REFUTED_FENCINGS)
     assert cluster.state.presence("n1") is Presence.LEFT

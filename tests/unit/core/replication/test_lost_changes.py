@@ -7,7 +7,7 @@ import pytest
 from quorate.core.replication.state import ReplicatedState
 from quorate.model.entries import MAJORITY_STEP, Position
 from quorate.model.state import history
-from quorate.model.state.history import LINEAGES_MAX, Reach, includes, noted, parted_at
+from quorate.model.state.history import LINEAGES_MAX, Reach, common_ancestor, includes, with_change
 
 from .bus import Bus, Member, change
 from .machine_helpers import options, settled_down
@@ -116,26 +116,26 @@ def test_a_change_that_was_under_way_is_kept_and_nobody_is_alarmed():
 
 
 def test_lineages_are_told_apart_by_their_first_change():
-    common = noted(noted((), Position(MAJORITY_STEP, 1), "a"), Position(MAJORITY_STEP, 2), "b")
+    common = with_change(with_change((), Position(MAJORITY_STEP, 1), "a"), Position(MAJORITY_STEP, 2), "b")
     assert [each.index for each in common] == [2]
-    one = noted(common, Position(MAJORITY_STEP + 1, 1), "c")
-    other = noted(common, Position(MAJORITY_STEP + 1, 1), "d")
+    one = with_change(common, Position(MAJORITY_STEP + 1, 1), "c")
+    other = with_change(common, Position(MAJORITY_STEP + 1, 1), "d")
     assert includes(one, common) and not includes(one, other) and not includes(common, one)
-    assert parted_at(one, other) == Position(MAJORITY_STEP, 2)
+    assert common_ancestor(one, other) == Position(MAJORITY_STEP, 2)
     assert includes((), one) is None and includes(one, ()) is None
 
 
 def test_of_what_is_older_than_all_that_is_remembered_nothing_is_said():
-    old = noted((), Position(1, 1), "old")
+    old = with_change((), Position(1, 1), "old")
     known = old
     for number in range(2, LINEAGES_MAX + 5):
-        known = noted(known, Position(number, 1), f"r{number}")
+        known = with_change(known, Position(number, 1), f"r{number}")
     assert len(known) == LINEAGES_MAX
     assert includes(known, old) is None
 
 
 @pytest.mark.parametrize("reaches", [(), (Reach(2_000_000, "0" * 16, 7), Reach(2_000_001, "f" * 16, 1))])
 def test_they_come_back_with_the_stored_document(reaches: history.Reaches):
-    document = b"<cib><status/></cib>" + history.comment(reaches)
-    assert history.in_comment(document) == reaches
-    assert history.in_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()
+    document = b"<cib><status/></cib>" + history.format_reaches_comment(reaches)
+    assert history.parse_reaches_comment(document) == reaches
+    assert history.parse_reaches_comment(b"<cib><!-- quorate-lineages 1:x:2 --></cib>") == ()

@@ -11,7 +11,7 @@ from quorate.core import events as ev
 from quorate.core.quorum.conditions import Presence
 from quorate.core.replication.commits import ACK_TIMER
 from quorate.core.replication.machine import HELLO_TIMER
-from quorate.core.replication.refuted import liars
+from quorate.core.replication.refuted import refuted_devices
 from quorate.core.replication.replica import Phase
 from quorate.model import entries
 from quorate.model.cib import status
@@ -518,7 +518,7 @@ def test_a_node_that_was_taken_for_off_while_it_was_away_goes_down_when_it_is_ba
     assert "fenced-and-alive" in [report.code for report in bus.members["n3"].reports]
     assert not bus.members["n1"].stops and not bus.members["n2"].stops
     for name in ("n1", "n2"):  # they know what the device is worth
-        assert liars(bus.members[name].replica.state) == {"d": "n3"}
+        assert refuted_devices(bus.members[name].replica.state) == {"d": "n3"}
 
 
 def test_its_next_boot_stays():
@@ -573,7 +573,7 @@ def test_a_manager_that_was_restarted_knows_its_fork():
     before = bus.members["n1"].replica
     again = bus.boot("n1", 1, incarnation=2, boot_id="boot-n1-1").replica
     again.state.cib, again.state.position = before.state.cib, before.state.position
-    again.recall(dirty=before._saving.dirty, forked=before.state.forked)
+    again.restore(dirty=before._saving.dirty, forked=before.state.forked)
     bus.views(bus.names)
     told = [report for report in bus.members["n1"].reports if report.code == "configuration-lost"]
     assert len(told) == 1 and told[0].fields["forked"].startswith("n1 by root at ")

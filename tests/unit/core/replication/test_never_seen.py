@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, drop_requests, settle
-from quorate.core.replication.unseen import go_on, rest, set_followed
+from quorate.core.replication.apply import Rules, apply_entry, drop_requests, mark_stopped
+from quorate.core.replication.unseen import resume_marks, set_followed, suspend_marks
 from quorate.core.scheduler import unpack
 from quorate.model import entries
 from quorate.model.cib import status
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 from tests.build import clone
 
 from .never_seen_helpers import FENCING, ON_FAIL, RULES, SVC, TIMEOUT, Cluster, service
@@ -37,12 +37,12 @@ def test_it_is_taken_over_where_it_can_run_when_its_node_fails_too() -> None:
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor", "stop")
-    settle(cluster.state, "n2", Presence.DOWN)
+    mark_stopped(cluster.state, "n2", Presence.DOWN)
     assert cluster.actions() == set(), "a second fencing would cost the quorum, so the agent is given its time"
     cluster.is_asked_again()
     cluster.is_asked_again()
     assert cluster.actions() == {FENCING}
-    settle(cluster.state, "n1", Presence.DOWN)
+    mark_stopped(cluster.state, "n1", Presence.DOWN)
     assert cluster.actions() == {("svc_start_0", "n3")}
 
 
@@ -55,8 +55,8 @@ def test_the_agent_is_asked_again_and_the_node_is_free_when_it_answers() -> None
     assert cluster.actions() == set(), "its stop has failed before"
     cluster.did("monitor", "n1", rc=7)
     assert status.get_attribute(cluster.state.cib, "n1", "fail-count-svc#stop_0") is None
-    settle(cluster.state, "n2", Presence.DOWN)
-    settle(cluster.state, "n3", Presence.DOWN)
+    mark_stopped(cluster.state, "n2", Presence.DOWN)
+    mark_stopped(cluster.state, "n3", Presence.DOWN)
     assert ("svc_start_0", "n1") in cluster.actions()
 
 
@@ -88,16 +88,16 @@ def test_a_member_of_an_earlier_release_changes_nothing_for_what_serves() -> Non
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor")
-    rest(cluster.state.cib)
+    suspend_marks(cluster.state.cib)
     assert cluster.actions() == set() and cluster.where() == ["n2"]
-    go_on(cluster.state.cib)
+    resume_marks(cluster.state.cib)
     cluster.fails("stop")
-    rest(cluster.state.cib)
+    suspend_marks(cluster.state.cib)
     assert cluster.actions(after_s=100) == set() and cluster.where() == ["n2"]
-    go_on(cluster.state.cib)
+    resume_marks(cluster.state.cib)
     assert cluster.actions(after_s=100) == {("svc_monitor_0", "n1")}
-    rest(cluster.state.cib)
-    settle(cluster.state, "n1", Presence.LEFT)
+    suspend_marks(cluster.state.cib)
+    mark_stopped(cluster.state, "n1", Presence.LEFT)
     assert cluster.state.presence("n1") is Presence.HOLDING, "as the member of the earlier release has it"
 
 
@@ -144,8 +144,8 @@ def test_a_node_that_leaves_does_not_hold_what_was_never_seen_there() -> None:
     cluster = Cluster()
     cluster.serves("n2")
     cluster.fails("monitor", "stop")
-    settle(cluster.state, "n1", Presence.LEFT)
-    assert cluster.state.presence("n1") is Presence.LEFT and not held(cluster.state.cib, "n1")
+    mark_stopped(cluster.state, "n1", Presence.LEFT)
+    assert cluster.state.presence("n1") is Presence.LEFT and not possibly_active(cluster.state.cib, "n1")
 
 
 def test_members_of_a_group_run_on() -> None:
@@ -158,9 +158,9 @@ def test_members_of_a_group_run_on() -> None:
     for name in ("fs", "db"):
         cluster.fails("stop", resource=name)
     assert cluster.actions() == set()
-    settle(cluster.state, "n2", Presence.DOWN)
+    mark_stopped(cluster.state, "n2", Presence.DOWN)
     assert cluster.actions() == set()
-    settle(cluster.state, "n1", Presence.DOWN)
+    mark_stopped(cluster.state, "n1", Presence.DOWN)
     assert {("fs_start_0", "n3"), ("ip_start_0", "n3"), ("db_start_0", "n3")} <= cluster.actions()
 
 
@@ -216,7 +216,7 @@ def test_a_node_whose_agent_goes_on_failing_does_not_keep_a_service_down() -> No
     assert cluster.actions() == set()
     cluster.is_asked_again()
     assert cluster.actions() == {("stonith-n1-reboot", "n1"), ("svc_start_0", "n2")}
-    settle(cluster.state, "n1", Presence.DOWN)
+    mark_stopped(cluster.state, "n1", Presence.DOWN)
     assert [key for key, _ in cluster.actions()] == ["svc_start_0"]
 
 

@@ -27,7 +27,7 @@ class Former(Replication):
             message = msgspec.structs.replace(message, rules=0, admits=())
         super()._send(message)
 
-    def _is_shut_out(self) -> bool:
+    def _exclude_unfit_members(self) -> bool:
         return False
 
 
@@ -102,7 +102,7 @@ def test_who_is_at_work_when_the_first_new_member_comes_stays() -> None:
         member.replica.state.cib, member.replica.state.position = state.cib, state.position  # from its disk
         bus.views(bus.names)
         assert set(phases(bus)) == {"n1", "n2", "n3"}
-        assert member.replica.older_than(entries.REMOTE_NODES)[0] == "n1"
+        assert member.replica.members_older_than(entries.REMOTE_NODES)[0] == "n1"
     bus.views(["n2", "n3"])  # for a moment
     assert bus.members["n2"].replica.state.presence("n1") is Presence.LOST
     bus.views(bus.names)
@@ -168,7 +168,7 @@ def test_nobody_is_shut_out_while_an_older_member_is_at_work() -> None:
 
 def test_a_planted_bug_is_seen(monkeypatch: pytest.MonkeyPatch) -> None:
     """Everybody is let in: the former release decides when the DC is lost."""
-    monkeypatch.setattr(machine, "outdated", lambda hellos: ())
+    monkeypatch.setattr(machine, "outdated_members", lambda hellos: ())
     bus = without_n1()
     former(bus, "n1", incarnation=2)
     bus.views(bus.names)
@@ -184,7 +184,7 @@ class BeforeBundles(Replication):
             message = msgspec.structs.replace(message, rules=entries.BUNDLES - 1, least_rules=entries.REMOTE_NODES)
         super()._send(message)
 
-    def _is_shut_out(self) -> bool:
+    def _exclude_unfit_members(self) -> bool:
         return False
 
 

@@ -13,7 +13,7 @@ from quorate.core.replication.apply import Rules, apply_entry
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.holdings import held
+from quorate.model.cib.holdings import possibly_active
 
 RULES = Rules(feature_set="3.16.1", lineage_reached=True)
 
@@ -160,7 +160,7 @@ def test_a_resource_that_is_deleted_leaves_nothing_but_the_doubt_that_it_runs():
     both.take(request("1", "start"))
     apply_entry(both.state, clear(failcounts=False), RULES)
     assert both.state.cib.status.find(".//lrm_rsc_op") is None
-    assert held(both.state.cib, "n1") == ("r",)
+    assert possibly_active(both.state.cib, "n1") == ("r",)
     both.take(request("2", "stop"))
     both.exit()
     both.exit()

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import Rules, apply_entry, settle
+from quorate.core.replication.apply import Rules, apply_entry, mark_stopped
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib, status
-from quorate.model.cib.holdings import held, host_of
+from quorate.model.cib.holdings import host_of, possibly_active
 from quorate.model.cib.status_marks import is_sought
 from quorate.model.entries import (
     ActionRequest,
@@ -65,7 +65,7 @@ class Log:
     def known(self) -> tuple[tuple[str, ...], bool]:
         """What may run on the remote node, and whether that is known for certain."""
         history = status.find_history(self.state.cib, "far", "web")
-        return held(self.state.cib, "far"), history is not None and history.get("sought") is None
+        return possibly_active(self.state.cib, "far"), history is not None and history.get("sought") is None
 
     def attribute(self, name: str = "colour") -> str | None:
         return status.get_attribute(self.state.cib, "far", name)
@@ -102,7 +102,7 @@ def test_of_one_that_has_rebooted_during_a_live_move_nothing_is_left(rules: int)
     log.result("far", "monitor", "n2", rules=rules, output="boot-2")
     log.result("far", "migrate_from", "n2", rules=rules, migrate_source="n1", migrate_target="n2")
     assert log.known() == ((), False) and log.attribute() is None
-    assert "far" in held(log.state.cib, "n2")
+    assert "far" in possibly_active(log.state.cib, "n2")
 
 
 def test_of_another_boot_nothing_is_left() -> None:
@@ -220,7 +220,7 @@ def test_what_its_host_did_beside_the_others_is_looked_for(
     bus.views(["n1"], ["n2", "n3"])
     done(bus.members["n1"].replica.state, "stop", node="far", executor="n1", resource="web", provider="p", agent="d")
     for name in ("n2", "n3") if lapsed else ():
-        settle(bus.members[name].replica.state, "n1", Presence.LAPSED)
+        mark_stopped(bus.members[name].replica.state, "n1", Presence.LAPSED)
     bus.views(bus.names)
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "far", "web")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
@@ -14,6 +14,6 @@ def test_what_a_newer_release_has_accepted_is_still_there() -> None:
     change = entries.Change(
         request="r", origin="n1", client="c", user="", kind="replace", section="crm_config", xml=xml, at=1
     )
-    found = replayed(Cib.empty().serialize(), [(Position(1, 1), entries.encode_change(change))])
+    found = replay_journal(Cib.empty().serialize(), [(Position(1, 1), entries.encode_change(change))])
     assert (found.problem, found.reached) == ("", Position(1, 1))
     assert found.cib.configuration.xpath("crm_config/cluster_property_set/@later") == ["yes"]

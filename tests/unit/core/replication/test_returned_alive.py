@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import settle
+from quorate.core.replication.apply import mark_stopped
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.cib.status_marks import is_sought
@@ -28,7 +28,7 @@ def test_what_runs_there_is_looked_for(monkeypatch: pytest.MonkeyPatch, rules: i
     bus.views(["n1", "n2"], ["n3"])
     if counted_as is Presence.LAPSED:
         for name in ("n1", "n2"):
-            settle(bus.members[name].replica.state, "n3", counted_as)
+            mark_stopped(bus.members[name].replica.state, "n3", counted_as)
     bus.views(bus.names)
     for member in bus.members.values():
         history = status.find_history(member.replica.state.cib, "n3", "web")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.replication.guard import guarded
+from quorate.core.replication.guard import apply_guarded
 from quorate.model.cib import Cib, Operation
 
 NODE = '<node_state id="{0}" uname="n{0}" in_ccm="{1}" holding="{2}"/>'
@@ -32,7 +32,7 @@ def test_whether_there_is_quorum_is_not_taken_from_it(change: Operation) -> None
     cib.root.set("have-quorum", "1")
     cib.root.set("dc-uuid", "2")
     assert (
-        guarded(
+        apply_guarded(
             cib,
             msgspec.structs.replace(change, xml=change.xml and change.xml.replace(b"<cib ", b'<cib have-quorum="0" ')),
         ).rc
@@ -45,7 +45,8 @@ def test_nor_from_a_part_of_a_document() -> None:
     cib = Cib.parse(document(3, ""))
     cib.root.set("have-quorum", "1")
     assert (
-        guarded(cib, Operation(kind="modify", xml=document(3, "").replace(b"<cib ", b'<cib have-quorum="0" '))).rc == 0
+        apply_guarded(cib, Operation(kind="modify", xml=document(3, "").replace(b"<cib ", b'<cib have-quorum="0" '))).rc
+        == 0
     )
     assert cib.root.get("have-quorum") == "1"
 
@@ -53,6 +54,6 @@ def test_nor_from_a_part_of_a_document() -> None:
 @pytest.mark.parametrize("change", BROUGHT_BACK, ids=NAMES)
 def test_the_status_stays_as_it_is(change: Operation) -> None:
     cib = Cib.parse(document(3, NODE.format(1, "true", "") + NODE.format(2, "false", "boot-2")))
-    assert guarded(cib, change).rc == 0
+    assert apply_guarded(cib, change).rc == 0
     found = [(state.get("uname"), state.get("in_ccm"), state.get("holding")) for state in cib.status]
     assert found == [("n1", "true", ""), ("n2", "false", "boot-2")]

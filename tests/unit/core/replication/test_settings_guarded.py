@@ -6,12 +6,12 @@ import msgspec
 import pytest
 
 from quorate.core.quorum import agreement
-from quorate.core.replication.guard import CLIENT, guarded, own_sets_aside
+from quorate.core.replication.guard import CLIENT, apply_guarded, hide_internal_sets
 from quorate.model.cib import Cib, Operation
 from quorate.model.cib.patchset import diff
 from quorate.model.settings import ConfiguredNode, Quorum, UdpLink
-from quorate.model.settings.agreed import SET, Agreed, agreed_in, has_place
-from quorate.model.settings.changes import node_renamed
+from quorate.model.settings.agreed import SET, Agreed, agreed_settings, is_configured_node
+from quorate.model.settings.changes import rename_node
 
 CIB = b"""<cib admin_epoch="0" epoch="3" num_updates="0" validate-with="pacemaker-3.9"><configuration><crm_config>
 <cluster_property_set id="cib-bootstrap-options"><nvpair id="a" name="maintenance-mode" value="false"/></cluster_property_set></crm_config>
@@ -31,16 +31,16 @@ BY_HAND = b"<crm_config>" + agreement.settings_xml("{}") + b"</crm_config>"
 
 def step(cib: Cib, following: Agreed, client: str = CLIENT) -> str:
     """Why it was refused; "" when it was not."""
-    change = agreement.change(following, request="r", node="n1", at=0, client=client)
+    change = agreement.settings_change(following, request="r", node="n1", at=0, client=client)
     operation = Operation(kind=change.kind, section=change.section, xml=change.xml, allow_create=True, client=client)
-    return guarded(cib, operation).message
+    return apply_guarded(cib, operation).message
 
 
 @pytest.fixture
 def cib() -> Cib:
     made = Cib.parse(CIB)
     assert step(made, FIRST) == ""
-    assert agreed_in(made) == FIRST
+    assert agreed_settings(made) == FIRST
     return made
 
 
@@ -64,57 +64,57 @@ def foreign() -> bytes:
 )
 def test_no_change_of_the_configuration_touches_them(cib: Cib, change: Operation) -> None:
     before = cib.configuration.find(f"crm_config/*[@id='{SET}']")
-    guarded(cib, change)
-    assert agreed_in(Cib.parse(cib.serialize())) == agreed_in(cib) == FIRST
+    apply_guarded(cib, change)
+    assert agreed_settings(Cib.parse(cib.serialize())) == agreed_settings(cib) == FIRST
     assert cib.find_id(SET) is before is not None
 
 
 def test_a_document_cannot_bring_the_first_ones() -> None:
     cib = Cib.parse(CIB)
-    assert guarded(cib, Operation(kind="replace", xml=foreign())).rc == 0
-    assert agreed_in(cib) is None
+    assert apply_guarded(cib, Operation(kind="replace", xml=foreign())).rc == 0
+    assert agreed_settings(cib) is None
 
 
 def test_readers_do_not_see_them_and_their_patches_fit(cib: Cib) -> None:
     whole = cib.serialize()
-    with own_sets_aside(cib):
+    with hide_internal_sets(cib):
         shown = Cib.parse(cib.serialize())
     assert cib.serialize() == whole and SET.encode() not in shown.serialize()
     wanted = Cib.parse(shown.serialize().replace(b'value="false"', b'value="true"'))
     patch = diff(shown, wanted, with_digest=True)
-    assert guarded(cib, Operation(kind="patch", xml=patch)).message == ""
-    assert agreed_in(cib) == FIRST and b'value="true"' in cib.serialize()
+    assert apply_guarded(cib, Operation(kind="patch", xml=patch)).message == ""
+    assert agreed_settings(cib) == FIRST and b'value="true"' in cib.serialize()
 
 
 def test_they_change_by_one_step_after_the_other(cib: Cib) -> None:
     wanted = msgspec.structs.replace(FIRST, token_ms=2000)
-    first = agreement.begun(FIRST, wanted)
-    late = agreement.begun(FIRST, msgspec.structs.replace(FIRST, token_ms=3000))
+    first = agreement.begin_change(FIRST, wanted)
+    late = agreement.begin_change(FIRST, msgspec.structs.replace(FIRST, token_ms=3000))
     assert "nodes have not agreed" in step(Cib.parse(CIB), first)
     assert "another cluster" in step(cib, msgspec.structs.replace(first, identity="theirs"))
-    assert "other settings were agreed meanwhile" in step(cib, agreement.ended(first))
+    assert "other settings were agreed meanwhile" in step(cib, agreement.complete_change(first))
     assert step(cib, first) == ""
     assert "not over yet" in step(cib, late)
-    assert step(cib, agreement.ended(first)) == ""
+    assert step(cib, agreement.complete_change(first)) == ""
     assert "other settings were agreed meanwhile (epoch 2)" in step(cib, late)
-    now = agreed_in(cib)
+    now = agreed_settings(cib)
     assert now is not None and (now.epoch, now.token_ms, now.former) == (2, 2000, None)
 
 
 def test_a_removed_node_has_no_place_in_the_configuration(cib: Cib) -> None:
-    first = agreement.begun(FIRST, msgspec.structs.replace(FIRST, nodes=FIRST.nodes[:1]))
+    first = agreement.begin_change(FIRST, msgspec.structs.replace(FIRST, nodes=FIRST.nodes[:1]))
     assert step(cib, first) == ""
     assert len(cib.configuration.findall("nodes/node")) == 2
-    assert step(cib, agreement.ended(first)) == ""
+    assert step(cib, agreement.complete_change(first)) == ""
     assert [node.get("uname") for node in cib.configuration.findall("nodes/node")] == ["n1"]
 
 
 def test_a_node_has_its_new_name_everywhere_from_the_first_step_on(cib: Cib) -> None:
     here = b'<constraints><rsc_location id="here" rsc-pattern="web" node="n2" score="5"/></constraints>'
-    guarded(cib, Operation(kind="replace", section="constraints", xml=here))
-    following = agreement.begun(FIRST, node_renamed(FIRST, "n2", "db2"))
-    for each in (following, agreement.ended(following)):
+    apply_guarded(cib, Operation(kind="replace", section="constraints", xml=here))
+    following = agreement.begin_change(FIRST, rename_node(FIRST, "n2", "db2"))
+    for each in (following, agreement.complete_change(following)):
         assert step(cib, each) == ""
         assert [node.get("uname") for node in cib.configuration.iterfind("nodes/node")] == ["n1", "db2"]
         assert b'node="db2" score="5"' in cib.serialize()
-        assert [has_place(cib, name) for name in ("db2", "n2", "n3")] == [True, each.former is not None, False]
+        assert [is_configured_node(cib, name) for name in ("db2", "n2", "n3")] == [True, each.former is not None, False]

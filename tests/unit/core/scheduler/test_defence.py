@@ -7,8 +7,8 @@ import pytest
 from quorate.core.scheduler import refused_resources, schedule
 from quorate.core.scheduler.constraints.defence import OPTION
 from quorate.tools.explain import causes, trials
-from quorate.tools.explain.text import sentence
-from quorate.tools.shell.agents import AgentBook
+from quorate.tools.explain.text import format_cause
+from quorate.tools.shell.agents import AgentRegistry
 from quorate.tools.shell.checks import check
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.doctor.clusters import WEB
@@ -104,8 +104,8 @@ def test_the_refusal_is_explained_and_its_end_was_tried() -> None:
     rsc = done.working_set.resource_by_id["a"]
     view = causes.explain(done, rsc)
     assert [because.kind for because in view.not_running] == ["undefended"]
-    assert "without fencing and without an arbiter" in sentence(view.not_running[0])
-    moves = trials.moves(done, rsc, [view], NOW, None)
+    assert "without fencing and without an arbiter" in format_cause(view.not_running[0])
+    moves = trials.find_moves(done, rsc, [view], NOW, None)
     assert f"{OPTION}=accepted" in [trial.subject for trial in moves]
 
 
@@ -113,6 +113,6 @@ def test_a_commit_says_what_will_not_be_started() -> None:
     found = {}
     for value in ("refused", "accepted"):
         cluster = document(WEB, stonith_enabled="false", two_nodes_without_defence=value)
-        found[value] = [finding.text for finding in check(cluster, (), AgentBook({}), NOW)]
+        found[value] = [finding.text for finding in check(cluster, (), AgentRegistry({}), NOW)]
     assert any("would both run web when" in text for text in found["refused"]), found
     assert not any("would both run" in text for text in found["accepted"])

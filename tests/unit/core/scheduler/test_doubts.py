@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.apply import settle, write_node_state
+from quorate.core.replication.apply import mark_stopped, write_node_state
 from quorate.model.cib import status
 from tests.build import clone, meta, primitive
 from tests.unit.core.replication.never_seen_helpers import FENCING, ON_FAIL, SVC, Cluster, service
@@ -59,11 +59,11 @@ def test_nothing_is_started_before_the_node_in_doubt_is_fenced(event: str, kind:
     assert not operations(cluster) & {"start", "migrate_to", "migrate_from", "to", "from"}
     if event == "lost node" and fencing:
         assert cluster.actions() == {("stonith-n2-reboot", "n2")}, "two fencings would cost the quorum"
-        settle(cluster.state, "n2", Presence.DOWN)
+        mark_stopped(cluster.state, "n2", Presence.DOWN)
         cluster.is_asked_again()
         cluster.is_asked_again()
     assert (FENCING in cluster.actions()) is fencing
-    settle(cluster.state, "n1", Presence.DOWN)
+    mark_stopped(cluster.state, "n1", Presence.DOWN)
     assert operations(cluster) & {"start", "to"}
 
 
@@ -102,7 +102,7 @@ def test_it_is_not_fenced_against_the_configuration_or_at_the_price_of_the_quoru
     else:
         cluster.did("monitor", "n3", rc=7)
     if why == "a node is down":
-        settle(cluster.state, "n3", Presence.DOWN)
+        mark_stopped(cluster.state, "n3", Presence.DOWN)
     for _ in range(3):
         cluster.is_asked_again()
         assert operations(cluster) <= {"monitor"}
@@ -130,11 +130,11 @@ def test_no_instance_is_promoted_before_the_node_in_doubt_is_fenced(event: str, 
     if event == "switchover":
         status.set_attribute(cluster.state.cib, "n3", "master-svc", "5000")
     else:
-        settle(cluster.state, "n2", Presence.DOWN)
+        mark_stopped(cluster.state, "n2", Presence.DOWN)
         cluster.is_asked_again()
         cluster.is_asked_again()
     assert cluster.actions() == ({FENCING} if fencing else set())
-    settle(cluster.state, "n1", Presence.DOWN)
+    mark_stopped(cluster.state, "n1", Presence.DOWN)
     assert "promote" in operations(cluster)
 
 

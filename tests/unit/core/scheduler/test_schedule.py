@@ -7,7 +7,7 @@ from lxml import etree
 from quorate.core.scheduler import schedule, schedule_bytes, unpack
 from quorate.core.scheduler.working_set import Role
 from quorate.model.graph import to_element
-from quorate.model.values import INFINITY, add_scores, parse_score, score_text
+from quorate.model.values import INFINITY, add_scores, format_score, parse_score
 from tests.build import NOW, history, live_cib, primitive
 from tests.unit.core.scheduler.graph_reading import from_element
 
@@ -132,4 +132,4 @@ def test_scores_are_added_parsed_and_written_with_infinity() -> None:
     assert add_scores(INFINITY, -INFINITY) == -INFINITY
     assert add_scores(INFINITY, -5) == INFINITY
     assert parse_score("-INFINITY") == -INFINITY and parse_score("x") is None and parse_score(None, 3) == 3
-    assert score_text(2 * INFINITY) == "INFINITY"
+    assert format_score(2 * INFINITY) == "INFINITY"

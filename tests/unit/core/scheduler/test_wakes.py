@@ -45,9 +45,9 @@ def date(text: str) -> etree._Element:
 
 
 def clock(seconds: int) -> str:
-    from quorate.model.time import moment_text
+    from quorate.model.time import format_utc_moment
 
-    return moment_text(NOW + seconds)
+    return format_utc_moment(NOW + seconds)
 
 
 CASES: dict[str, Callable[[], etree._Element]] = {

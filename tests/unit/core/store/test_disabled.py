@@ -11,7 +11,7 @@ import pytest
 
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
-from quorate.core.store.clients import PATIENCE_NS
+from quorate.core.store.clients import REQUEST_TIMEOUT_NS
 from quorate.core.store.disabled import DisabledStore
 from quorate.core.store.machine import Store
 from quorate.core.store.table import KeyTable
@@ -19,14 +19,14 @@ from quorate.host import clock
 from quorate.model.ids import SECOND
 from quorate.model.sentences import say
 from quorate.model.store import requests as rq
-from quorate.model.store.entries import Crew, Image
+from quorate.model.store.entries import Image, ReplicaSet
 from quorate.store import faults
 from quorate.store import service as module
 from quorate.store.service import StoreService
 from tests.unit.store.alone import Alone
 from tests.unit.store.store_service_helpers import made
 
-BOTH = Crew(1, ("d1", "d2"))
+BOTH = ReplicaSet(1, ("d1", "d2"))
 
 
 class Pair:
@@ -40,21 +40,21 @@ class Pair:
         self.now = 0
         self._answers: list[rq.Reply] = []
         self._views = itertools.count(1)
-        self._run([(f"n{n}", ev.ManagerKnows(boot=f"b{3 - n}", may_take_over=True)) for n in (1, 2)])
+        self._run([(f"n{n}", ev.ManagerReport(boot=f"b{3 - n}", may_take_over=True)) for n in (1, 2)])
         self.meet()
 
     def meet(self) -> None:
-        view = ev.Viewed((next(self._views),), is_both=True)
+        view = ev.ViewStarted((next(self._views),), is_both=True)
         self._run([(node, view) for node in self.stores])
 
-    def disable_n1(self, crew: Crew = BOTH) -> None:
+    def disable_n1(self, crew: ReplicaSet = BOTH) -> None:
         self.stores["n1"] = DisabledStore("n1", "n2", "b1", "d1", crew, self.now)
         self.meet()
 
     def ask(self, node: str, request: rq.Request) -> rq.Reply:
-        self._run([(node, ev.Asked(1, request))])
+        self._run([(node, ev.ClientRequest(1, request))])
         if not self._answers:
-            self.wait(PATIENCE_NS // SECOND)
+            self.wait(REQUEST_TIMEOUT_NS // SECOND)
         return self._answers.pop()
 
     def wait(self, seconds: int) -> None:
@@ -67,7 +67,7 @@ class Pair:
             for effect in self.stores[node].handle(event, self.now):
                 if isinstance(effect, fx.Send):
                     events += [
-                        (receiver, ev.MessageHeard(effect.message, receiver == node)) for receiver in self.stores
+                        (receiver, ev.MessageDelivered(effect.message, receiver == node)) for receiver in self.stores
                     ]
                 elif isinstance(effect, fx.Save | fx.Replace):
                     events.append((node, ev.Saved(effect.number)))
@@ -105,13 +105,13 @@ def test_a_disabled_store_answers_nothing_from_its_empty_table(request_: rq.Requ
 
 def test_the_other_node_stays_closed_if_the_disabled_store_had_gone_on_alone() -> None:
     pair = Pair()
-    pair.disable_n1(Crew(2, ("d1",)))
+    pair.disable_n1(ReplicaSet(2, ("d1",)))
     assert pair.ask("n2", rq.Claim("job")) == rq.Unavailable("may-be-old")
     assert pair.ask("n1", rq.Release("job", "h")) == rq.Unavailable("disabled", may_count=True)
 
 
 def test_people_are_not_told_that_a_node_with_a_disabled_store_leaves() -> None:
-    assert rq.why_not(rq.Unavailable("leaving", because=say("store.disabled"))).code == "store.disabled"
+    assert rq.unavailable_message(rq.Unavailable("leaving", because=say("store.disabled"))).code == "store.disabled"
 
 
 def test_a_machine_that_has_raised_handles_nothing_more(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -119,7 +119,7 @@ def test_a_machine_that_has_raised_handles_nothing_more(monkeypatch: pytest.Monk
     store.open()
     with monkeypatch.context() as patch, pytest.raises(ZeroDivisionError):
         patch.setattr(KeyTable, "apply", fail)
-        store.happens(ev.Asked(1, rq.Claim("job")))
+        store.happens(ev.ClientRequest(1, rq.Claim("job")))
     with pytest.raises(RuntimeError):
         store.node.handle(ev.Tick(), clock.now())
 
@@ -135,8 +135,8 @@ def service(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StoreService:
 
     monkeypatch.setattr(module.os, "_exit", exit_)
     service = made()
-    service._where = msgspec.structs.replace(service._where, run=tmp_path)
-    service._store = Store("n1", "n2", "b1", "d1", Image(), None, fresh=1, now=0)
+    service._paths = msgspec.structs.replace(service._paths, run=tmp_path)
+    service._store = Store("n1", "n2", "b1", "d1", Image(), None, seed=1, now=0)
     return service
 
 
@@ -165,4 +165,4 @@ def test_a_store_that_spins_again_and_again_is_disabled_and_a_frozen_one_is_not(
     service._ticked_at = clock.now() - module.HANGS_NS
     for code in codes:
         with pytest.raises(Exited, match=str(code)):
-            service._watch()
+            service._exit_on_stall()

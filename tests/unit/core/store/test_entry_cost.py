@@ -56,7 +56,7 @@ def nested(levels: int) -> Transaction:
 def effects_of(request: rq.Request) -> list[fx.Effect]:
     store = Alone()
     store.open()
-    return store.node.handle(ev.Asked(1, request), clock.now())
+    return store.node.handle(ev.ClientRequest(1, request), clock.now())
 
 
 @pytest.mark.parametrize(
@@ -118,9 +118,11 @@ def test_a_store_in_the_crash_loop_of_an_earlier_release_opens_with_all_its_data
                 (tmp_path / Path(member.name).name).write_bytes(content.read())
     files = Files(tmp_path)
     entries = [decode(entry) for entry in files.image.tail]
-    assert not files.kept and any(isinstance(entry, Transacted) and len(entry.do.then) == 14 for entry in entries)
+    assert not files.damaged_path and any(
+        isinstance(entry, Transacted) and len(entry.do.then) == 14 for entry in entries
+    )
     store = Alone()
-    store.node = Store("n1", "n2", "b1", files.disk, files.image, None, fresh=7, now=clock.now())
+    store.node = Store("n1", "n2", "b1", files.disk, files.image, None, seed=7, now=clock.now())
     apply, applied = KeyTable.apply, []
 
     def apply_without_walking(table: KeyTable, entry: Entry) -> object:
@@ -142,9 +144,9 @@ def test_a_foreign_value_in_the_place_of_a_claim_raises_nothing(request_: rq.Req
     store = Alone()
     store.open()
     store.happens(
-        ev.Asked(
+        ev.ClientRequest(
             1, rq.Do(Transaction(then=(Put(b"quorate/claims/job", b"[" * 5000), Put(b"quorate/claims/\xff", b"\xff"))))
         )
     )
-    store.happens(ev.Asked(2, request_))
-    assert store.node.log.count == store.node.log.length and store.node.clients.claims == 2
+    store.happens(ev.ClientRequest(2, request_))
+    assert store.node.log.count == store.node.log.length and store.node.clients.claim_count == 2

@@ -10,21 +10,21 @@ from quorate.core.store.machine import Mode, Store
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
 from quorate.model.store.between import Aside, Have, ImagePiece, Proposed, StoreHello, Take
-from quorate.model.store.entries import Crew, Image, KeyValue, Lease, UnbrokenMark
+from quorate.model.store.entries import Image, KeyValue, Lease, ReplicaSet, UnbrokenMark
 from quorate.model.store.entries import encode as encode_image
 from quorate.model.store.won import Won
 from quorate.store.facts import won_here
 
-CREW = Crew(3, ("d1", "d2"))
-LOST = ev.ManagerKnows(boot="b2", is_off=True, may_take_over=True)
+CREW = ReplicaSet(3, ("d1", "d2"))
+LOST = ev.ManagerReport(boot="b2", is_off=True, may_take_over=True)
 
 
 def store(image: Image, mark: UnbrokenMark | None = None) -> Store:
-    return Store("n1", "n2", "b1", "d1", image, mark, fresh=1, now=0)
+    return Store("n1", "n2", "b1", "d1", image, mark, seed=1, now=0)
 
 
 def answer(store: Store, request: rq.Request, at: int = 0) -> rq.Reply:
-    for effect in store.handle(ev.Asked(1, request), at) + store.handle(ev.Tick(), at + SECOND):
+    for effect in store.handle(ev.ClientRequest(1, request), at) + store.handle(ev.Tick(), at + SECOND):
         if isinstance(effect, fx.Answer):
             return effect.answer
     raise AssertionError("no answer")
@@ -46,7 +46,7 @@ def test_an_unbroken_node_goes_on_alone_only_when_the_other_is_off() -> None:
     saves = [effect for effect in one.handle(LOST, 2 * SECOND) if isinstance(effect, fx.Save)]
     assert len(saves) == 1 and one.mode is Mode.GOING
     one.handle(ev.Saved(saves[0].number), 2 * SECOND)
-    assert one.is_open and one.log.crew == Crew(4, ("d1",))
+    assert one.is_open and one.log.crew == ReplicaSet(4, ("d1",))
 
 
 def test_a_mark_of_another_boot_or_generation_counts_for_nothing() -> None:
@@ -63,29 +63,29 @@ def test_a_person_opens_a_closed_store_and_the_generation_jumps_to_the_time() ->
     one.handle(ev.Saved(replaced[0].number), SECOND)
     assert (
         one.mode is Mode.ALONE
-        and one.log.crew == Crew(1_700_000_000, ("d1",))
+        and one.log.crew == ReplicaSet(1_700_000_000, ("d1",))
         and one.log.table.revision >= 1_700_000_000_000
     )
 
 
 def test_a_node_that_cannot_read_its_files_lets_the_other_one_go_on() -> None:
     """Else the other one would wait for a node that is up."""
-    one = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
-    sent = [effect.message for effect in one.handle(ev.Viewed((1,), True), 0) if isinstance(effect, fx.Send)]
+    one = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
+    sent = [effect.message for effect in one.handle(ev.ViewStarted((1,), True), 0) if isinstance(effect, fx.Send)]
     assert [message.is_aside for message in sent if isinstance(message, StoreHello)] == [True]
     assert answer(one, rq.Claim("backup")) == rq.Unavailable("disk-full")
 
 
 def test_a_full_disk_is_named() -> None:
     one = store(
-        Image(cluster=5, crew=Crew(4, ("d1",))),
+        Image(cluster=5, crew=ReplicaSet(4, ("d1",))),
         UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True),
     )
     effects = one.handle(LOST, 0)
     for _ in range(2):  # the journal, then all anew
         number = next(effect.number for effect in effects if isinstance(effect, fx.Save | fx.Replace))
         effects = one.handle(ev.NotSaved(number, "No space left on device", "disk-full"), SECOND)
-    assert one.why_not() == "disk-full"
+    assert one.write_refusal() == "disk-full"
 
 
 def test_values_that_a_person_has_given_up_are_kept_when_their_disk_joins() -> None:
@@ -94,24 +94,24 @@ def test_values_that_a_person_has_given_up_are_kept_when_their_disk_joins() -> N
     one = store(Image(cluster=5, crew=CREW, revision=3, rows=rows))
     given = Image(
         cluster=5,
-        crew=Crew(1_700_000_000, ("d2",)),
+        crew=ReplicaSet(1_700_000_000, ("d2",)),
         revision=9,
         accepted=1_700_000_000,
         rows={b"config": KeyValue(b"new", 2, 2, 1)},
     )
-    mine = next(effect.message for effect in one.handle(ev.Viewed((1,), True), 0) if isinstance(effect, fx.Send))
+    mine = next(effect.message for effect in one.handle(ev.ViewStarted((1,), True), 0) if isinstance(effect, fx.Send))
     theirs = StoreHello(
         view=(1,), node="n2", boot="b2", disk="d2", cluster=5, crew=given.crew, length=0, digest=0, is_unbroken=True
     )
-    one.handle(ev.MessageHeard(mine, is_own=True), 0)
-    one.handle(ev.MessageHeard(theirs, is_own=False), 0)
+    one.handle(ev.MessageDelivered(mine, is_own=True), 0)
+    one.handle(ev.MessageDelivered(theirs, is_own=False), 0)
     kept, joined = one.handle(
-        ev.MessageHeard(ImagePiece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0
+        ev.MessageDelivered(ImagePiece(view=(1,), data=encode_image(given), is_last=True), is_own=False), 0
     )
     assert isinstance(kept, fx.KeepValues) and kept.image.rows == rows and isinstance(joined, fx.Replace)
 
 
-ALONE = Image(cluster=5, crew=Crew(4, ("d1",)))
+ALONE = Image(cluster=5, crew=ReplicaSet(4, ("d1",)))
 GONE = UnbrokenMark(boot="b1", generation=4, met="b2", is_gone=True, is_off=True)
 
 
@@ -131,23 +131,23 @@ def alone() -> Store:
     return one
 
 
-def meets(one: Store, theirs: Crew = Crew(), at: int = 0, disk: str = "d2") -> list[fx.Effect]:
+def meets(one: Store, theirs: ReplicaSet = ReplicaSet(), at: int = 0, disk: str = "d2") -> list[fx.Effect]:
     """The other node has said hello."""
-    effects = happens(one, ev.Viewed((1,), True), at)
+    effects = happens(one, ev.ViewStarted((1,), True), at)
     for effect in effects:
         if isinstance(effect, fx.Send):
-            one.handle(ev.MessageHeard(effect.message, is_own=True), at)
+            one.handle(ev.MessageDelivered(effect.message, is_own=True), at)
     cluster = 5 if theirs.disks else 0
     hello = StoreHello(
         view=(1,), node="n2", boot="b3", disk=disk, cluster=cluster, crew=theirs, length=0, digest=0, is_unbroken=False
     )
-    return happens(one, ev.MessageHeard(hello, is_own=False), at)
+    return happens(one, ev.MessageDelivered(hello, is_own=False), at)
 
 
 def joins(one: Store, at: int = 0) -> list[fx.Effect]:
     """The other node has the values, and then the crew of both."""
-    effects = happens(one, ev.MessageHeard(Have(view=(1,), crew=one.log.crew), is_own=False), at)
-    return effects + happens(one, ev.MessageHeard(Have(view=(1,), crew=one.log.crew), is_own=False), at)
+    effects = happens(one, ev.MessageDelivered(Have(view=(1,), crew=one.log.crew), is_own=False), at)
+    return effects + happens(one, ev.MessageDelivered(Have(view=(1,), crew=one.log.crew), is_own=False), at)
 
 
 def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
@@ -164,13 +164,13 @@ def test_a_node_that_leaves_while_it_is_alone_lets_the_next_one_go_on() -> None:
 
 def test_a_lease_that_runs_out_during_trouble_with_the_disk_ends_after_it() -> None:
     one = alone()
-    happens(one, ev.Asked(1, rq.Claim("backup", 10_000)), 0)
+    happens(one, ev.ClientRequest(1, rq.Claim("backup", 10_000)), 0)
     number = next(
-        effect.number for effect in one.handle(ev.Asked(2, rq.Claim("other")), 0) if isinstance(effect, fx.Save)
+        effect.number for effect in one.handle(ev.ClientRequest(2, rq.Claim("other")), 0) if isinstance(effect, fx.Save)
     )
     broken = one.handle(ev.NotSaved(number), 0)
     one.handle(ev.NotSaved(next(effect.number for effect in broken if isinstance(effect, fx.Replace))), 0)
-    assert one.why_not() == "disk"
+    assert one.write_refusal() == "disk"
     for second in range(1, 30):
         found = [effect for effect in one.handle(ev.Tick(), second * SECOND) if isinstance(effect, fx.Replace)]
         if second > 20 and found:
@@ -178,7 +178,7 @@ def test_a_lease_that_runs_out_during_trouble_with_the_disk_ends_after_it() -> N
             break
         for effect in found:
             one.handle(ev.NotSaved(effect.number), second * SECOND)
-    assert one.why_not() == ""
+    assert one.write_refusal() == ""
     happens(one, ev.Tick(), 30 * SECOND)
     assert answer(one, rq.Claims("backup"), 31 * SECOND) == rq.Held(())
 
@@ -187,7 +187,7 @@ def test_the_end_of_a_lease_that_was_lost_on_the_way_is_asked_for_again() -> Non
     one = alone()
     meets(one)
     joins(one)
-    happens(one, ev.Asked(1, rq.Grant(5_000)), 0)
+    happens(one, ev.ClientRequest(1, rq.Grant(5_000)), 0)
     for second in range(1, 7):
         one.handle(ev.Tick(), second * SECOND)
     numbers = [*one.clients.proposed]
@@ -201,30 +201,30 @@ def test_a_claim_that_waits_in_vain_leaves_no_lease() -> None:
     one = store(Image(cluster=5, crew=CREW), UnbrokenMark(boot="b1", generation=3, met="b2"))
     for second in range(3):
         assert answer(one, rq.Claim("backup", 3_600_000), 2 * second * SECOND) == rq.Unavailable("not-off")
-    assert not one.leases.counted
+    assert not one.leases.tracked
 
 
 def test_each_node_says_whose_disk_is_another_one() -> None:
     """The new one must not be told to accept the loss of the old one: its values are none."""
-    old, new = store(Image(cluster=5, crew=CREW)), Store("n1", "n2", "b1", "d3", Image(), None, fresh=1, now=0)
+    old, new = store(Image(cluster=5, crew=CREW)), Store("n1", "n2", "b1", "d3", Image(), None, seed=1, now=0)
     meets(old, disk="d3")
     assert (old.mode, old.reason) == (Mode.CLOSED, "missing-disk")
     meets(new, CREW)
     assert (new.mode, new.reason) == (Mode.CLOSED, "new-disk")
-    new.handle(ev.ManagerKnows(boot="b3", may_take_over=True), 0)
-    assert new.why_no_loss() == "new-disk" and happens(new, ev.AcceptLoss(at_ms=10**12), 0) == []
+    new.handle(ev.ManagerReport(boot="b3", may_take_over=True), 0)
+    assert new.accept_loss_refusal() == "new-disk" and happens(new, ev.AcceptLoss(at_ms=10**12), 0) == []
 
 
 def test_no_loss_is_accepted_while_the_two_meet() -> None:
     """The other one may have just come back with the newer values."""
     one = store(Image(cluster=5, crew=CREW))
     happens(one, LOST, 0)
-    assert one.why_no_loss() == ""
-    one.handle(ev.Viewed((1,), True), 0)
-    assert one.why_no_loss() == "meeting" and happens(one, ev.AcceptLoss(at_ms=10**12), 0) == []
-    broken = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
+    assert one.accept_loss_refusal() == ""
+    one.handle(ev.ViewStarted((1,), True), 0)
+    assert one.accept_loss_refusal() == "meeting" and happens(one, ev.AcceptLoss(at_ms=10**12), 0) == []
+    broken = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
     broken.handle(LOST, 0)
-    assert broken.why_no_loss() == "disk-full"
+    assert broken.accept_loss_refusal() == "disk-full"
 
 
 def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:
@@ -232,7 +232,7 @@ def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:
     rows = {b"/service/main/leader": KeyValue(b"n1", 2, 2, 1, 7, is_won=True)}
     image = Image(cluster=5, crew=CREW, revision=3, rows=rows, leases={7: Lease(7, 20_000, "n1", "b1")})
     assert won_here(store(image, UnbrokenMark(boot="b1", generation=3, met="b2"))) is None
-    one = store(msgspec.structs.replace(image, crew=Crew(4, ("d1",))), GONE)
+    one = store(msgspec.structs.replace(image, crew=ReplicaSet(4, ("d1",))), GONE)
     assert won_here(one) is None
     happens(one, LOST, 0)
     assert won_here(one) == (Won(keys=1), [b"/service/main/leader"])
@@ -240,5 +240,5 @@ def test_a_new_process_tells_nothing_until_it_knows_what_counts() -> None:
 
 def test_a_node_whose_store_has_stepped_aside_has_won_nothing() -> None:
     """The other one may be primary by then, and the address must follow."""
-    one = Store("n1", "n2", "b1", "", Image(), None, fresh=1, now=0, broken="disk-full")
+    one = Store("n1", "n2", "b1", "", Image(), None, seed=1, now=0, broken="disk-full")
     assert won_here(one) == (Won(why="disk-full", other="n2"), [])

@@ -5,7 +5,17 @@ from __future__ import annotations
 from quorate.core.store import claims
 from quorate.core.store.table import KeyTable
 from quorate.model.store import entries
-from quorate.model.store.entries import Compare, Crew, Delete, Image, Lease, LeasesEnded, Put, Transacted, Transaction
+from quorate.model.store.entries import (
+    Compare,
+    Delete,
+    Image,
+    Lease,
+    LeasesEnded,
+    Put,
+    ReplicaSet,
+    Transacted,
+    Transaction,
+)
 from quorate.model.store.requests import Refused, TransactionDone
 from quorate.model.store.won import Won
 
@@ -47,7 +57,7 @@ def test_who_asks_again_and_again_for_a_claim_does_not_fill_the_store() -> None:
         for node, lease in (("n1", number), ("n2", number + 1)):
             mine = claims.value(claims.ClaimHolder(node, "boot"))
             done, _ = table.apply(
-                Transacted(claims.taken("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),))
+                Transacted(claims.acquire_transaction("backup", mine, lease), (Lease(lease, 3_600_000, node, "boot"),))
             )
             assert isinstance(done, TransactionDone)
     assert list(table.leases) == [number]
@@ -67,14 +77,18 @@ def test_who_has_taken_an_absent_key_with_a_lease_has_won_it() -> None:
 
     for lease in (primary, renewed):
         table.apply(race(lease))
-        assert table.won("n1") == Won(keys=1)
+        assert table.won_counts("n1") == Won(keys=1)
     table.apply(Transacted(Transaction((), (Put(b"members/n2", b"", 3),)), (replica,)))
-    assert table.won("n2") == Won()
-    table.apply(Transacted(claims.taken("backup", claims.value(claims.ClaimHolder("n2", "b2")), 3), (replica,)))
-    assert table.won("n2") == Won(claims=1)
-    assert KeyTable(table.image(cluster=1, crew=Crew(), count=1, digest=0, tail=())).won("n1") == Won(keys=1)
+    assert table.won_counts("n2") == Won()
+    table.apply(
+        Transacted(claims.acquire_transaction("backup", claims.value(claims.ClaimHolder("n2", "b2")), 3), (replica,))
+    )
+    assert table.won_counts("n2") == Won(claims=1)
+    assert KeyTable(table.image(cluster=1, replica_set=ReplicaSet(), count=1, digest=0, tail=())).won_counts(
+        "n1"
+    ) == Won(keys=1)
     table.apply(LeasesEnded((2,)))
-    assert table.won("n1") == Won()
+    assert table.won_counts("n1") == Won()
 
 
 def test_what_uses_a_lease_that_is_gone_is_refused() -> None:
@@ -94,5 +108,5 @@ def test_a_range_ends_before_its_end() -> None:
     table = KeyTable(Image())
     for key in (b"a", b"b", b"c"):
         table.apply(put(key))
-    assert [key for key, _ in table.found(b"a", b"c")] == [b"a", b"b"]
-    assert [key for key, _ in table.found(b"b", b"\0")] == [b"b", b"c"]
+    assert [key for key, _ in table.read_range(b"a", b"c")] == [b"a", b"b"]
+    assert [key for key, _ in table.read_range(b"b", b"\0")] == [b"b", b"c"]

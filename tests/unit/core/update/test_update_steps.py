@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from quorate.core.replication.guard import CLIENT, guarded, own_sets_aside
+from quorate.core.replication.guard import CLIENT, apply_guarded, hide_internal_sets
 from quorate.core.scheduler import schedule
 from quorate.core.update import steps, wishes
 from quorate.core.update.sight import UpdateFacts
-from quorate.core.update.telling import standing
-from quorate.core.update.updater import ClusterWord, Task, TaskResult, UpdateJob, Updater
+from quorate.core.update.telling import format_status
+from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
 from quorate.model.cib import Cib, Operation
-from quorate.model.cib.update_marks import holder, updates_in
+from quorate.model.cib.update_marks import property_set_xml, updates_in
 from quorate.model.messages.update import UpdateChange
 from quorate.model.update import Options, OrderResult, Survey, Turn, UpdateRun, Updates, UpdateStep
 from quorate.model.words import LANGUAGES, in_words
@@ -53,7 +53,7 @@ def at(step: UpdateStep, **changes: Any) -> UpdateRun:
 
 
 def after(run: UpdateRun, **seen: Any) -> UpdateRun | None:
-    found = steps.following(Updates(run=run), replace(WELL, **seen))
+    found = steps.next_state(Updates(run=run), replace(WELL, **seen))
     return None if found is None else found.run or found.earlier[-1]
 
 
@@ -63,7 +63,7 @@ def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dic
 
 def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
     wish = UpdateChange(serial=1, request="x", verb=verb, turns=(Turn(node="n9"),) if run is None else ())
-    return wishes.granted(Updates(run=run), wish, replace(WELL, **seen), "root")
+    return wishes.apply_request(Updates(run=run), wish, replace(WELL, **seen), "root")
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
 def test_it_stops_at_the_first_doubt(step: UpdateStep, seen: dict[str, Any], cause: str, emptied: str) -> None:
     run = after(at(step), **seen)
     assert run is not None and (run.step, run.emptied) == (UpdateStep.STOPPED, emptied)
-    assert cause in in_words(standing(run))
+    assert cause in in_words(format_status(run))
 
 
 def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> None:
@@ -109,7 +109,7 @@ def test_a_node_that_is_out_comes_back_before_the_run_stops_for_another() -> Non
     ):
         run = after(run, words=seen)
         assert run is not None and run.step is step
-    assert not run.emptied and not run.preferred and "n3 is not in the cluster" in in_words(standing(run))
+    assert not run.emptied and not run.trial_placements and "n3 is not in the cluster" in in_words(format_status(run))
 
 
 def test_a_word_of_another_order_or_of_the_old_boot_is_not_back() -> None:
@@ -167,38 +167,38 @@ def test_a_wish_is_taken_or_refused_by_the_step_of_the_update() -> None:
 
 def test_reboots_take_turns() -> None:
     wanting = {name: OrderResult(boot_id=boot, wants_reboot=True) for name, boot in BOOTS.items()}
-    assert steps.following(Updates(), replace(WELL, words=wanting, boots=WITHOUT_N3)) is None
-    first = steps.following(Updates(), replace(WELL, words=wanting))
+    assert steps.next_state(Updates(), replace(WELL, words=wanting, boots=WITHOUT_N3)) is None
+    first = steps.next_state(Updates(), replace(WELL, words=wanting))
     assert first is not None and first.rebooting is not None and first.rebooting.node == "n1"
-    assert steps.following(first, replace(WELL, words=wanting)) is None
-    assert steps.following(first, replace(WELL, boots={**BOOTS, "n1": "new"})) == Updates()
+    assert steps.next_state(first, replace(WELL, words=wanting)) is None
+    assert steps.next_state(first, replace(WELL, boots={**BOOTS, "n1": "new"})) == Updates()
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_step_has_its_words(language: str) -> None:
-    assert len({in_words(standing(at(step, stops=("why",))), language) for step in UpdateStep}) == len(UpdateStep)
+    assert len({in_words(format_status(at(step, stops=("why",))), language) for step in UpdateStep}) == len(UpdateStep)
 
 
 SURVEYED = UpdateJob(key="r/1", run="r", boot_id="b", survey=Survey(manager="apt"))
 
 
-def seen_at(run: UpdateRun, stands: bool = True) -> ClusterWord:
-    return ClusterWord(updates=Updates(run=run), stands=stands)
+def seen_at(run: UpdateRun, stands: bool = True) -> ClusterUpdateState:
+    return ClusterUpdateState(updates=Updates(run=run), stands=stands)
 
 
 def test_the_updater_leaves_installs_reboots_and_joins() -> None:
     updater, seen = Updater("n2", "b", SURVEYED), seen_at(at(UpdateStep.INSTALLING))
-    assert updater.due(seen_at(at(UpdateStep.INSTALLING), stands=False)) is None
-    assert updater.due(seen) is Task.LEAVE
-    updater.done(Task.LEAVE, TaskResult())
-    updater.done(Task.INSTALL, TaskResult(reboot="a kernel"))
-    assert updater.due(None) is Task.REBOOT
+    assert updater.next_task(seen_at(at(UpdateStep.INSTALLING), stands=False)) is None
+    assert updater.next_task(seen) is Task.LEAVE
+    updater.on_task_done(Task.LEAVE, TaskResult())
+    updater.on_task_done(Task.INSTALL, TaskResult(reboot="a kernel"))
+    assert updater.next_task(None) is Task.REBOOT
     updater = Updater("n2", "new", updater.job)
     for task in (Task.CONFIRM, Task.JOIN):
-        assert updater.due(None) is task
-        updater.done(task, TaskResult())
-    assert updater.due(seen) is None
-    assert updater.word(seen) == OrderResult(boot_id="new", key="r/7", outcome="done", has_rebooted=True)
+        assert updater.next_task(None) is task
+        updater.on_task_done(task, TaskResult())
+    assert updater.next_task(seen) is None
+    assert updater.order_result(seen) == OrderResult(boot_id="new", key="r/7", outcome="done", has_rebooted=True)
 
 
 @pytest.mark.parametrize("boot_id", ["b", "new"])
@@ -207,15 +207,15 @@ def test_the_updater_repeats_no_installation_by_itself(boot_id: str) -> None:
         Updater("n2", boot_id, replace(SURVEYED, key="r/7", task=Task.INSTALL)),
         seen_at(at(UpdateStep.INSTALLING)),
     )
-    assert updater.due(seen) is Task.JOIN
-    updater.done(Task.JOIN, TaskResult())
-    assert updater.due(seen) is None and updater.job.outcome == "interrupted"
+    assert updater.next_task(seen) is Task.JOIN
+    updater.on_task_done(Task.JOIN, TaskResult())
+    assert updater.next_task(seen) is None and updater.job.outcome == "interrupted"
 
 
 @pytest.mark.parametrize("changes", [{"boots": {"n2": "former"}}, {"doubt": "n3 is lost"}, {"is_ending": True}])
 def test_the_updater_skips_a_void_order(changes: dict[str, Any]) -> None:
     updater = Updater("n2", "b", SURVEYED)
-    assert updater.due(seen_at(at(UpdateStep.INSTALLING, **changes))) is None and updater.job.outcome == "skipped"
+    assert updater.next_task(seen_at(at(UpdateStep.INSTALLING, **changes))) is None and updater.job.outcome == "skipped"
 
 
 _STATE = '<node_state id="{0}" uname="n{0}" in_ccm="true" crmd="online" join="member" expected="member"/>'
@@ -227,8 +227,10 @@ CIB = f"""<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="1" num_updat
 
 
 def write(cib: Cib, updates: Updates) -> int:
-    xml = b"<crm_config>" + holder(updates) + b"</crm_config>"
-    return guarded(cib, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True, client=CLIENT)).rc
+    xml = b"<crm_config>" + property_set_xml(updates) + b"</crm_config>"
+    return apply_guarded(
+        cib, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True, client=CLIENT)
+    ).rc
 
 
 def place(document: bytes) -> str:
@@ -243,7 +245,7 @@ def test_readers_decide_as_the_cluster_does(changes: dict[str, Any]) -> None:
     assert place(cib.serialize()) == "n1"
     assert write(cib, Updates(serial=1, run=at(UpdateStep.HELD, **changes))) == 0
     own = cib.serialize()
-    with own_sets_aside(cib):
+    with hide_internal_sets(cib):
         shown = cib.serialize()
     assert place(own) == place(shown) == "n2"
     assert b"quorate-update" not in shown and cib.serialize() == own
@@ -253,5 +255,5 @@ def test_one_step_follows_each_state_and_no_replacement_touches_it() -> None:
     cib, updates = Cib.parse(CIB), Updates(serial=1, run=at(UpdateStep.EMPTYING))
     assert write(cib, updates) == 0 and write(cib, Updates(serial=1)) == 103
     backup = CIB[CIB.index(b"<configuration>") : CIB.index(b"<status>")]
-    assert guarded(cib, Operation(kind="replace", section="configuration", xml=backup)).rc == 0
+    assert apply_guarded(cib, Operation(kind="replace", section="configuration", xml=backup)).rc == 0
     assert updates_in(cib) == updates

@@ -6,7 +6,7 @@ import msgspec
 
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import Facts, Notice, Table
-from quorate.core.volume_export.machine import Front
+from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
 
 
@@ -15,7 +15,7 @@ class Driven:
 
     def __init__(self, facts: Facts | None = None, me: str = "n1", peer: str = "n2") -> None:
         self.now = 0
-        self.front = Front(me, (peer,), facts or Facts(), self.now)
+        self.front = VolumeExport(me, (peer,), facts or Facts(), self.now)
         self.steps: list[str] = []
         self.answers: dict[int, int] = {}
         self.reasons: dict[int, str] = {}
@@ -27,7 +27,9 @@ class Driven:
     def ask(self, action: str, owner: str = "", notice: Notice | None = None, successor: str = "") -> int | None:
         """The agent's code; None while it waits."""
         self._number += 1
-        self.tell(interface.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice))
+        self.tell(
+            interface.AgentRequest(number=self._number, action=action, owner=owner, successor=successor, notice=notice)
+        )
         return self.answers.get(self._number)
 
     def notify(self, kind: str, operation: str, node: str, successor: str = "") -> int | None:
@@ -36,7 +38,7 @@ class Driven:
         )
 
     def look(self, **seen: object) -> None:
-        self.tell(interface.Looked(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
+        self.tell(interface.PollResult(**{"flows": self.front.facts.flows, **seen}))  # type: ignore[arg-type]
 
     def wait(self, seconds: int) -> None:
         for _ in range(seconds):

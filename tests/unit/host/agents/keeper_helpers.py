@@ -7,7 +7,7 @@ import os
 import pytest
 
 from quorate.host.services.groups import NoGroups, own_group
-from quorate.host.services.processes import look
+from quorate.host.services.processes import read_process
 
 
 def has_groups() -> bool:
@@ -21,4 +21,4 @@ needs_groups = pytest.mark.skipif(not has_groups(), reason="no control groups ca
 
 
 def is_gone(pid: int) -> bool:
-    return look(pid) is None
+    return read_process(pid) is None

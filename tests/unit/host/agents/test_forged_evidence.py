@@ -36,4 +36,4 @@ def test_only_a_process_of_the_managers_user_can_be_an_orphaned_agent(tmp_path, 
         cat.stdin.write(b"ready\n")
         cat.stdin.flush()
         cat.stdout.readline()
-        assert [orphan.key for orphan in Ledger(tmp_path).end_orphans()] == keys
+        assert [orphan.key for orphan in Ledger(tmp_path).kill_orphans()] == keys

@@ -61,7 +61,7 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
     agent, child, service = (pid_in(tmp_path / name) for name in ("agent", "child", "service"))
     assert is_alive(agent) and is_alive(child)
     ledger = Ledger(tmp_path / "run/ledger")
-    outcomes = {orphan.key: (orphan.outcome, orphan.what) for orphan in ledger.end_orphans()}
+    outcomes = {orphan.key: (orphan.outcome, orphan.what) for orphan in ledger.kill_orphans()}
     try:
         assert outcomes["start"] == ("ended", f"{program} start")
         assert outcomes.get("monitor", ("gone",))[0] == "gone"
@@ -69,7 +69,7 @@ def test_a_killed_managers_actions_are_ended_and_services_are_not(tmp_path: Path
             lambda: not is_alive(agent) and not is_alive(child)
         )  # the kernel ends a killed process when it comes to it
         assert is_alive(service)
-        assert ledger.end_orphans() == [] and not list(ledger.directory.iterdir())
+        assert ledger.kill_orphans() == [] and not list(ledger.directory.iterdir())
     finally:
         os.kill(service, signal.SIGKILL)
 
@@ -88,9 +88,9 @@ def test_an_action_without_an_entry_is_killed_too_and_its_services_are_not(tmp_p
     )
     agent, child, *services = (pid_in(tmp_path / name) for name in ("agent", "child", "service", "subshell"))
     try:
-        assert Ledger(tmp_path / "other-node/ledger").end_orphans() == [] and is_alive(agent)
+        assert Ledger(tmp_path / "other-node/ledger").kill_orphans() == [] and is_alive(agent)
         outcomes = {
-            orphan.key: (orphan.outcome, orphan.what) for orphan in Ledger(tmp_path / "run/ledger").end_orphans()
+            orphan.key: (orphan.outcome, orphan.what) for orphan in Ledger(tmp_path / "run/ledger").kill_orphans()
         }
         assert outcomes["start"] == ("ended", f"{program} start")
         until(lambda: not is_alive(agent) and not is_alive(child))
@@ -109,10 +109,10 @@ def test_a_reused_number_is_not_killed(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path)
     with subprocess.Popen(["sleep", "60"], process_group=0) as stranger:
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{stranger.pid}\t{(start_time(stranger.pid) or 0) - 1}\n")
-        assert [orphan.outcome for orphan in ledger.end_orphans()] == ["gone"]
+        assert [orphan.outcome for orphan in ledger.kill_orphans()] == ["gone"]
         assert stranger.poll() is None
         entry(ledger, f"k\tanother-boot\tm\tx start\n{stranger.pid}\t{start_time(stranger.pid)}\n")
-        assert ledger.end_orphans() == [] and stranger.poll() is None
+        assert ledger.kill_orphans() == [] and stranger.poll() is None
         stranger.kill()
 
 
@@ -125,7 +125,7 @@ def test_killed_between_the_ledger_and_the_process_number(tmp_path: Path) -> Non
     with subprocess.Popen([str(script), "start"], env=environment, process_group=0) as agent:
         entry(ledger, f"k\t{boot_id()}\tthe-mark\t{script} start\n")
         until(lambda: module.find_marked("the-mark", "sleep 600"))  # the script has come so far
-        assert [(orphan.outcome, orphan.pid) for orphan in ledger.end_orphans()] == [("ended", agent.pid)]
+        assert [(orphan.outcome, orphan.pid) for orphan in ledger.kill_orphans()] == [("ended", agent.pid)]
         assert agent.wait() == -signal.SIGKILL
     left = module.find_marked("the-mark", "sleep 600")
     assert left and not module.find_marked("other-mark", "sleep 600")
@@ -136,7 +136,7 @@ def test_killed_between_the_ledger_and_the_process_number(tmp_path: Path) -> Non
 def test_entries_without_meaning_are_removed(tmp_path: Path, text: str) -> None:
     ledger = Ledger(tmp_path)
     entry(ledger, text.replace("BOOT", boot_id()))
-    assert all(orphan.outcome == "gone" for orphan in ledger.end_orphans())
+    assert all(orphan.outcome == "gone" for orphan in ledger.kill_orphans())
     assert not list(tmp_path.iterdir())
 
 
@@ -146,7 +146,7 @@ def test_what_survives_is_said(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(module, "kill_group", lambda pid: None)
     with subprocess.Popen(["sleep", "60"], process_group=0) as process:
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{process.pid}\t{start_time(process.pid)}\n")
-        assert [orphan.outcome for orphan in ledger.end_orphans()] == ["survives"]
+        assert [orphan.outcome for orphan in ledger.kill_orphans()] == ["survives"]
         process.kill()
 
 
@@ -160,7 +160,7 @@ def test_a_mount_that_hangs_survives_the_first_process_of_its_action(
     with subprocess.Popen(["sh", "-c", "sleep 60 & wait"], process_group=0) as process:
         until(lambda: Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text())
         entry(ledger, f"k\t{boot_id()}\tm\tx start\n{process.pid}\t{start_time(process.pid)}\n")
-        assert [orphan.outcome for orphan in ledger.end_orphans()] == ["survives"]
+        assert [orphan.outcome for orphan in ledger.kill_orphans()] == ["survives"]
         os.killpg(process.pid, signal.SIGKILL)
 
 

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.core.slowness import cause
-from quorate.host.agents.looks import SlowActions, Subject
+from quorate.core.slowness import diagnose_wait
+from quorate.host.agents.looks import SampleTarget, SlowActions
 from quorate.model.words import in_words
 from tests.waiting import growing
 
@@ -25,7 +25,7 @@ def test_what_an_agent_waits_for_is_seen_in_time(rig: AgentRig, operation: str) 
         assert rig.exited(agent(operation, timeout_ms=timeout_ms)).timed_out
         if rig.looks:
             break
-    found = cause(rig.looks[-1])
+    found = diagnose_wait(rig.looks[-1])
     assert found is not None, rig.looks
     assert found.code == "fifo" and f"{rig.root}/fifo" in in_words(found.said)
 
@@ -35,5 +35,5 @@ def test_an_early_look_may_take_the_time_that_the_action_has_left(timeout_s: int
     """Where an action runs out of time for lack of a processor, Python needs more than five seconds to start."""
     given: list[float] = []
     loop = SimpleNamespace(call_later=lambda at, look, key, subject, limit: given.append(limit))
-    SlowActions(loop, {}, lambda key, look: None).begun("k", timeout_s, lambda: Subject(1))  # type: ignore[arg-type]
+    SlowActions(loop, {}, lambda key, look: None).on_action_started("k", timeout_s, lambda: SampleTarget(1))  # type: ignore[arg-type]
     assert given == pytest.approx(limits_s)

@@ -11,16 +11,16 @@ import pytest
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.model.agents import programs
-from quorate.model.agents.programs import Folders, NoSuchAgent
+from quorate.model.agents.programs import AgentDirectories, NoSuchAgent
 from quorate.tools import pacemaker_commands
 from quorate.tools.commands import agents
-from quorate.tools.invocation import captured
-from quorate.tools.shell.agents import AgentBook
+from quorate.tools.invocation import capturing_invocation
+from quorate.tools.shell.agents import AgentRegistry
 
 from .conftest import AgentRig, agent
 
 PROBE = '#!/bin/sh\necho "$0 $*" >>{}\necho "<resource-agent/>"\n'
-FOLDERS = Folders(ocf=("/a", "/b"), fence=("/f", "/usr/sbin"), lsb="/i")
+FOLDERS = AgentDirectories(ocf=("/a", "/b"), fence=("/f", "/usr/sbin"), lsb="/i")
 CIB = """<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="5" num_updates="0"><configuration><crm_config/>
 <nodes><node id="1" uname="n1"/></nodes><resources>
 <primitive id="fence" class="stonith" type="{up}/probe"/><primitive id="halt" class="stonith" type="probe"/>
@@ -137,19 +137,29 @@ def test_commands_run_agents_only(rig: AgentRig, ran: Callable[[], list[str]], m
     up = out_of(str(rig.root / "ocf/resource.d"), rig.root)
     monkeypatch.setattr(agents, "FENCE_DIRECTORIES", (str(rig.root / "fence"),))
     (rig.root / "cib.xml").write_text(CIB.format(up=up))
-    call, out, err = captured("crm", "configure", "verify", environ=environ)
+    call, out, err = capturing_invocation("crm", "configure", "verify", environ=environ)
     assert pacemaker_commands.execute(call) != 0
     assert f"ocf:{up}:probe: there is no such agent" in out.getvalue() + err.getvalue()
     assert ran() == [f"{rig.root}/ocf/resource.d/test/known meta-data"]
     for resource in ("web", "db", "old", "either"):
         assert (
-            pacemaker_commands.execute(captured("crm_resource", "--force-check", "-r", resource, environ=environ)[0])
+            pacemaker_commands.execute(
+                capturing_invocation("crm_resource", "--force-check", "-r", resource, environ=environ)[0]
+            )
             != 0
         )
     for name in (f"ocf:{up}:probe", "stonith:probe", f"lsb:{up}/probe"):
-        assert pacemaker_commands.execute(captured("crm_resource", "--show-metadata", name, environ=environ)[0]) != 0
+        assert (
+            pacemaker_commands.execute(
+                capturing_invocation("crm_resource", "--show-metadata", name, environ=environ)[0]
+            )
+            != 0
+        )
     assert (
-        pacemaker_commands.execute(captured("stonith_admin", "--validate", "--agent", "probe", environ=environ)[0]) != 0
+        pacemaker_commands.execute(
+            capturing_invocation("stonith_admin", "--validate", "--agent", "probe", environ=environ)[0]
+        )
+        != 0
     )
     assert len(ran()) == 1
 
@@ -175,7 +185,7 @@ def test_nobody_is_asked_where_the_configuration_is_imagined(rig: AgentRig, ran:
     """As `quorate prove` and `quorate replay` type their commands."""
     environ = {"OCF_ROOT": str(rig.root / "ocf"), "CIB_file": str(rig.root / "cib.xml")}
     (rig.root / "cib.xml").write_text(CIB.format(up=".."))
-    call, out, err = captured("crm", "configure", "verify", environ=environ)
+    call, out, err = capturing_invocation("crm", "configure", "verify", environ=environ)
     call.asks_agents = False
     pacemaker_commands.execute(call)
     assert "no such agent" not in out.getvalue() + err.getvalue() and ran() == []
@@ -190,4 +200,4 @@ def test_plugins_of_heartbeat_are_known_by_their_names(monkeypatch: pytest.Monke
             ("", "/", "/x", "external/", "/etc/passwd", "external/../../x", "a/b/c", "..", "external/x\0"),
         )
     )
-    assert AgentBook({}).metadata("stonith:external/ssh") is None
+    assert AgentRegistry({}).metadata("stonith:external/ssh") is None

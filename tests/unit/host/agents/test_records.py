@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from quorate.host.services.processes import Process, look, read_stat
+from quorate.host.services.processes import Process, read_process, read_stat
 from quorate.host.services.records import FORMAT, KeeperRecord, Records
 from tests.waiting import come
 
@@ -43,5 +43,5 @@ def test_a_service_with_a_record_of_format_1_is_watched_and_gets_its_session(rig
         os.kill(pid, signal.SIGKILL)
         await come(lambda: node.news)
 
-    records.file("r").write_bytes(FORMAT_1.replace(b"9499,4468631", b"%d,%d" % look(pid)[0].key))
+    records.file("r").write_bytes(FORMAT_1.replace(b"9499,4468631", b"%d,%d" % read_process(pid)[0].key))
     on_node(rig, act)

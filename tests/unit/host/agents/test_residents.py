@@ -179,7 +179,7 @@ def test_an_agent_that_does_not_say_that_it_can_is_started_each_time(rig: AgentR
     async def scene(ask: Ask) -> None:
         assert [said(await ask("monitor"))[0] for _ in range(3)] == ["1"] * 3
 
-    play(rig, scene, BODY.replace(residents.STAYS.decode(), ""))
+    play(rig, scene, BODY.replace(residents.STAYS_LOADED_MARKER.decode(), ""))
 
 
 def test_a_module_beside_the_agent_counts_also_where_a_link_leads_to_both(rig: AgentRig) -> None:

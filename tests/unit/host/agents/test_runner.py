@@ -105,7 +105,7 @@ def test_the_end_of_what_could_not_be_ended_is_told_too(rig: AgentRig, monkeypat
     rig.ocf("sleep 60")
     told: list[object] = []
     monkeypatch.setattr(process_module, "KILL_GRACE_S", 0.1)
-    monkeypatch.setattr(process_module._groups, "acts", lambda group: not told)
+    monkeypatch.setattr(process_module._groups, "is_alive", lambda group: not told)
 
     def listen(runner: AgentRunner) -> None:
         deliver = runner._deliver

@@ -15,7 +15,9 @@ from .conftest import AgentRig, agent
 @pytest.fixture
 def secretive(rig: AgentRig) -> AgentRig:
     rig.settings = msgspec.structs.replace(rig.settings, secrets=rig.root / "secrets")
-    SecretStore(rig.root / "secrets").keep([Secret(resource="r", parameter="password", value="hush", changed_at=1_000)])
+    SecretStore(rig.root / "secrets").merge(
+        [Secret(resource="r", parameter="password", value="hush", changed_at=1_000)]
+    )
     return rig
 
 

@@ -200,7 +200,10 @@ def test_a_service_that_was_restarted_by_hand_is_known_by_its_pid_file(rig: Agen
         by_hand.append(subprocess.Popen(["sleep", "600"] if program == "sleep" else ["tail", "-f", "/dev/null"]))
         (rig.root / "main.pid").write_text(f"{by_hand[0].pid}\n")
         await come(
-            lambda: node.runner.services.answered("r") or bool(node.runner.services.first("r")) == (program == "sleep")
+            lambda: (
+                node.runner.services.on_monitor_success("r")
+                or bool(node.runner.services.main_pids("r")) == (program == "sleep")
+            )
         )
         assert (await node.does(agent("monitor", interval_ms=1000))).rc == 0
         (rig.root / "main.pid").unlink()

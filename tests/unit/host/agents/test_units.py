@@ -20,7 +20,7 @@ def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     generated.mkdir()
     (generated / r"srv-data\x2d1.mount").touch()  # of /etc/fstab
     monkeypatch.setattr(programs, "UNIT_DIRECTORIES", (str(generated), str(packaged), str(tmp_path / "none")))
-    monkeypatch.setattr(agents, "SYSTEMD_RUNS", str(tmp_path))
+    monkeypatch.setattr(agents, "SYSTEMD_RUNTIME_DIR", str(tmp_path))
 
 
 def test_units_are_listed_as_pacemaker_does(system: None) -> None:

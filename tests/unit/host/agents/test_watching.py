@@ -15,7 +15,7 @@ import pytest
 
 from quorate.host.services import lifecycle
 from quorate.host.services.exit_status import is_crash, wait_status
-from quorate.host.services.processes import look
+from quorate.host.services.processes import read_process
 from quorate.host.services.watching import KernelWatch, removed_addresses
 from tests.waiting import come
 
@@ -93,7 +93,7 @@ def test_the_exit_status_is_read_before_and_after_the_process_is_reaped(script: 
     with subprocess.Popen(
         ["env", "--default-signal", "sh", "-c", f"read line; {script}"], stdin=subprocess.PIPE
     ) as child:
-        found, pidfd = look(child.pid), os.pidfd_open(child.pid)
+        found, pidfd = read_process(child.pid), os.pidfd_open(child.pid)
         assert found is not None and child.stdin is not None
         child.stdin.close()
         os.waitid(os.P_PID, child.pid, os.WEXITED | os.WNOWAIT)
@@ -134,13 +134,13 @@ def test_a_service_with_very_many_first_processes_does_not_use_up_the_descriptor
     async def act(node: Node) -> None:
         before = len(os.listdir("/proc/self/fd"))
         await node.starts()
-        assert len(node.runner.services.first("r")) == 101
+        assert len(node.runner.services.main_pids("r")) == 101
         try:
             assert len(os.listdir("/proc/self/fd")) < before + 50
             node.kill("above")
             await come(lambda: node.news)
         finally:
-            for pid in node.runner.services.first("r"):
+            for pid in node.runner.services.main_pids("r"):
                 os.kill(pid, signal.SIGKILL)
 
     on_node(rig, act)
@@ -189,12 +189,12 @@ def test_removed_addresses_are_read_from_netlink_messages() -> None:
 
 
 def test_mounts_are_told_apart_from_what_is_mounted_twice(tmp_path: Path) -> None:
-    from quorate.host.services.watching import _places
+    from quorate.host.services.watching import _read_mount_points
 
     table = tmp_path / "mountinfo"
     table.write_bytes(b"36 35 98:0 / /srv/a\\040b rw - ext4 /dev/a rw\n37 35 98:0 / /srv/c rw - ext4 /dev/a rw\n")
     with open(table, "rb") as file:
-        assert _places(file.fileno()) == {b"/srv/a b", b"/srv/c"}
+        assert _read_mount_points(file.fileno()) == {b"/srv/a b", b"/srv/c"}
 
 
 def test_a_monitor_says_whether_anybody_would_tell_of_the_end(rig: AgentRig) -> None:
@@ -212,7 +212,7 @@ def test_after_the_end_no_file_of_others_is_closed(rig: AgentRig) -> None:
         await node.starts()
         node.runner.close()
         opened = [os.open("/dev/null", os.O_RDONLY) for _ in range(20)]
-        node.runner.services.stops("r")
+        node.runner.services.on_stop_started("r")
         still = {int(name) for name in os.listdir("/proc/self/fd")}
         assert set(opened) <= still
         for descriptor in opened:
@@ -233,7 +233,7 @@ def test_what_cannot_be_watched_leaves_no_descriptor_open() -> None:
         watch = KernelWatch(asyncio.get_running_loop(), *[lambda *_: None] * 3)
         watch._poll.close()
         watch._poll = Full()  # type: ignore[assignment]
-        me = look(os.getpid())
+        me = read_process(os.getpid())
         assert me is not None
         before = os.listdir("/proc/self/fd")
         assert watch.watch("r", [me[0]], None) == 0

@@ -34,15 +34,15 @@ def disks(tmp_path: Path) -> Disks:
     return Disks(tmp_path)
 
 
-def told(number: int) -> alerts.LastTold:
-    return alerts.LastTold(subject=f"s{number}", state="x", wall=number)
+def told(number: int) -> alerts.LastReported:
+    return alerts.LastReported(subject=f"s{number}", state="x", wall=number)
 
 
 def test_what_is_kept_is_there_for_a_manager_that_comes_the_moment_after(disks: Disks):
     first = disks.open()
     assert first.load() == ()
     for number in range(3):
-        first.keep(told(number), False)
+        first.store(told(number), False)
     assert disks.open().load() == (told(0), told(1), told(2)), "the first one was killed: nothing was closed or flushed"
     first.close()
 
@@ -50,9 +50,9 @@ def test_what_is_kept_is_there_for_a_manager_that_comes_the_moment_after(disks: 
 def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
     first = disks.open()
     for number in range(50):
-        first.keep(told(number), False)
-    first.keep(alerts.Whole(boot_id="b", sequence=9, wall=1, told={}, queued=(), asked=()), True)
-    first.keep(told(99), False)
+        first.store(told(number), False)
+    first.store(alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, told={}, queued=(), asked=()), True)
+    first.store(told(99), False)
     first.close()
     disks.boot()
     records = disks.open().load()
@@ -63,7 +63,7 @@ def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
 def test_a_torn_end_costs_the_last_record_only_and_is_told(disks: Disks, cut: int):
     first = disks.open()
     for number in range(3):
-        first.keep(told(number), False)
+        first.store(told(number), False)
     first.close()
     path = disks.run / journal.NAME
     path.write_bytes(path.read_bytes()[:-cut])
@@ -75,7 +75,7 @@ def test_a_torn_end_costs_the_last_record_only_and_is_told(disks: Disks, cut: in
 
 def test_every_damaged_byte_is_noticed(disks: Disks):
     first = disks.open()
-    first.keep(told(0), False)
+    first.store(told(0), False)
     first.close()
     (disks.state / journal.NAME).unlink()
     path = disks.run / journal.NAME
@@ -94,12 +94,12 @@ def test_a_full_disk_is_told_once_and_made_good_when_there_is_room(disks: Disks)
         path.symlink_to("/dev/full")
     first = disks.open()
     for number in range(3):
-        first.keep(told(number), False)
+        first.store(told(number), False)
     first.close()
     assert disks.told == ["alerts-journal No space left on device"]
     far.unlink()
     anew.unlink()
-    first.keep(told(3), False)
+    first.store(told(3), False)
     first.close()
     disks.boot()
     assert disks.open().load() == tuple(told(number) for number in range(4))
@@ -108,17 +108,17 @@ def test_a_full_disk_is_told_once_and_made_good_when_there_is_room(disks: Disks)
 @pytest.mark.parametrize("survivor", ["run", "state"])
 def test_a_disk_that_is_full_in_the_middle_of_a_record_leaves_no_gap(disks: Disks, survivor: str):
     first = disks.open()
-    first.keep(told(0), False)
+    first.store(told(0), False)
     first.close()
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, ((disks.run / journal.NAME).stat().st_size + 10, hard))
     try:
-        first.keep(told(1), False)
-        first.keep(told(2), False)
+        first.store(told(1), False)
+        first.store(told(2), False)
         first.close()
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
-    first.keep(told(3), False)
+    first.store(told(3), False)
     first.close()
     (getattr(disks, "state" if survivor == "run" else "run") / journal.NAME).unlink()
     assert disks.open().load() == tuple(told(number) for number in range(4))
@@ -128,16 +128,16 @@ def test_a_disk_that_is_full_in_the_middle_of_a_record_leaves_no_gap(disks: Disk
 @pytest.mark.parametrize("behind", ["run", "state"])
 def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind: str):
     first = disks.open()
-    first.keep(told(0), False)
+    first.store(told(0), False)
     first.close()
     path = getattr(disks, behind) / journal.NAME
     old = path.read_bytes()
-    first.keep(alerts.Whole(boot_id="b", sequence=9, wall=1, told={}, queued=(), asked=()), True)
+    first.store(alerts.JournalSnapshot(boot_id="b", sequence=9, wall=1, told={}, queued=(), asked=()), True)
     first.close()
     path.write_bytes(old)
     second = disks.open()
     assert [type(record).__name__ for record in second.load()] == ["Whole"]
-    second.keep(told(1), False)
+    second.store(told(1), False)
     second.close()
     assert disks.open().load()[-1] == told(1)
 
@@ -145,9 +145,9 @@ def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind:
 def test_a_summary_of_any_size_is_read_again(disks: Disks):
     event = alerts.AlertEvent(sequence=1, id="i", kind="test", at=1, wall=2, wall_us=3, values={"desc": "x" * 2_000})
     queued = tuple(alerts.Queued(event=event, lanes=(("a", "r"),)) for _ in range(1_000))
-    whole = alerts.Whole(boot_id="b", sequence=1, wall=1, told={}, queued=queued, asked=())
+    whole = alerts.JournalSnapshot(boot_id="b", sequence=1, wall=1, told={}, queued=queued, asked=())
     first = disks.open()
-    first.keep(whole, True)
+    first.store(whole, True)
     first.close()
     assert disks.open().load() == (whole,) and disks.told == []
 
@@ -155,7 +155,7 @@ def test_a_summary_of_any_size_is_read_again(disks: Disks):
 def test_the_exact_time_of_an_event_is_kept(disks: Disks):
     first = disks.open()
     event = alerts.AlertEvent(sequence=1, id="i", kind="node", at=1, wall=2, values={})
-    first.keep(alerts.Queued(event=event, lanes=(("a", "r"),)), False)
+    first.store(alerts.Queued(event=event, lanes=(("a", "r"),)), False)
     first.close()
     [queued] = disks.open().load()
     assert isinstance(queued, alerts.Queued) and queued.event.wall_us > 0

@@ -34,7 +34,7 @@ from quorate.model.messages import protocol
 from tests.waiting import PATIENCE_SECONDS
 
 KEY = authkey.AuthKey(epoch=1, secret=b"k" * 32)
-SIGNING = answers.derived(KEY.secret)
+SIGNING = answers.derive_key(KEY.secret)
 
 
 def answer(
@@ -68,7 +68,7 @@ def test_a_token_is_good_for_what_it_says_and_for_nothing_else():
 
 
 def test_the_key_for_answers_is_not_the_clusters():
-    assert answers.derived(KEY.secret) != KEY.secret and len(SIGNING) == 32
+    assert answers.derive_key(KEY.secret) != KEY.secret and len(SIGNING) == 32
 
 
 def test_the_same_token_is_the_same_request_and_another_is_another():
@@ -79,10 +79,10 @@ def test_the_same_token_is_the_same_request_and_another_is_another():
 def test_the_token_of_a_mail_is_the_one_that_its_writer_sent_back():
     now, no = token("now"), token("no")
     quoted = f"> quorate answer {now}\n> quorate answer {no}\n"
-    assert answers.find(f"{no}\n\nOn Friday the cluster wrote:\n{quoted}".encode()) == no
+    assert answers.find_token(f"{no}\n\nOn Friday the cluster wrote:\n{quoted}".encode()) == no
     for text, what in ((quoted, "no token"), (f"{now} or {no}", "more than one token")):
         with pytest.raises(AnswerError, match=what):
-            answers.find(text.encode())
+            answers.find_token(text.encode())
 
 
 @pytest.mark.parametrize("encoding", ["7bit", "quoted-printable", "base64"])
@@ -104,7 +104,7 @@ def test_a_reply_is_read_as_mail_programs_send_it(
         reply.add_attachment(f"{now}\n", filename="another.txt")
     elif kind == "html":
         reply.set_content("<p>" + text.replace(" ", "\n") + "</p>", subtype="html", cte=encoding)
-    assert answers.find(reply.as_bytes()) == no
+    assert answers.find_token(reply.as_bytes()) == no
 
 
 class Manager:
@@ -155,7 +155,7 @@ class Manager:
         loop.close()
 
     def _answer(self, service: AlertService, request: protocol.Request) -> protocol.Answer:
-        checked = service.checked(events.Asked(client=1, uid=1000, user="receiver", request=request))
+        checked = service.screen_event(events.Asked(client=1, uid=1000, user="receiver", request=request))
         if isinstance(checked, effects.Answer):
             return checked.answer
         assert isinstance(checked, events.Asked)
@@ -186,7 +186,7 @@ def ask(manager: Manager, *raw: bytes, log: Path | None = None) -> list[tuple[in
 
     async def main() -> list[tuple[int, str]]:
         receiver = Receiver("demo", manager.where.manager_socket, Log("n1", "answers", str(log or "")))
-        server = await asyncio.start_server(receiver.connected, "127.0.0.1", 0, limit=8192)
+        server = await asyncio.start_server(receiver.on_connection, "127.0.0.1", 0, limit=8192)
         port = server.sockets[0].getsockname()[1]
         found = []
         async with server:
@@ -272,9 +272,9 @@ def test_a_body_may_come_in_chunks_or_after_a_question(manager: Manager):
     chunked = head + b"Transfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
     assert [status for status, _ in ask(manager, chunked)] == [200]
     exchange = Exchange()
-    assert exchange.received(head + b"Expect: 100-continue\r\nContent-Length: %d\r\n\r\n" % len(body)) is None
-    assert exchange.go_on().startswith(b"HTTP/1.1 100 ") and exchange.go_on() == b""
-    request = exchange.received(body)
+    assert exchange.receive_data(head + b"Expect: 100-continue\r\nContent-Length: %d\r\n\r\n" % len(body)) is None
+    assert exchange.continue_response().startswith(b"HTTP/1.1 100 ") and exchange.continue_response() == b""
+    request = exchange.receive_data(body)
     assert request is not None and request.token == given
 
 
@@ -310,7 +310,7 @@ def test_a_page_holds_nothing_that_was_not_escaped(manager: Manager):
 
 
 def test_heads_are_read_strictly():
-    request = Exchange().received(
+    request = Exchange().receive_data(
         b"POST /answer?t=a%20b HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nAccept: application/json\r\n\r\nabc"
     )
     assert request is not None and (request.query, request.body, request.wants_json) == ({"t": ["a b"]}, b"abc", True)
@@ -324,7 +324,7 @@ def test_heads_are_read_strictly():
         b"\xff / HTTP/1.1",
     ):
         with pytest.raises(Refused):
-            Exchange().received(bad + b"\r\n\r\n")
+            Exchange().receive_data(bad + b"\r\n\r\n")
 
 
 def test_who_connects_and_says_nothing_keeps_nobody_out(manager: Manager):
@@ -332,7 +332,7 @@ def test_who_connects_and_says_nothing_keeps_nobody_out(manager: Manager):
         receiver = Receiver("demo", manager.where.manager_socket, Log("n1", "answers"))
         listening = bind("127.0.0.1", 0, CONNECTIONS_MAX)
         place = listening.getsockname()
-        async with await asyncio.start_server(receiver.connected, sock=listening):
+        async with await asyncio.start_server(receiver.on_connection, sock=listening):
             held = [await asyncio.open_connection(*place) for _ in range(CONNECTIONS_MAX)]
             reader, writer = await asyncio.open_connection(*place)
             assert await asyncio.wait_for(held[0][0].read(), PATIENCE_SECONDS) == b"", "the oldest has lost its place"

@@ -22,8 +22,8 @@ from quorate.core import events as ev
 from quorate.host import clock
 from quorate.host.alerts import runner
 from quorate.host.alerts.alert_links import Links
-from quorate.host.alerts.journal import stamped
-from quorate.host.alerts.runner import AlertRunner, AlertSettings, NoUser, account_of, as_user, timestamp
+from quorate.host.alerts.journal import with_wall_time
+from quorate.host.alerts.runner import AlertRunner, AlertSettings, NoUser, account_of, as_user, format_timestamp
 from quorate.model import alerts
 from quorate.model.alerts import answers
 from tests.conformance.shared import shared
@@ -165,7 +165,7 @@ def test_a_question_comes_with_two_tokens_that_are_good_for_its_addressee(rig: A
         event("takeover", {"task": "question"}, question=asked, code="takeover-question", fields={"target": "n2"})
     )
     found = [
-        answers.read(seen[f"QUORATE_answer_{word}_token"], [answers.derived(key.secret)], "demo", until)
+        answers.read(seen[f"QUORATE_answer_{word}_token"], [answers.derive_key(key.secret)], "demo", until)
         for word in ("now", "no")
     ]
     assert [(a.target, a.boot_id, a.word, a.by, a.until) for a in found] == [
@@ -348,20 +348,20 @@ def test_a_directory_service_that_hangs_holds_up_alerts_only(rig: AlertRunnerRig
 
 def test_timestamps_are_those_of_date():
     us = 1_700_000_000_079_420
-    assert timestamp("%s.%06N", us) == "1700000000.079420"
-    assert timestamp("%3N %N %9N %%N", us) == "079 079420000 079420000 %N"
-    assert timestamp("%H:%M:%S.%06N", us).endswith(".079420")
-    assert timestamp("", us) == ""
-    assert timestamp("plain", us) == "plain"
+    assert format_timestamp("%s.%06N", us) == "1700000000.079420"
+    assert format_timestamp("%3N %N %9N %%N", us) == "079 079420000 079420000 %N"
+    assert format_timestamp("%H:%M:%S.%06N", us).endswith(".079420")
+    assert format_timestamp("", us) == ""
+    assert format_timestamp("plain", us) == "plain"
 
 
 def test_an_event_is_stamped_with_the_moment_at_which_it_happened():
     before = time.time()
     what = event("resource", RESOURCE, at=clock.now() - 5 * 10**9)
     after = time.time()
-    once = stamped(what)
+    once = with_wall_time(what)
     assert before - 0.1 < once.wall_us / 1e6 + 5 < after + 0.1
-    assert stamped(once) == once
+    assert with_wall_time(once) == once
 
 
 @needs_samples

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.host.detector.probes import service_answers
+from quorate.host.detector.probes import probe_service
 from quorate.model.files.detector import WatchedService
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n"
@@ -28,7 +28,7 @@ def asked(answer: bytes, **wanted: Any) -> tuple[tuple[bool, str], bytes]:
         server = await asyncio.start_server(serve, "127.0.0.1", 0)
         async with server:
             service = WatchedService(name="web", kind="http", port=server.sockets[0].getsockname()[1])
-            return await service_answers(msgspec.structs.replace(service, **wanted), "127.0.0.1", 30)
+            return await probe_service(msgspec.structs.replace(service, **wanted), "127.0.0.1", 30)
 
     return asyncio.run(main()), seen
 

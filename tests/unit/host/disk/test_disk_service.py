@@ -380,7 +380,7 @@ def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> N
         present, name=f"qd{COMING}", options={**present.options, "device": str(house.place / "by-id")}
     )
     second = house.make("n1", arbiter=other)
-    while "has not ended yet" not in second._trouble:
+    while "has not ended yet" not in second._problem:
         second.turn()
     assert second.machine is None and house.asked("n1", Operation.RENEW).verdict is Verdict.GRANTED
     house.stop("n1")
@@ -461,7 +461,7 @@ def test_a_node_that_comes_to_the_disk_late_is_not_taken_for_off(house: House) -
 def test_silence_of_a_node_without_an_armed_watchdog_proves_nothing(
     house: House, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("quorate.core.arbitration.disk_timing.UNGUARDED_MS", 300)
+    monkeypatch.setattr("quorate.core.arbitration.disk_timing.NO_WATCHDOG_WAIT_MS", 300)
     house.start("n2")
     house.until(lambda: house.asked("n2", Operation.LOOK).verdict is Verdict.FREE)
     house.stop("n2")
@@ -502,7 +502,7 @@ def test_content_is_stamped_while_the_letter_box_is_read_or_most_are_here(house:
         with open(house.place / "disk", "r+b") as file:
             file.truncate(0)
         assert service.machine is not None
-        house.until(lambda: service.machine is not None and service.machine.trouble != "")
+        house.until(lambda: service.machine is not None and service.machine.problem != "")
         time.sleep(3.5)  # longer than the letter box may be unread
         is_stamped_on()
         view[0] = 0b01  # alone, and the disk is gone

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from quorate.host.engine import carrier
-from quorate.host.engine.carrier import LOOK_NS, Carriers
+from quorate.host.engine.carrier import POLL_NS, Carriers
 from quorate.host.probes import ProbeError
 from quorate.host.probes.interface import Interface
 
@@ -40,8 +40,8 @@ def test_a_card_that_cannot_send_is_a_fault(
     found = carriers.faults(0)
     assert len(found) == bool(told)
     assert all(link == "net0" and told in cause for link, cause in found)
-    assert carriers.faults(LOOK_NS - 1) == ()
-    assert len(carriers.faults(LOOK_NS)) == bool(told)
+    assert carriers.faults(POLL_NS - 1) == ()
+    assert len(carriers.faults(POLL_NS)) == bool(told)
 
 
 def test_what_cannot_be_looked_at_is_no_fault(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -64,11 +64,11 @@ def test_a_lost_carrier_is_told_once_and_looked_for_as_soon_as_an_interface_chan
     carriers.faults(0)
     assert carriers.turns() == [("net0", True)]
     plugged = False
-    assert carriers.faults(LOOK_NS // 2) == ()
-    carriers.changed(LOOK_NS // 2)
-    assert len(carriers.faults(LOOK_NS // 2)) == 1
+    assert carriers.faults(POLL_NS // 2) == ()
+    carriers.changed(POLL_NS // 2)
+    assert len(carriers.faults(POLL_NS // 2)) == 1
     assert carriers.turns() == [("net0", False)]
-    carriers.faults(2 * LOOK_NS)
+    carriers.faults(2 * POLL_NS)
     assert carriers.turns() == []
 
 

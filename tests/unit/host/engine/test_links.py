@@ -70,7 +70,7 @@ def test_several_datagrams_arrive_as_they_are(
 def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(
     nodes: list[UdpLink], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(udp, "OTHERS_PER_SECOND", 10)
+    monkeypatch.setattr(udp, "OTHER_PORTS_PER_SECOND", 10)
     monkeypatch.setattr(udp.clock, "now", lambda: 0)
     one, two, _ = nodes
     address, _, port = one.address_of(2).rpartition(":")
@@ -87,7 +87,7 @@ def test_a_flood_from_other_ports_does_not_keep_the_nodes_out(
 
 @given(st.lists(st.binary(min_size=1, max_size=5), max_size=120).map(lambda few: [each * 400 for each in few]))
 def test_runs_hold_the_same_datagrams_in_order(datagrams: list[bytes]) -> None:
-    parts = udp.joined_runs(datagrams)
+    parts = udp.join_runs(datagrams)
     assert all(len(data) <= 60_000 for data, _ in parts)
     cut = [data[at : at + (size or len(data))] for data, size in parts for at in range(0, len(data), size or len(data))]
     assert cut == datagrams
@@ -239,12 +239,12 @@ def test_a_line_keeps_no_flag_of_its_former_user() -> None:
 
 def test_the_urgent_goes_first_and_the_least_urgent_is_dropped_at_the_bound(line: tuple[SerialLink, int]) -> None:
     link, far = line
-    link._ahead = -1  # the kernel takes nothing
+    link._kernel_bytes_max = -1  # the kernel takes nothing
     for number in range(200):
         link.send((2,), [b"bulk%03d" % number + b"x" * 200], 3)
     link.send((2,), [b"beat"], 0)
     assert link.dropped > 0 and link.wants_write
-    link._ahead = 1 << 20
+    link._kernel_bytes_max = 1 << 20
     link.flush()
     data = os.read(far, 300)
     assert b"beat" in data[:40]

@@ -39,7 +39,7 @@ class One:
         """What is said of missing nodes when the time comes to look."""
         self.now += after
         before = len(self.said())
-        self.engine._look_for_peers(self.now)
+        self.engine._check_missing_peers(self.now)
         return self.said()[before:]
 
     def said(self) -> list[str]:

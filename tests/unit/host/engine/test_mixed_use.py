@@ -40,7 +40,7 @@ def start(conf: Path, text: str, monkeypatch: pytest.MonkeyPatch) -> str:
 def test_a_node_does_not_start_on_a_file_that_does_not_fit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, before: str, after: str, said: str
 ) -> None:
-    text = corosync_conf.write(SETTINGS)
+    text = corosync_conf.format_conf(SETTINGS)
     assert before in text
     assert said in start(tmp_path / "corosync.conf", text.replace(before, after), monkeypatch)
 
@@ -52,7 +52,7 @@ def test_a_node_does_not_start_on_a_file_that_cannot_be_read(tmp_path: Path, mon
 
 def test_a_node_does_not_start_without_file_or_key(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     conf = tmp_path / "corosync.conf"
-    text = corosync_conf.write(SETTINGS, key_file=str(tmp_path / "authkey"))
+    text = corosync_conf.format_conf(SETTINGS, key_file=str(tmp_path / "authkey"))
     assert "there is no key file" in start(conf, text, monkeypatch)
     conf.unlink()
     with pytest.raises(PlaceError, match="quorate init --engine corosync"):
@@ -70,7 +70,7 @@ def test_a_node_does_not_start_without_file_or_key(tmp_path: Path, monkeypatch: 
     ],
 )
 def test_a_running_corosync_is_judged_by_its_map(changed: dict[str, str | int], codes: list[str]) -> None:
-    assert [each.code for each in corosync_conf.running_faults({**SOUND, **changed}, SETTINGS)] == codes
+    assert [each.code for each in corosync_conf.check_running({**SOUND, **changed}, SETTINGS)] == codes
 
 
 def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
@@ -79,11 +79,11 @@ def test_what_a_running_corosync_cannot_take_waits_for_its_next_start(
     """Told by a thread that has little memory of its own."""
     conf = tmp_path / "corosync.conf"
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(conf))
-    conf.write_text(corosync_conf.write(SETTINGS))
+    conf.write_text(corosync_conf.format_conf(SETTINGS))
     links = tuple(
         msgspec.structs.replace(link, port=6000 + link.number) for link in SETTINGS.links if isinstance(link, UdpLink)
     )
-    change = corosync_process.Reconfiguration(SETTINGS, msgspec.structs.replace(SETTINGS, links=links), runs=True)
+    change = corosync_process.Reconfiguration(SETTINGS, msgspec.structs.replace(SETTINGS, links=links), is_running=True)
     former = threading.stack_size(corosync.STACK_BYTES)
     try:
         change.start()

@@ -7,7 +7,7 @@ import random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.host.engine.parts import BYTES_MAX, LIFE_NS, UNDER_WAY_MAX, Assembler, cut, is_of
+from quorate.host.engine.parts import BYTES_MAX, INCOMPLETE_MAX, LIFE_NS, Assembler, cut, matches_incarnation
 from quorate.model.engine import wire
 from quorate.simulation.campaigns.group.cluster import engine_configuration
 
@@ -86,7 +86,7 @@ def test_it_is_asked_once_whether_a_packet_may_come() -> None:
 
     def may_come(run: int, sequence: int) -> bool:
         asked.append((run, sequence))
-        return is_of(incarnation, run)
+        return matches_incarnation(incarnation, run)
 
     assert [assembler.take(SENDER, part, 0, may_come) for part in cut(packet(5, 8000, incarnation), ROOM)][-1]
     assert asked == [(0x9ABC, 5)]
@@ -99,7 +99,7 @@ def test_it_is_asked_once_whether_a_packet_may_come() -> None:
 def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
     assembler = Assembler()
     for sender in range(64):
-        for number in range(2 * UNDER_WAY_MAX):
+        for number in range(2 * INCOMPLETE_MAX):
             for place in range(15):
                 part = b"P" + bytes((place, 16)) + number.to_bytes(8, "big") + bytes(ROOM - 11)
                 assert assembler.take((0, sender), part, 0, anything) is None
@@ -108,7 +108,7 @@ def test_parts_of_nothing_take_little_room_for_a_short_time() -> None:
     assert [assembler.take((1, 1), part, 1, anything) for part in parts][-1] == packet(3, 8000), (
         "another sender has room all the same"
     )
-    assembler.forget(LIFE_NS + 1)
+    assembler.expire(LIFE_NS + 1)
     assert assembler.held == 0 and not assembler._senders
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.cli.key import report
-from quorate.host.engine.rotation import TELL_NS, Rotation
+from quorate.cli.key import format_status
+from quorate.host.engine.rotation import REMINDER_NS, Rotation
 from quorate.host.engine.seal import Seal, SealBroken
 from quorate.model.engine import wire
 from quorate.model.files import authkey
@@ -18,32 +18,32 @@ UP = (2, 3)
 def fresh(*epochs: int) -> Rotation:
     made = Rotation(PEERS, epochs)
     for peer in PEERS:
-        made.heard(peer, 100 + peer, epochs[-1], False)
+        made.on_packet(peer, 100 + peer, epochs[-1], False)
     return made
 
 
 def test_the_older_is_sent_with_until_all_have_been_seen_to_hold_the_newer() -> None:
     rotation = fresh(1)
-    assert not rotation.is_under_way and rotation.reload((2, 1), UP, 0) == ""
+    assert not rotation.is_in_progress and rotation.reload((2, 1), UP, 0) == ""
     assert (rotation.sends, rotation.accepts, rotation.wants_probe) == (1, (2, 1), True)
-    rotation.heard(2, 102, 2, True)
+    rotation.on_packet(2, 102, 2, True)
     assert rotation.tick(UP, SECOND) == [] and rotation.sends == 1
-    rotation.heard(3, 103, 2, True)
+    rotation.on_packet(3, 103, 2, True)
     (told,) = rotation.tick(UP, 2 * SECOND)
     assert told.code == "key-sends" and rotation.sends == 2 and not rotation.wants_probe
 
 
 def test_who_has_not_got_it_is_named_once_a_minute() -> None:
     rotation = fresh(2, 1)
-    rotation.heard(2, 102, 2, True)
+    rotation.on_packet(2, 102, 2, True)
     told = [each for second in range(130) for each in rotation.tick(UP, second * SECOND)]
     assert [(each.code, each.fields["nodes"]) for each in told] == [("key-waiting", "n3")] * 2
-    assert TELL_NS == 60 * SECOND
+    assert REMINDER_NS == 60 * SECOND
 
 
 def test_a_peer_that_is_away_holds_the_change_up_until_it_is_finished_by_hand() -> None:
     rotation = fresh(2, 1)
-    rotation.heard(2, 102, 2, True)
+    rotation.on_packet(2, 102, 2, True)
     assert rotation.tick((2,), SECOND) == [] and rotation.sends == 1
     assert rotation.reload((2,), (2,), SECOND) == "" and rotation.sends == 2
 
@@ -51,7 +51,7 @@ def test_a_peer_that_is_away_holds_the_change_up_until_it_is_finished_by_hand() 
 def test_who_comes_late_to_a_change_that_others_have_finished_follows_them() -> None:
     """n3 is dead, n2 sends with the newer key only: it would never hear this node otherwise."""
     rotation = Rotation(PEERS, (2, 1))
-    rotation.heard(2, 102, 2, False)
+    rotation.on_packet(2, 102, 2, False)
     (told,) = rotation.tick((2,), SECOND)
     assert told.code == "key-sends" and rotation.sends == 2
 
@@ -60,40 +60,40 @@ def test_who_does_not_use_the_newer_key_is_known_at_each_stage() -> None:
     rotation = fresh(1)
     assert rotation.behind(UP) == ()
     rotation.reload((2, 1), UP, 0)
-    rotation.heard(3, 103, 2, True)
+    rotation.on_packet(3, 103, 2, True)
     assert rotation.behind(UP) == (2,) and rotation.behind(()) == (2,)  # away, it needs the file all the same
-    rotation.heard(2, 102, 2, True)
+    rotation.on_packet(2, 102, 2, True)
     rotation.tick(UP, SECOND)
-    rotation.heard(2, 102, 2, False)
+    rotation.on_packet(2, 102, 2, False)
     assert rotation.behind(UP) == (3,) and rotation.behind((2,)) == ()
-    rotation.heard(3, 103, 2, False)
+    rotation.on_packet(3, 103, 2, False)
     assert rotation.behind(UP) == ()
 
 
 def test_the_end_waits_for_those_who_still_send_with_the_older() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
-        rotation.heard(peer, 100 + peer, 2, True)
+        rotation.on_packet(peer, 100 + peer, 2, True)
     assert rotation.reload((2,), UP, 0) == "" and rotation.accepts == (2, 1)
-    rotation.heard(2, 102, 2, False)
-    (told,) = rotation.tick(UP, TELL_NS)
+    rotation.on_packet(2, 102, 2, False)
+    (told,) = rotation.tick(UP, REMINDER_NS)
     assert told.code == "key-old" and told.fields == {"epoch": "1", "nodes": "n3"}
-    rotation.heard(3, 103, 2, False)
-    (told,) = rotation.tick(UP, TELL_NS + SECOND)
-    assert told.code == "key-dropped" and rotation.accepts == (2,) and not rotation.is_under_way
+    rotation.on_packet(3, 103, 2, False)
+    (told,) = rotation.tick(UP, REMINDER_NS + SECOND)
+    assert told.code == "key-dropped" and rotation.accepts == (2,) and not rotation.is_in_progress
 
 
 def test_after_the_end_nobody_is_told_to_end_it_again() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
-        rotation.heard(peer, 100 + peer, 2, True)
-        rotation.heard(peer, 100 + peer, 2, False)
+        rotation.on_packet(peer, 100 + peer, 2, True)
+        rotation.on_packet(peer, 100 + peer, 2, False)
     rotation.tick(UP, 0)
-    assert "--finish" in report(rotation.status(UP))[-1]
+    assert "--finish" in format_status(rotation.status(UP))[-1]
     rotation.reload((2,), UP, 0)
-    assert "epoch 1 is refused as soon as" in report(rotation.status(UP))[-1]
+    assert "epoch 1 is refused as soon as" in format_status(rotation.status(UP))[-1]
     rotation.tick(UP, SECOND)
-    assert report(rotation.status(UP)) == [
+    assert format_status(rotation.status(UP)) == [
         "this node sends with epoch 2 and accepts 2",
         "n2 sends with epoch 2",
         "n3 sends with epoch 2",
@@ -125,10 +125,10 @@ def test_who_hears_nobody_takes_any_file() -> None:
 def test_nobody_goes_back() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
-        rotation.heard(peer, 100 + peer, 2, True)
+        rotation.on_packet(peer, 100 + peer, 2, True)
     rotation.tick(UP, 0)
     assert "lacks epoch 2" in rotation.reload((1,), UP, 0) and rotation.sends == 2
-    rotation.heard(2, 102, 2, False)
+    rotation.on_packet(2, 102, 2, False)
     assert rotation.is_past(2, 102, 1) and not rotation.is_past(2, 102, 2)
     assert not rotation.is_past(2, 555, 1), "another run begins anew"
     assert not rotation.is_past(3, 103, 1)
@@ -144,10 +144,10 @@ def test_a_change_may_be_given_up_while_nobody_sends_with_the_newer() -> None:
 def test_a_restarted_peer_is_seen_anew() -> None:
     rotation = fresh(2, 1)
     for peer in PEERS:
-        rotation.heard(peer, 100 + peer, 2, True)
-    rotation.heard(3, 900, 1, False)
+        rotation.on_packet(peer, 100 + peer, 2, True)
+    rotation.on_packet(3, 900, 1, False)
     assert rotation.tick(UP, 0) == [] and rotation.sends == 1
-    lines = report(rotation.status(UP))
+    lines = format_status(rotation.status(UP))
     assert lines[0] == "this node sends with epoch 1 and accepts 2 and 1"
     assert "n3 sends with epoch 1; epoch 2 has not been seen on it" in lines and "copy the key file" in lines[-1]
 

@@ -45,7 +45,7 @@ class Engine(EngineProcess):
 
     def __init__(self, disk: Disk) -> None:
         self._counter_file = disk.directory / "engine-counter"
-        self._counter_asked = 0
+        self._counter_requested = 0
         self._counter_writer = None
         self._log = Log("n1", "engine")
 

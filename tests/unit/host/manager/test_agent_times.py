@@ -45,7 +45,7 @@ def run(name: str, operation: str, interval_ms: int = 0) -> fx.RunAgent:
 
 def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
     runner, heard = Runner(), list[ev.Event]()
-    times = AgentTimes(Turns(), tmp_path, heard.append).runs(runner)
+    times = AgentTimes(Turns(), tmp_path, heard.append).wrap(runner)
     begun = [run("a", "start"), run("b", "start"), run("c", "monitor", 10_000), run("d", "stop"), run("e", "stop")]
     for effect in begun:
         times.perform(effect)
@@ -58,7 +58,7 @@ def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
         ev.AgentExited(key="unknown", rc=0, execution_ms=5000),
     ]
     for event in ended:
-        times.heard(event)
+        times.on_event(event)
     times.close()
     assert runner.done == [*begun, "closed"] and heard == ended
     found = parse((tmp_path / NAME).read_bytes())
@@ -68,8 +68,8 @@ def test_only_what_says_something_of_a_time_out(tmp_path: Path) -> None:
         key("db", "monitor", 10_000): (1, 30, 0, 0),
         key("db", "stop"): (0, 0, 1, 20_000),
     }
-    again = AgentTimes(Turns(), tmp_path, heard.append).runs(runner)
+    again = AgentTimes(Turns(), tmp_path, heard.append).wrap(runner)
     again.perform(run("f", "start"))
-    again.heard(ev.AgentExited(key="f", rc=0, execution_ms=800))
+    again.on_event(ev.AgentExited(key="f", rc=0, execution_ms=800))
     again.close()
     assert parse((tmp_path / NAME).read_bytes())[key("db", "start")].runs == 2

@@ -187,7 +187,7 @@ def test_what_the_node_has_said_of_itself_is_said_again_in_each_view(
         house.daemon.start(NOTHING_STORED)
         for number in (1, 2):
             view = group.View(id=ViewId(number, 1), nodes=(1,), members=(1,), transitional=(1,))
-            house.daemon._hear(group.ViewChanged(view=view))
+            house.daemon._on_engine_event(group.ViewChanged(view=view))
             assert house.forgotten == number
 
     inside(test, tmp_path, monkeypatch)
@@ -283,7 +283,7 @@ def test_answers_find_their_client(tmp_path: Path, monkeypatch: pytest.MonkeyPat
         await house.until(lambda: bool(house.script.seen(events.Asked)))
         (asked,) = house.script.seen(events.Asked)
         assert isinstance(asked, events.Asked)
-        house.daemon._do(effects.Answer(client=asked.client, answer=protocol.Reply(serial=9, rc=1)))
+        house.daemon._perform(effects.Answer(client=asked.client, answer=protocol.Reply(serial=9, rc=1)))
         length = int.from_bytes(await reader.readexactly(4), "big")
         assert protocol.decode_answer(await reader.readexactly(length)) == protocol.Reply(serial=9, rc=1)
         writer.close()
@@ -303,7 +303,7 @@ def test_what_serves_remote_nodes_is_loaded_when_the_first_is_configured(
         house.daemon.start(NOTHING_STORED)
         await house.until(lambda: bool(house.script.seen(events.Saved)))
         assert house.daemon._remotes is None
-        house.daemon._do(saves(2, b'<primitive id="far" type="remote"/>'))
+        house.daemon._perform(saves(2, b'<primitive id="far" type="remote"/>'))
         assert house.daemon._remotes is not None
 
     inside(test, tmp_path, monkeypatch)

@@ -15,22 +15,22 @@ TEXT = 'cluster = "web"\nnode = "n1"\nstate_dir = "{0}"\nrun_dir = "{0}/run"\n[[
 
 def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    monkeypatch.setattr(following, "LOOK_SECONDS", 0.005)
+    monkeypatch.setattr(following, "POLL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
     chosen = places.load_settings(config)
-    first = Agreed.of(chosen)
-    kept_settings.keep(tmp_path, first)
+    first = Agreed.from_settings(chosen)
+    kept_settings.store_agreed(tmp_path, first)
     told: list[events.Outer] = []
 
     async def live() -> None:
         worked: asyncio.Queue[int] = asyncio.Queue()
-        made = following.Following(
+        made = following.SettingsFollower(
             str(config), places.places(chosen), lambda by: worked.put_nowait(by.token_ms), told.append, lambda *_: None
         )
         async with asyncio.timeout(PATIENCE_SECONDS):
             for ms in range(2000, 2040):  # looks fall between the writing of the file and the next settings
-                made.take(options_set(first, {"token_ms": str(ms)}))
+                made.store(options_set(first, {"token_ms": str(ms)}))
                 assert await worked.get() == ms
                 await asyncio.sleep(0.005)
             assert told == []
@@ -45,16 +45,18 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
 
 def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    monkeypatch.setattr(following, "LOOK_SECONDS", 0.005)
+    monkeypatch.setattr(following, "POLL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
     chosen = places.load_settings(config)
-    kept_settings.keep(tmp_path, Agreed.of(chosen))
+    kept_settings.store_agreed(tmp_path, Agreed.from_settings(chosen))
     config.write_text("token_ms = 700\n" + TEXT.format(tmp_path))
     told: list[events.Outer] = []
 
     async def live() -> None:
-        made = following.Following(str(config), places.places(chosen), lambda by: None, told.append, lambda *_: None)
+        made = following.SettingsFollower(
+            str(config), places.places(chosen), lambda by: None, told.append, lambda *_: None
+        )
         config.write_text(TEXT.format(tmp_path))
         async with asyncio.timeout(PATIENCE_SECONDS):
             while not told:
@@ -62,7 +64,7 @@ def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
         await made.close()
 
     asyncio.run(live())
-    assert told == [events.FileRead(file=Agreed.of(chosen))]
+    assert told == [events.FileRead(file=Agreed.from_settings(chosen))]
 
 
 def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_path, monkeypatch):
@@ -74,18 +76,18 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
     between, problems = ("heartbeat", "corosync"), []
 
     async def switch(engine: str, open_: tuple[str, ...]) -> None:
-        made = following.Following(
+        made = following.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told)
         )
         made.switch_engine(effects.SwitchEngine(engine=engine, at=1, between=open_))
         await made.close()
 
     asyncio.run(switch("corosync", between))
-    assert (kept_settings.kept_engines(where.state), problems) == (between, [])
+    assert (kept_settings.load_engine_switch(where.state), problems) == (between, [])
     assert b"corosync" in (where.run / NAME).read_bytes()
     asyncio.run(switch("corosync", ()))
-    assert kept_settings.kept_engines(where.state) == ()
-    (where.state / kept_settings.BETWEEN).mkdir()  # nothing can be written there
+    assert kept_settings.load_engine_switch(where.state) == ()
+    (where.state / kept_settings.ENGINE_SWITCH).mkdir()  # nothing can be written there
     (where.run / NAME).unlink()
     asyncio.run(switch("heartbeat", between))
     assert [severity for severity, *_ in problems] == ["error"] and not (where.run / NAME).exists()
@@ -93,8 +95,8 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
 
 def test_damaged_words_about_engines_count_for_nothing(tmp_path):
     for text in (b"", b"heartbeat", b"heartbeat heartbeat", b"\xff\x00 corosync"):
-        (tmp_path / kept_settings.BETWEEN).write_bytes(text)
-        assert kept_settings.kept_engines(tmp_path) == ()
+        (tmp_path / kept_settings.ENGINE_SWITCH).write_bytes(text)
+        assert kept_settings.load_engine_switch(tmp_path) == ()
 
 
 def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(tmp_path, monkeypatch):
@@ -107,18 +109,18 @@ def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(
     between, problems = ("heartbeat", "corosync"), []
 
     async def agree() -> None:
-        made = following.Following(
+        made = following.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1])
         )
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, between=between))
-        made.take(Agreed.of(chosen))
+        made.store(Agreed.from_settings(chosen))
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1))
         await made.close()
 
     obstacle = where.state / kept_settings.NAME
     obstacle.mkdir()
     asyncio.run(agree())
-    assert kept_settings.kept_engines(where.state) == between and problems[-1] == "settings-not-kept"
+    assert kept_settings.load_engine_switch(where.state) == between and problems[-1] == "settings-not-kept"
     obstacle.rmdir()
     asyncio.run(agree())
-    assert kept_settings.kept_engines(where.state) == ()
+    assert kept_settings.load_engine_switch(where.state) == ()

@@ -15,7 +15,7 @@ from quorate.model.cib import Cib
 from quorate.model.entries import Position
 from quorate.model.sentences import say
 from quorate.model.state import history as lineages
-from quorate.model.state.history import HistoryStep, Record, Unreadable, Whole, frame, records
+from quorate.model.state.history import HistorySnapshot, HistoryStep, Record, Unreadable, frame, records
 
 NOW = 1_800_000_000
 
@@ -34,8 +34,8 @@ def stored(number: int, note: str = "") -> bytes:
     cib.status.set("secret", "of the status")
     if note:
         cib.configuration.set("note", note)
-    behind = lineages.noted((), Position(1, number), "first") if number else ()
-    return cib.serialize() + lineages.comment(behind)
+    behind = lineages.with_change((), Position(1, number), "first") if number else ()
+    return cib.serialize() + lineages.format_reaches_comment(behind)
 
 
 def kept(directory: Path) -> list[Record | Unreadable]:
@@ -48,7 +48,7 @@ def test_changes_follow_a_whole_configuration_without_status(tmp_path: Path) -> 
     book.keep_state(Position(1, 1), stored(1), b"", "", NOW)
     book.keep_changes([(Position(1, 2), change(2)), (Position(1, 3), change(3))])
     whole, *steps = kept(tmp_path / "history")
-    assert isinstance(whole, Whole) and b"status" not in whole.document and b"dc-uuid" not in whole.document
+    assert isinstance(whole, HistorySnapshot) and b"status" not in whole.document and b"dc-uuid" not in whole.document
     assert [step.position.index for step in steps if isinstance(step, HistoryStep)] == [2, 3]
     assert (tmp_path / "history").stat().st_mode & 0o777 == 0o700
     assert all(path.stat().st_mode & 0o777 == 0o600 for path in (tmp_path / "history").iterdir())
@@ -66,7 +66,7 @@ def test_what_took_the_place_of_a_fork_is_always_kept(tmp_path: Path) -> None:
     book.keep_state(Position(1, 3), stored(3), b"", "", NOW)
     book.keep_state(Position(1, 3), stored(3, "another"), b"", "fork-1-3-x", NOW)
     *_, last = kept(tmp_path)
-    assert isinstance(last, Whole) and last.fork == "fork-1-3-x"
+    assert isinstance(last, HistorySnapshot) and last.fork == "fork-1-3-x"
 
 
 def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
@@ -129,4 +129,4 @@ def test_what_a_power_cut_left_unfinished_is_cut_off(tmp_path: Path) -> None:
     book = History(tmp_path)
     book.keep_state(Position(1, 1), stored(1), b"", "", NOW)
     book.keep_changes([(Position(1, 2), change(2))])
-    assert [type(record) for record in kept(tmp_path)] == [Whole, HistoryStep]
+    assert [type(record) for record in kept(tmp_path)] == [HistorySnapshot, HistoryStep]

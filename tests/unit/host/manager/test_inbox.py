@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from quorate.core import events
-from quorate.host.manager.inbox import HAPPENED_MAX, Inbox
+from quorate.host.manager.inbox import CONSECUTIVE_EVENTS_MAX, Inbox
 from quorate.model.messages import protocol
 
 
@@ -36,15 +36,15 @@ def test_many_connections_and_names_from_a_remote_node_are_one() -> None:
         inbox.put(asked(client, f"user{client}", remote="far"))
     inbox.put(asked(1, "root"))
     assert order(inbox, 3) == ["user10 1", "root 1", "user11 1"]
-    assert not inbox.is_heard("remote far") and inbox.is_heard("user root")
+    assert not inbox.is_drained("remote far") and inbox.is_drained("user root")
 
 
 def test_who_asks_is_answered_also_when_much_happens() -> None:
     inbox = Inbox()
     inbox.put(asked(1, "root"))
-    for _ in range(2 * HAPPENED_MAX):
+    for _ in range(2 * CONSECUTIVE_EVENTS_MAX):
         inbox.put(events.TimerFired(name="x"))
-    assert order(inbox, HAPPENED_MAX + 1)[-1] == "root 1"
+    assert order(inbox, CONSECUTIVE_EVENTS_MAX + 1)[-1] == "root 1"
 
 
 def test_long_answers_get_a_third_of_the_time() -> None:
@@ -58,7 +58,7 @@ def test_long_answers_get_a_third_of_the_time() -> None:
         is_question = isinstance(event, events.Asked)
         now += 50_000 if is_question else 1_000
         spent[is_question] += now - began
-        inbox.handled(event, began, now)
+        inbox.record_handling(event, began, now)
     assert 0 < 2 * spent[True] <= spent[False] + 100_000
 
 

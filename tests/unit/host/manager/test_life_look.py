@@ -7,8 +7,8 @@ from collections.abc import Collection
 
 from quorate.core import events as ev
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs import ATTRIBUTE, Sign, read
-from quorate.host.manager.absent_nodes import AGAIN_NS, PACKETS_NS, STEADY_NS, LifeLook
+from quorate.core.manager.signs import ATTRIBUTE, Sign, decode_signs
+from quorate.host.manager.absent_nodes import PACKETS_NS, REPUBLISH_NS, STEADY_NS, AbsentNodeWatch
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId
 from quorate.model.messages import protocol
@@ -30,12 +30,12 @@ class LifeLookRig:
         self.asked: list[str] = []
         self.now = 10**12
         self.settings = Settings.parse(build.settings_toml() + CABLE, "quorate.toml")
-        self.look = LifeLook(self.settings, self._post, self._ask, lambda: self.now)
+        self.look = AbsentNodeWatch(self.settings, self._post, self._ask, lambda: self.now)
 
     def _post(self, event: ev.Event) -> None:
         assert isinstance(event, ev.Asked) and isinstance(event.request, protocol.AttributeSet)
         assert event.request.name == ATTRIBUTE and event.request.private
-        self.said.append(list(read(event.request.value or "")))
+        self.said.append(list(decode_signs(event.request.value or "")))
 
     async def _ask(self, addresses: Collection[str]) -> set[str]:
         self.asked = list(addresses)
@@ -48,7 +48,7 @@ class LifeLookRig:
 
     def kinds(self) -> list[tuple[str, str]]:
         """Of what was said last."""
-        asyncio.run(self.look.look())
+        asyncio.run(self.look.probe())
         return [(each.kind, each.node) for each in self.said[-1]] if self.said else []
 
 
@@ -63,7 +63,7 @@ def test_nobody_is_asked_while_all_are_here_and_a_living_machine_is_told_until_i
     told = len(rig.said)
     rig.kinds()
     assert len(rig.said) == told, "it is told when it changes"
-    rig.now += AGAIN_NS
+    rig.now += REPUBLISH_NS
     rig.kinds()
     assert len(rig.said) == told + 1, "the first time it may have been lost"
     rig.answering = set()

@@ -47,7 +47,7 @@ class LinkWatchRig:
             self.looks += 1
             return self.sight
 
-        monkeypatch.setattr(self.watch, "_sight", sight)
+        monkeypatch.setattr(self.watch, "_collect_evidence", sight)
 
     async def _sleep(self, seconds: float) -> None:
         waiting: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -160,7 +160,7 @@ def test_an_own_address_used_twice_is_told_once_while_it_lasts(monkeypatch: pyte
         return found if address == "10.0.0.1" else None
 
     monkeypatch.setattr(link_watch, "_macs", macs)
-    monkeypatch.setattr(link_watch, "_card_of", lambda own: "eth0")
+    monkeypatch.setattr(link_watch, "_nic_of", lambda own: "eth0")
 
     async def act(rig: LinkWatchRig) -> None:
         nonlocal found

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.core import events
-from quorate.host.manager.own_attributes import LossLook
+from quorate.host.manager.own_attributes import LostChangesCheck
 from quorate.model.messages import protocol
-from quorate.model.state.history import LossNote, note_text
+from quorate.model.state.history import LossNote, encode_note
 from tests.waiting import PATIENCE_SECONDS
 
 
@@ -19,24 +19,24 @@ def said(posted: list[events.Event]) -> list[str | None]:
     return found
 
 
-def look_at(look: LossLook) -> None:
+def look_at(look: LostChangesCheck) -> None:
     """One reading, and what follows from it."""
-    look._next = 0
-    look.look(1)
+    look._next_at = 0
+    look.check(1)
     assert look._reader is not None
     look._reader.join(PATIENCE_SECONDS)
-    look.look(1)
+    look.check(1)
 
 
 def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
     posted: list[events.Event] = []
-    look = LossLook(tmp_path / "forks", posted.append)
+    look = LostChangesCheck(tmp_path / "forks", posted.append)
     look_at(look)  # nothing was ever lost here
     (tmp_path / "forks").mkdir()
     look_at(look)
     assert said(posted) == []
     note = tmp_path / "forks/fork-1-2-ab.lost"
-    note.write_bytes(note_text(LossNote(at=1)))
+    note.write_bytes(encode_note(LossNote(at=1)))
     for _ in range(2):
         look_at(look)
     assert said(posted) == ["fork-1-2-ab"]
@@ -44,15 +44,17 @@ def test_it_is_told_until_somebody_has_looked(tmp_path: Path) -> None:
     look_at(look)
     assert said(posted) == 2 * ["fork-1-2-ab"]
     del posted[1]
-    note.write_bytes(note_text(LossNote(at=1, seen_by="root")))
+    note.write_bytes(encode_note(LossNote(at=1, seen_by="root")))
     look_at(look)
     assert said(posted) == ["fork-1-2-ab", None]
-    look_at(LossLook(tmp_path / "forks", posted.append))  # a new manager does not know what the former one has said
+    look_at(
+        LostChangesCheck(tmp_path / "forks", posted.append)
+    )  # a new manager does not know what the former one has said
     assert said(posted) == ["fork-1-2-ab", None, None]
 
 
 def test_a_note_that_cannot_be_read_counts_as_not_looked_at(tmp_path: Path) -> None:
     (tmp_path / "fork-1-2-ab.lost").write_bytes(b"?")
     posted: list[events.Event] = []
-    look_at(LossLook(tmp_path, posted.append))
+    look_at(LostChangesCheck(tmp_path, posted.append))
     assert said(posted) == ["fork-1-2-ab"]

@@ -6,7 +6,7 @@ import base64
 import zlib
 from pathlib import Path
 
-from quorate.core.replication.stored import replayed
+from quorate.core.replication.stored import replay_journal
 from quorate.host.manager.storage import Storage
 from quorate.model.entries import Position
 
@@ -41,7 +41,7 @@ def test_what_version_1_has_stored_is_there(tmp_path: Path) -> None:
     storage.close()
     assert (stored.promised, stored.position, stored.report) == (5, Position(3, 11), "")
     assert stored.cib is not None
-    found = replayed(stored.cib, stored.journal)
+    found = replay_journal(stored.cib, stored.journal)
     assert not found.problem
     assert found.cib.configuration.xpath("resources/primitive/@id") == ["web", "late"]
     assert len(found.cib.status) == 0  # volatile, as it was; no node of that version is remembered as holding anything

@@ -19,7 +19,7 @@ from quorate.host.manager.recorder import Recorder
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Sentence, say
-from quorate.model.state.recording import RecordingError, opened
+from quorate.model.state.recording import RecordingError, decode_recording
 from tests.waiting import PATIENCE_SECONDS
 
 STARTED = ev.Started(
@@ -39,7 +39,7 @@ class House:
 
     def hear(self, event: ev.Outer) -> None:
         self.now += SECOND
-        self.recorder.heard(self.now, event, self.manager.handle(event, self.now))
+        self.recorder.record_event(self.now, event, self.manager.handle(event, self.now))
 
     @property
     def files(self) -> list[Path]:
@@ -54,7 +54,7 @@ class House:
 
 
 def events_in(path: Path) -> list[ev.Outer]:
-    _, frames = opened(path.read_bytes())
+    _, frames = decode_recording(path.read_bytes())
     return [moments.event_of(moment) for frame in frames for moment in moments.decode(frame)]
 
 
@@ -78,7 +78,7 @@ def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
     house.recorder.close()
     (path,) = house.files
     assert path.stat().st_mode & 0o777 == 0o600 and house.directory.stat().st_mode & 0o777 == 0o700
-    opening, _ = opened(path.read_bytes())
+    opening, _ = decode_recording(path.read_bytes())
     assert (opening.node, opening.cluster) == ("n1", "c")
     assert restore(opening.checkpoint).replication is None  # it had not started
     assert events_in(path) == heard
@@ -88,7 +88,7 @@ def test_all_that_was_heard_stands_behind_a_checkpoint(tmp_path: Path) -> None:
 def test_the_event_that_ended_the_manager_is_the_last_one(tmp_path: Path) -> None:
     house = House(tmp_path / "recording")
     house.hear(STARTED)
-    house.recorder.failed(house.now + 1, ev.TimerFired(name="the last one"))
+    house.recorder.record_failure(house.now + 1, ev.TimerFired(name="the last one"))
     house.recorder.close()
     assert events_in(house.files[0])[-1] == ev.TimerFired(name="the last one")
 
@@ -123,7 +123,7 @@ def test_a_full_disk_ends_the_recording_with_one_warning(
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     until(lambda: house.written() == 1)
-    monkeypatch.setattr(recorder, "ROOM", 2**62)
+    monkeypatch.setattr(recorder, "FREE_BYTES_MIN", 2**62)
     for _ in range(20):
         house.hear(ev.TimerFired(name="node-options"))
         time.sleep(0.01)
@@ -138,20 +138,20 @@ def test_a_full_disk_ends_the_recording_with_one_warning(
 def test_it_goes_on_when_the_disk_has_room_for_all_of_it(
     tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(recorder, "_AGAIN_S", 0.01)
-    monkeypatch.setattr(recorder, "ROOM", 2**62)
+    monkeypatch.setattr(recorder, "_RETRY_S", 0.01)
+    monkeypatch.setattr(recorder, "FREE_BYTES_MIN", 2**62)
     house = House(tmp_path / "recording")
     house.hear(STARTED)
     until(lambda: house.told)
     assert [code for _, code, _ in house.told] == ["recording-ended"]
-    monkeypatch.setattr(recorder, "ROOM", 0)
+    monkeypatch.setattr(recorder, "FREE_BYTES_MIN", 0)
     until(lambda: len(house.told) > 1)
     for name in ("lost, for it comes before the checkpoint", "first", "second"):
         house.hear(ev.TimerFired(name=name))
     house.recorder.close()
     assert [code for _, code, _ in house.told] == ["recording-ended", "recording-again"]
     assert events_in(house.files[-1]) == [ev.TimerFired(name="first"), ev.TimerFired(name="second")]
-    assert restore(opened(house.files[-1].read_bytes())[0].checkpoint).replication is not None
+    assert restore(decode_recording(house.files[-1].read_bytes())[0].checkpoint).replication is not None
 
 
 def test_what_the_node_tells_of_is_flushed(tmp_path: Path, quick: None, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -161,7 +161,9 @@ def test_what_the_node_tells_of_is_flushed(tmp_path: Path, quick: None, monkeypa
     house.hear(STARTED)
     until(lambda: house.written() == 1)
     assert flushed == []
-    house.recorder.heard(house.now, ev.TimerFired(name="x"), [fx.Report(severity="warning", code="view-changed")])
+    house.recorder.record_event(
+        house.now, ev.TimerFired(name="x"), [fx.Report(severity="warning", code="view-changed")]
+    )
     until(lambda: flushed)
     house.recorder.close()
 
@@ -208,7 +210,7 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
     house.recorder.close()
     data = house.files[0].read_bytes()
     for broken, code in ((data[:-3], "cut-off"), (data[:-3] + bytes([data[-3] ^ 1]) + data[-2:], "damaged")):
-        _, frames = opened(broken)
+        _, frames = decode_recording(broken)
         found = []
         with pytest.raises(RecordingError) as refused:
             for frame in frames:
@@ -228,5 +230,5 @@ def test_a_damaged_file_is_read_up_to_the_damage(tmp_path: Path, quick: None) ->
 )
 def test_what_is_no_recording_says_so(data: bytes, said: Sentence) -> None:
     with pytest.raises(RecordingError) as refused:
-        opened(data)
+        decode_recording(data)
     assert refused.value.said == said

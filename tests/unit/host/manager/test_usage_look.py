@@ -15,10 +15,10 @@ from quorate.core import events
 from quorate.host import clock
 from quorate.host.manager.own_attributes import HOUR_NS, Peak, UsageLook
 from quorate.host.services import usage
-from quorate.host.services.usage import ServicePlace, Usage, room, usage_of
+from quorate.host.services.usage import ServiceLocation, Usage, machine_memory, usage_of
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.model.state.usage import NodeUsage, ServiceUsage, read, written
+from quorate.model.state.usage import NodeUsage, ServiceUsage, format_usage, parse_usage
 
 HUNGRY = "import time; data = bytearray(b'x' * (100 << 20)); print(1, flush=True); time.sleep(600)"
 
@@ -33,19 +33,19 @@ def hungry() -> Iterator[subprocess.Popen[str]]:
 
 
 def test_memory_of_a_process(hungry: subprocess.Popen[str]) -> None:
-    found = usage_of(ServicePlace(first=(hungry.pid,)))
+    found = usage_of(ServiceLocation(first=(hungry.pid,)))
     assert found is not None and 100 <= found.memory_mib < 130
     assert found.cpu_s < 10
 
 
 def test_the_children_count(hungry: subprocess.Popen[str]) -> None:
-    found = usage_of(ServicePlace(first=(os.getpid(),)))
+    found = usage_of(ServiceLocation(first=(os.getpid(),)))
     assert found is not None and found.memory_mib > 100
 
 
 def test_a_place_without_processes_has_no_usage() -> None:
-    assert usage_of(ServicePlace()) is None
-    assert usage_of(ServicePlace(group="/sys/fs/cgroup/nothing", first=(2**22 + 1,))) is None
+    assert usage_of(ServiceLocation()) is None
+    assert usage_of(ServiceLocation(group="/sys/fs/cgroup/nothing", first=(2**22 + 1,))) is None
 
 
 def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
@@ -54,7 +54,7 @@ def test_a_group_whose_memory_the_kernel_counts(tmp_path: Path) -> None:
     (tmp_path / "memory.stat").write_text(f"anon {300 << 20}\nfile {900 << 20}\nshmem {50 << 20}\n")
     (tmp_path / "memory.swap.current").write_text(f"{10 << 20}\n")
     (tmp_path / "cpu.stat").write_text("usage_usec 2500000\nuser_usec 1\n")
-    assert usage_of(ServicePlace(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
+    assert usage_of(ServiceLocation(group=str(tmp_path))) == Usage(memory_mib=360, cpu_s=2.5)
 
 
 def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -65,7 +65,7 @@ def test_huge_pages_are_in_no_group_and_count_once(tmp_path: Path, monkeypatch: 
         "/proc/8/status": b"RssAnon:\t 900 kB\nHugetlbPages:\t 2097152 kB\n",
     }
     monkeypatch.setattr(usage, "_read", lambda path: files.get(path, b""))
-    found = usage_of(ServicePlace(group=str(tmp_path)))
+    found = usage_of(ServiceLocation(group=str(tmp_path)))
     assert found is not None and found.memory_mib == 4097
 
 
@@ -74,14 +74,14 @@ def test_free_huge_pages_are_free(tmp_path: Path) -> None:
     file.write_text(
         "MemTotal: 8388608 kB\nMemFree: 1 kB\nMemAvailable: 2097152 kB\nHugePages_Free: 1024\nHugePages_Rsvd: 0\nHugepagesize: 2048 kB\n"
     )
-    assert room(file) == (8192, 4096)
+    assert machine_memory(file) == (8192, 4096)
 
 
 def test_what_is_written_can_be_read() -> None:
     service = ServiceUsage(name="db", memory_mib=1, peak_mib=2, cpu_percent=3)
     told = NodeUsage(node="n1", total_mib=64, others_mib=5, cpus=8, services=(service,))
-    assert read("n1", written(told)) == told
-    assert read("n1", written(told) + " odd x=1 y=1/2/3/newer") == NodeUsage(
+    assert parse_usage("n1", format_usage(told)) == told
+    assert parse_usage("n1", format_usage(told) + " odd x=1 y=1/2/3/newer") == NodeUsage(
         node="n1",
         total_mib=64,
         others_mib=5,
@@ -89,7 +89,7 @@ def test_what_is_written_can_be_read() -> None:
         services=(service, ServiceUsage(name="y", memory_mib=1, peak_mib=2, cpu_percent=3)),
     )
     for text in ("", "x", "1/2", "1/2/-3", "1/2/9999999999999999999999"):
-        assert read("n1", text) is None
+        assert parse_usage("n1", text) is None
 
 
 class Turns:
@@ -115,7 +115,7 @@ def look(told: list[NodeUsage]) -> UsageLook:
             and isinstance(event.request, protocol.AttributeSet)
             and event.request.private
         )
-        found = read("n1", event.request.value or "")
+        found = parse_usage("n1", event.request.value or "")
         assert found is not None
         told.append(found)
 
@@ -157,5 +157,5 @@ def test_processor_time_becomes_a_percentage(
 def test_the_most_of_a_day() -> None:
     peak = Peak()
     assert [
-        peak.seen(value, hour * HOUR_NS) for hour, value in ((0, 5), (0, 9), (1, 3), (23, 1), (24, 1), (25, 2))
+        peak.update(value, hour * HOUR_NS) for hour, value in ((0, 5), (0, 9), (1, 3), (23, 1), (24, 1), (25, 2))
     ] == [5, 9, 9, 9, 3, 2]

@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from quorate.checks import sandbox_init
-from quorate.host.readiness.look import gathered
+from quorate.host.readiness.look import collect_readiness
 from quorate.model.readiness import Candidate, Look
 
 AGENT = """#!/bin/sh
@@ -123,8 +123,8 @@ def spoil() -> None:
 
 
 def main(node: str, also: str = "{}") -> None:
-    sandbox_init.cover()
-    sandbox_init.open_network()
+    sandbox_init.mount_overlays()
+    sandbox_init.set_up_network()
     furnish(node)
     if node == "n2":
         spoil()
@@ -149,7 +149,7 @@ def main(node: str, also: str = "{}") -> None:
         environment={"PATH": os.environ["PATH"]},
     )
     disks = {"/srv/planted": node == "n1", "/run/planted-disk": node == "n1"}
-    told = gathered(
+    told = collect_readiness(
         Look(
             node=node, candidates=(candidate,), salt=b"salt", marks=(node,), disks=disks, also=msgspec.json.decode(also)
         )

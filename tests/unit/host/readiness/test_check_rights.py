@@ -28,7 +28,7 @@ REPORT_UID = 'echo "uid $(id -u)"; exit 1'
 @pytest.fixture
 def home(monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """A directory of root outside /etc, /var and /run, with a service's files. The machine's packages are not examined."""
-    monkeypatch.setattr(look.packages, "installed", dict)
+    monkeypatch.setattr(look.packages, "list_installed", dict)
     with tempfile.TemporaryDirectory(dir="/opt", prefix="quorate-test-") as name:
         path = Path(name)
         path.chmod(0o755)
@@ -55,7 +55,7 @@ def question(home: Path, agent: str = "anything", **parameters: str) -> Look:
 
 
 def check(home: Path, agent: str = "anything", **parameters: str) -> PrimitiveReport:
-    return look.gathered(question(home, agent, **parameters)).services["lb"]
+    return look.collect_readiness(question(home, agent, **parameters)).services["lb"]
 
 
 def results(report: PrimitiveReport) -> dict[str, str]:

@@ -60,8 +60,8 @@ def test_without_a_key_the_start_says_why(tmp_path: Path) -> None:
 
 
 def test_a_renewed_key_is_not_replaced_by_the_given_one(tmp_path: Path) -> None:
-    container.own_key("given", tmp_path).write_text("renewed")
-    assert container.own_key("given", tmp_path).read_text() == "renewed"
+    container.copy_key("given", tmp_path).write_text("renewed")
+    assert container.copy_key("given", tmp_path).read_text() == "renewed"
 
 
 def test_a_long_log_is_put_aside(tmp_path: Path) -> None:

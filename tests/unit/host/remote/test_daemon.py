@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from quorate.cli.remote import run
 from quorate.core import effects, events
-from quorate.core.remotes.node import Say
+from quorate.core.remotes.node import SendToHost
 from quorate.host.log import Log
 from quorate.host.manager.daemon import Daemon as ManagerDaemon
 from quorate.host.manager.inbox import Inbox
@@ -43,7 +43,7 @@ class World:
         self.heard: list[events.Outer] = []
         self.port = free_port()
         self.key_file = place / "remotekey"
-        self.write(self.key_file, remote_key.render(remote_key.derived(CLUSTER[1:], "shop", "far")))
+        self.write(self.key_file, remote_key.render(remote_key.derive(CLUSTER[1:], "shop", "far")))
         self.write(place / "authkey", authkey.render(CLUSTER))
         settings: Any = SimpleNamespace(engine="heartbeat", key_file=str(place / "authkey"), cluster="shop")
         self.calls = Calls(settings, place / "secrets", self.heard.append)
@@ -149,7 +149,9 @@ def test_what_a_remote_node_says_is_read_no_faster_than_it_is_handled() -> None:
         inbox = Inbox()
         inbox.put(events.Asked(client=1, uid=0, user="root", request=protocol.StatusQuery(serial=1), remote="far"))
         manager = SimpleNamespace(_inbox=inbox, finished=asyncio.get_running_loop().create_future())
-        serving = asyncio.create_task(Flood().serve(heard.append, b"", partial(ManagerDaemon.heard, manager, "far")))
+        serving = asyncio.create_task(
+            Flood().serve(heard.append, b"", partial(ManagerDaemon.wait_until_handled, manager, "far"))
+        )
         for _ in range(50):
             await asyncio.sleep(0)
         assert len(heard) == 1
@@ -186,7 +188,9 @@ def test_who_asks_there_has_no_name_that_fills_the_log(tmp_path: Path) -> None:
         await world.connect()
         look = protocol.StatusQuery(serial=1)
         for user, groups in ("x" * 100_000, ()), ("ann", ("g" * 100,) * 1_000), ("ann", ("staff",)):
-            world.daemon._carry_out([Say(remote.Question(client=1, uid=1_000, user=user, groups=groups, request=look))])
+            world.daemon._perform(
+                [SendToHost(remote.Question(client=1, uid=1_000, user=user, groups=groups, request=look))]
+            )
         asked = await world.until(lambda: [each for each in world.heard if isinstance(each, events.Asked)])
         assert [(each.user, each.groups) for each in asked] == [("ann", ("staff",))]
 
@@ -232,7 +236,7 @@ def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         return done.return_value, done.output
 
     assert said()[0] == 78 and "quorate remote-key NAME" in said()[1]
-    key.write_text(remote_key.render(remote_key.derived(CLUSTER, "shop", "far")))
+    key.write_text(remote_key.render(remote_key.derive(CLUSTER, "shop", "far")))
     key.chmod(0o644)
     assert said()[0] == 78 and "chmod 600" in said()[1]
     key.chmod(0o600)
@@ -249,7 +253,9 @@ def test_it_says_what_is_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 def test_secrets_go_there_before_the_action_that_needs_them(tmp_path: Path) -> None:
     async def case(world: World) -> None:
-        SecretStore(tmp_path / "secrets").keep([Secret(resource="x", parameter="password", value="hush", changed_at=1)])
+        SecretStore(tmp_path / "secrets").merge(
+            [Secret(resource="x", parameter="password", value="hush", changed_at=1)]
+        )
         await world.connect()
         request = ActionRequest(
             key="1:1:0:u",
@@ -357,7 +363,7 @@ def test_little_is_read_of_who_repeats_a_recorded_greeting(tmp_path: Path, monke
 
     async def case(world: World) -> None:
         await world.until(lambda: is_heard(world.port))
-        (key,) = remote_key.derived(CLUSTER[1:], "shop", "far").keys
+        (key,) = remote_key.derive(CLUSTER[1:], "shop", "far").keys
         reader, writer = await asyncio.open_connection("127.0.0.1", world.port)
         writer.write(ClusterSide(key).hello + (2**20).to_bytes(4, "big"))
         await asyncio.wait_for(reader.read(), PATIENCE_S)

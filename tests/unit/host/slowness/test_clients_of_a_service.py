@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.host.slowness.sockets import answered_ms
+from quorate.host.slowness.sockets import last_reply_age_ms
 from tests.waiting import PATIENCE_SECONDS, until
 
 CLIENT = """
@@ -50,7 +50,7 @@ def test_a_greeting_to_the_monitor_is_no_answer_to_a_client(address: str, host: 
     with socket.create_server((address, 0), family=family, dualstack_ipv6=is_new) as listener:
         listener.settimeout(PATIENCE_SECONDS)
         with client(listener, host) as monitor:
-            until(lambda: answered_ms([me], []) >= 0)
-            assert answered_ms([me], [monitor]) == -1
+            until(lambda: last_reply_age_ms([me], []) >= 0)
+            assert last_reply_age_ms([me], [monitor]) == -1
             with client(listener, host):
-                until(lambda: answered_ms([me], [monitor]) >= 0)
+                until(lambda: last_reply_age_ms([me], [monitor]) >= 0)

@@ -68,7 +68,7 @@ def test_a_directory_service_that_hangs_holds_up_nobody_else(tmp_path: Path, mon
                 house.client().ask(protocol.CibQuery(serial=1))
             await house.until(lambda: len(house.server._clients) == 2 and is_asked.is_set())
             gone = house.clients.pop()
-            house.server.cut_stuck(clock.now() + 20 * SECONDS)
+            house.server.drop_stuck_clients(clock.now() + 20 * SECONDS)
         house.client().ask(protocol.CibQuery(serial=2))
         await house.until(lambda: bool(asked(house)))
         assert [event.request.serial for event in asked(house)] == [2]
@@ -89,7 +89,7 @@ def test_who_is_not_known_in_time_is_cut(tmp_path: Path, monkeypatch: pytest.Mon
         client = house.client()
         client.ask(protocol.CibQuery(serial=1))
         await house.until(lambda: bool(house.server._clients))
-        house.server.cut_stuck(clock.now() + 31 * SECONDS)
+        house.server.drop_stuck_clients(clock.now() + 31 * SECONDS)
         assert await client.is_cut() and not asked(house)
         assert "does not tell the names" in house.log.read_text()
 
@@ -109,7 +109,7 @@ def test_the_number_of_a_user_who_is_gone_has_his_rights_no_more(
         raise found
 
     monkeypatch.setattr(accounts, "name_of", name_of)
-    monkeypatch.setattr(ipc, "YOUNG_NS", 0)
+    monkeypatch.setattr(ipc, "CACHE_TTL_NS", 0)
 
     async def test(house: House) -> None:
         for count in range(1, 5):

@@ -84,11 +84,11 @@ def test_members_of_a_group_that_is_made_later_may_ask_without_a_restart(
 
     async def test(house: House) -> None:
         monkeypatch.setattr(ipc, "peer_of", lambda connection: (1, 4242, 4711))
-        house.server.cut_stuck(0)
+        house.server.drop_stuck_clients(0)
         assert isinstance(refused := await house.client().answer(), protocol.Reply) and refused.rc == 4
         groups.write_text("root:x:0:\nhaclient:x:4711:olga\n")
         os.utime(groups, (1, 1))
-        house.server.cut_stuck(0)
+        house.server.drop_stuck_clients(0)
         house.client().ask(protocol.StatusQuery(serial=1))
         await house.until(lambda: bool(asked(house)))
         if os.geteuid() == 0:
@@ -144,9 +144,9 @@ def test_a_reader_that_stopped_is_cut_after_a_while_and_one_with_too_much_at_onc
         await house.until(lambda: bool(asked(house)))
         number = asked(house)[0].client
         house.server.answer(number, protocol.Reply(serial=1, data=b"x" * 4_000_000))
-        house.server.cut_stuck(clock.now() + 10 * SECOND)
+        house.server.drop_stuck_clients(clock.now() + 10 * SECOND)
         assert number in house.server._clients
-        house.server.cut_stuck(clock.now() + 60 * SECOND)
+        house.server.drop_stuck_clients(clock.now() + 60 * SECOND)
         assert number not in house.server._clients
         assert await client.is_cut()
 
@@ -169,7 +169,7 @@ def test_what_is_told_to_a_client_that_does_not_read_is_no_sign_of_its_life(
         for _ in range(4):
             house.server.answer(number, large)
             time[0] += 10 * SECOND
-            house.server.cut_stuck(time[0])
+            house.server.drop_stuck_clients(time[0])
         assert number not in house.server._clients
         slow = house.client()
         slow.ask(protocol.StatusQuery(serial=2))
@@ -181,7 +181,7 @@ def test_what_is_told_to_a_client_that_does_not_read_is_no_sign_of_its_life(
             pending = house.server._clients[number].writer.pending
             assert slow.socket.recv(1_000_000)
             await house.until(lambda before=pending: house.server._clients[number].writer.pending < before)
-            house.server.cut_stuck(time[0])
+            house.server.drop_stuck_clients(time[0])
             assert number in house.server._clients
 
     inside(test, tmp_path)
@@ -289,9 +289,9 @@ def test_a_request_that_stays_half_sent_is_cut_and_one_that_waits_for_an_answer_
         half.socket.send(b"\0\0\1")
         asking.ask(protocol.WaitIdle(serial=1, timeout_ms=600_000))
         await house.until(lambda: bool(asked(house)) and any(c.reader.held for c in house.server._clients.values()))
-        house.server.cut_stuck(clock.now() + 20 * SECOND)
+        house.server.drop_stuck_clients(clock.now() + 20 * SECOND)
         assert len(house.server._clients) == 3
-        house.server.cut_stuck(clock.now() + 31 * SECOND)
+        house.server.drop_stuck_clients(clock.now() + 31 * SECOND)
         assert list(house.server._clients) == [asked(house)[0].client]
         assert await silent.is_cut() and await half.is_cut()
 

@@ -80,7 +80,7 @@ def test_without_a_manager_it_is_an_error(tmp_path: Path) -> None:
 
 def test_an_answer_above_the_bound_is_not_passed_on(tmp_path: Path) -> None:
     with manager(tmp_path, SAID[:100]) as path, pytest.raises(frames.FrameTooLong):
-        asyncio.run(manager_client.pass_on(path, QUESTION, 64 * 1024))
+        asyncio.run(manager_client.ask_raw(path, QUESTION, 64 * 1024))
 
 
 def test_a_command_that_asks_once_loads_no_event_loop() -> None:

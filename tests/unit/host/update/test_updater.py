@@ -55,8 +55,8 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     monkeypatch.setattr(reboots, "ROOT", tmp_path)
     monkeypatch.setattr(patching, "ROOT", tmp_path)
     monkeypatch.setattr(reboots, "running_kernel", lambda: "6.1.0-9-amd64")
-    monkeypatch.setattr(service, "ROOM", {})
-    monkeypatch.setattr(service, "ROOM_FOR_A_KERNEL", {})
+    monkeypatch.setattr(service, "FREE_SPACE", {})
+    monkeypatch.setattr(service, "FREE_SPACE_FOR_KERNEL", {})
     return Machine(tmp_path)
 
 
@@ -102,7 +102,7 @@ def test_a_full_disk_and_a_missing_program(machine: Machine, monkeypatch: pytest
     assert "no apt, dnf or zypper" in machine.do(Task.SURVEY).problem
     assert "/no/such is missing" in machine.do(Task.SURVEY, options=Options(program=("/no/such",))).problem
     machine.program("own")
-    monkeypatch.setattr(service, "ROOM", {str(machine.root): 1 << 60})
+    monkeypatch.setattr(service, "FREE_SPACE", {str(machine.root): 1 << 60})
     assert "free some space" in machine.do(Task.SURVEY, options=Options(program=("own",))).problem
     assert "own" not in (machine.root / "calls").read_text()  # it is only run to install
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host.volume_export.keeper import Keeper, completed
+from quorate.host.volume_export.keeper import ExportHolder, with_default_addresses
 from quorate.host.volume_export.operations import Operations
 from tests import REPO_ROOT
 
@@ -33,8 +33,11 @@ class Node:
         self.keeper = threading.Thread()
 
     def start_keeper(self) -> None:
-        keeper = Keeper(
-            self.run / "fronts", lambda volume, node: Operations(self.system, volume, node), FakeSight(), completed
+        keeper = ExportHolder(
+            self.run / "fronts",
+            lambda volume, node: Operations(self.system, volume, node),
+            FakeSight(),
+            with_default_addresses,
         )  # type: ignore[arg-type]
         listener = keeper.open()
         self.keeper = threading.Thread(target=keeper.run, args=(listener,), daemon=True)

@@ -18,4 +18,4 @@ VOLUME = Volume(
 
 def take(operations: Operations, *steps: interface.Step) -> None:
     for step in steps:
-        assert operations.carry_out(step, lambda: False)
+        assert operations.execute(step, lambda: False)

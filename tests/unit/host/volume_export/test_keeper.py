@@ -16,7 +16,7 @@ import pytest
 
 from quorate.host import clock
 from quorate.host.volume_export import requests
-from quorate.host.volume_export.keeper import completed
+from quorate.host.volume_export.keeper import with_default_addresses
 from quorate.host.volume_export.requests import Reply, Volume
 from quorate.host.volume_export.system import StepFailed
 from quorate.model.ids import SECOND
@@ -185,8 +185,8 @@ def test_metadata() -> None:
 def test_addresses_come_from_the_settings_where_none_are_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "none.toml"))
     with pytest.raises(StepFailed, match="give them with inner="):
-        completed(Volume(set="md11", volume="lun"), "c1")
+        with_default_addresses(Volume(set="md11", volume="lun"), "c1")
     with pytest.raises(StepFailed, match="no address of c3"):
-        completed(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c3")
-    known = completed(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c1")
+        with_default_addresses(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c3")
+    known = with_default_addresses(Volume(set="md11", volume="lun", inner={"c1": "10.1.0.1:3261"}), "c1")
     assert known.portals == {"c1": ("0.0.0.0:3260",)}

@@ -11,7 +11,7 @@ import pytest
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.interface import Table
 from quorate.host.sockets.connections import connections
-from quorate.host.volume_export.device import flowing
+from quorate.host.volume_export.device import path_states
 from quorate.host.volume_export.operations import Journal, Operations
 from quorate.host.volume_export.requests import Volume
 from quorate.host.volume_export.system import StepFailed, System
@@ -65,7 +65,7 @@ def test_a_volume_is_served_and_lent_and_borrowed(pair: tuple[FakeSystem, FakeSy
     take(first, interface.TakeBack(), interface.Put(table=Table.WAIT))
     assert not first.facts().lends and first.facts().table is Table.WAIT
     with pytest.raises(StepFailed, match="does not lend"):
-        second.carry_out(interface.Find(owner="c1"), lambda: False)
+        second.execute(interface.Find(owner="c1"), lambda: False)
     take(second, interface.CloseSessions(), interface.Put(table=Table.FAIL), interface.LogOut(), interface.Remove())
     assert not second.facts().exists and other.list(f"{LIO}/iscsi") == []
 
@@ -109,7 +109,7 @@ def test_what_another_machine_calls_its_target_is_no_path(
     told = [VOLUME.lending_of("c1") + more]
     monkeypatch.setattr(other, "targets", lambda *asked: told)
     with pytest.raises(StepFailed, match="does not lend"):
-        Operations(other, VOLUME, "c2").carry_out(interface.Find(owner="c1"), lambda: False)
+        Operations(other, VOLUME, "c2").execute(interface.Find(owner="c1"), lambda: False)
 
 
 def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
@@ -130,7 +130,7 @@ def test_a_login_takes_one_command(pair: tuple[FakeSystem, FakeSystem]) -> None:
     other.broken = ("iscsiadm -m node",)
     for _ in range(2):  # the second time all is written anew
         with pytest.raises(StepFailed):
-            second.carry_out(interface.LogIn(owner="c1"), lambda: False)
+            second.execute(interface.LogIn(owner="c1"), lambda: False)
     assert other.log[-1].endswith("-o new")
 
 
@@ -160,7 +160,7 @@ def test_what_waits_stays_where_a_client_was_lost(pair: tuple[FakeSystem, FakeSy
     first = Operations(one, VOLUME, "c1")
     one.add_block("dm-5", mapped="vmd11-lun")
     take(first, interface.Create(), interface.Put(table=Table.WAIT))
-    assert not first.carry_out(interface.Put(table=Table.REAL, checked=True), lambda: True)
+    assert not first.execute(interface.Put(table=Table.REAL, checked=True), lambda: True)
     assert first.facts().table is Table.WAIT and one.log[-3].startswith("clear")
 
 
@@ -169,11 +169,11 @@ def test_a_table_that_cannot_be_loaded_leaves_the_device_running(pair: tuple[Fak
     first = Operations(one, VOLUME, "c1")
     take(first, interface.Create())
     with pytest.raises(StepFailed, match="volume vmd11-lun is not active"):
-        first.carry_out(interface.Put(table=Table.REAL), lambda: False)
+        first.execute(interface.Put(table=Table.REAL), lambda: False)
     assert not any(line.startswith("suspend") for line in one.log)
     one.broken = ("load",)
     with pytest.raises(StepFailed):
-        first.carry_out(interface.Put(table=Table.WAIT), lambda: False)
+        first.execute(interface.Put(table=Table.WAIT), lambda: False)
     assert one.log[-1].startswith("resume")
 
 
@@ -184,7 +184,7 @@ def test_disks_with_large_sectors_are_not_served(pair: tuple[FakeSystem, FakeSys
     take(first, interface.Create())
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "4096\n")
     with pytest.raises(StepFailed, match="vmd11-lun have sectors of 4096 bytes, and clients can be given 512 only"):
-        first.carry_out(interface.Put(table=Table.REAL), lambda: False)
+        first.execute(interface.Put(table=Table.REAL), lambda: False)
     one.write("/sys/class/block/dm-5/queue/logical_block_size", "512\n")
     take(first, interface.Put(table=Table.REAL))
 
@@ -227,7 +227,7 @@ def test_a_front_that_cannot_be_made_whole_leaves_nothing(pair: tuple[FakeSystem
     for broken in ("dmsetup mknodes", "modprobe"):
         one.broken, one.log = (broken,), []
         with pytest.raises(StepFailed, match=broken):
-            Operations(one, VOLUME, "c1").carry_out(interface.Create(), lambda: False)
+            Operations(one, VOLUME, "c1").execute(interface.Create(), lambda: False)
         assert one.tables == {}
     assert not any(line.startswith("dmsetup") for line in one.log)  # a kernel without a module is told first
 
@@ -245,7 +245,7 @@ def test_the_state_of_a_path(pair: tuple[FakeSystem, FakeSystem], monkeypatch: p
     for number, name in enumerate(said):
         one.add_block(f"dm-{number}", mapped=name)
     monkeypatch.setattr(one, "mapper", lambda action, name: f"0 2048 multipath 2 0 0 0 1 {said[name]}")
-    assert flowing(one) == {"front-a": False, "front-b": True}
+    assert path_states(one) == {"front-a": False, "front-b": True}
 
 
 @pytest.mark.parametrize(

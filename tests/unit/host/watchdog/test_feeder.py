@@ -13,7 +13,7 @@ from quorate.host.shared_record import RecordReader, RecordWriter
 from quorate.host.stamp import ARMED, StampReader, StampWriter, watchdog_stamp_of
 from quorate.host.watchdog import arming, device
 from quorate.host.watchdog.device import KernelWatchdog, WatchdogError
-from quorate.host.watchdog.feeder import Feeder, Watched
+from quorate.host.watchdog.feeder import Feeder, WatchedProcess
 from quorate.model.ids import SECOND
 from quorate.model.promises import FeederState, FeederTerms, Promise, Renewals, VoteRule
 from quorate.model.watchdog_driver import DriverLimits
@@ -75,7 +75,7 @@ class Node:
                 self.manager.stamp(now)
             if is_renewed:
                 self.renewals.write(Renewals(peers=((2, now),), manager_at=now))
-            if self.feeder.turn(now):
+            if self.feeder.tick(now):
                 return self.second
         return None
 
@@ -159,7 +159,7 @@ def test_a_watchdog_that_refuses_once_is_fed_again(node):
 
 def test_the_watchdog_waits_for_the_disk_process_and_starves_without_it(node):
     disk = StampWriter(node.where.run / "disk.stamp", 0)
-    node.start_feeder(Watched("the disk process", StampReader(node.where.run / "disk.stamp"), SECOND))
+    node.start_feeder(WatchedProcess("the disk process", StampReader(node.where.run / "disk.stamp"), SECOND))
     node.run(3)
     assert not node.feeder.is_armed
     disk.stamp(104 * SECOND)

@@ -14,16 +14,16 @@ from pathlib import Path
 import pytest
 
 from quorate.host import clock
-from quorate.host.manager.own_attributes import GUARD_EVERY_NS, DiskGuardLook, WatchdogLook
+from quorate.host.manager.own_attributes import GUARD_EVERY_NS, DiskGuardCheck, WatchdogCheck
 from quorate.host.shared_record import RecordWriter
 from quorate.host.spare import GO, WAIT, is_ready
 from quorate.host.stamp import ARMED, StampReader, StampWriter
 from quorate.host.watchdog.device import HAND_OVER, KernelWatchdog, WatchdogError, open_watchdog
 from quorate.model.ids import SECOND
 from quorate.model.promises import NOTHING, FeederTerms
-from quorate.model.sentences import Sentence, halves
+from quorate.model.sentences import Sentence, unpack_remedy
 from quorate.model.settings import Settings
-from quorate.model.watchdog_driver import DriverLimits, problem_of_stopping, problem_of_time
+from quorate.model.watchdog_driver import DriverLimits, nowayout_problem, timeout_problem
 from quorate.tools.setup import check
 from tests import build
 from tests.waiting import PATIENCE_SECONDS, until
@@ -105,17 +105,17 @@ def device(tmp_path: Path) -> Iterator[Device]:
 
 def test_the_others_are_told_when_it_is_not_armed(tmp_path: Path) -> None:
     told: list[str | None] = []
-    looking = WatchdogLook(tmp_path, lambda event: told.append(event.request.value))  # type: ignore[union-attr]
+    looking = WatchdogCheck(tmp_path, lambda event: told.append(event.request.value))  # type: ignore[union-attr]
     own = StampWriter(tmp_path / "watchdog.stamp", 0)
     for second in range(1, 30):
         own.stamp(second * SECOND, ARMED if second in (5, 20) else 0)
-        looking.look(second * SECOND)
+        looking.check(second * SECOND)
     # a former manager's word is taken back; 10 s after it was armed last; and when it was armed again
     assert told == [None, "1", None]
     looking.forget()  # the view has changed
-    looking.look(31 * SECOND)
+    looking.check(31 * SECOND)
     looking.forget()
-    looking.look(32 * SECOND)
+    looking.check(32 * SECOND)
     assert told[3:] == ["1", "1"]
 
 
@@ -253,10 +253,10 @@ def test_what_a_driver_cannot_do_is_told_by_check(
 
 def test_what_a_driver_cannot_do_is_a_code() -> None:
     known = DriverLimits(least_s=10, most_s=20, is_for_good=True)
-    found = [problem_of_time(known, 5_000), problem_of_time(known, 25_000), problem_of_stopping(known, 15_000)]
-    codes = [what.code for what, _ in map(halves, found) if isinstance(what, Sentence)]
+    found = [timeout_problem(known, 5_000), timeout_problem(known, 25_000), nowayout_problem(known, 15_000)]
+    codes = [what.code for what, _ in map(unpack_remedy, found) if isinstance(what, Sentence)]
     assert codes == ["watchdog.time-short", "watchdog.time-long", "watchdog.not-disarmed"]
-    assert problem_of_time(known, 15_000) == problem_of_stopping(DriverLimits(), 15_000) == ""
+    assert timeout_problem(known, 15_000) == nowayout_problem(DriverLimits(), 15_000) == ""
 
 
 def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
@@ -266,23 +266,23 @@ def test_a_driver_that_cannot_do_the_time_is_not_opened(tmp_path: Path) -> None:
 
 def test_a_node_whose_disks_may_be_taken_away_says_when_nothing_looks_for_that(tmp_path: Path) -> None:
     told: list[str | None] = []
-    looking = DiskGuardLook(lambda event: told.append(event.request.value), tmp_path)  # type: ignore[union-attr]
-    looking.look(0)
+    looking = DiskGuardCheck(lambda event: told.append(event.request.value), tmp_path)  # type: ignore[union-attr]
+    looking.check(0)
     assert told == []  # no such device: nothing is said
     for agent in ("stonith:fence_ipmilan", "stonith:fence_scsi", "stonith:fence_mpath"):
-        looking.used(agent)
-    looking.look(1)
+        looking.add_agent(agent)
+    looking.check(1)
     assert told == ["fence_mpath fence_scsi"]
     scripts = tmp_path / "etc/watchdog.d"
     scripts.mkdir(parents=True)
     (scripts / "fence_scsi_check").write_text("#!/bin/sh\n")
     (scripts / "fence_scsi_check").chmod(0o755)
-    looking.look(1 + GUARD_EVERY_NS)
+    looking.check(1 + GUARD_EVERY_NS)
     assert told == ["fence_mpath fence_scsi"]  # the daemon that would run the script does not run
     (tmp_path / "run").mkdir()
     (tmp_path / "run/watchdog.pid").write_text(f"{os.getpid()}\n")
-    looking.look(1 + 2 * GUARD_EVERY_NS)
+    looking.check(1 + 2 * GUARD_EVERY_NS)
     assert told == ["fence_mpath fence_scsi", "fence_mpath"]
     looking.forget()  # the view has changed
-    looking.look(1 + 3 * GUARD_EVERY_NS)
+    looking.check(1 + 3 * GUARD_EVERY_NS)
     assert told[2:] == ["fence_mpath"]

@@ -15,7 +15,7 @@ from starlette.routing import Route
 
 from quorate.host.web import entrance as entrances
 from quorate.host.web.access import network_of
-from quorate.host.web.entrance import Entrance, greet
+from quorate.host.web.entrance import LimitedListener, mark_authenticated
 from quorate.host.web.server import bind, make_server
 from tests.waiting import PATIENCE_SECONDS
 
@@ -29,7 +29,7 @@ def is_open(connection: socket.socket) -> bool:
 
 
 class Door:
-    def __init__(self, entrance: Entrance) -> None:
+    def __init__(self, entrance: LimitedListener) -> None:
         self.entrance = entrance
         self.kept: list[socket.socket] = []
 
@@ -39,7 +39,7 @@ class Door:
         accepted, address = self.entrance.accept()
         self.kept += [connection, accepted]
         if client:
-            self.entrance.know(address, client)
+            self.entrance.set_client(address, client)
         return connection
 
 
@@ -90,10 +90,10 @@ def test_many_addresses_of_one_network_push_nobody_out(monkeypatch: pytest.Monke
 def test_who_has_asked_keeps_his_place_until_he_is_known() -> None:
     with door(8, 4) as entrance:
         asking = entrance.come()
-        entrance.entrance.heard(asking.getsockname())
+        entrance.entrance.on_request_head(asking.getsockname())
         silent = [entrance.come() for _ in range(20)]
         assert is_open(asking) and [is_open(each) for each in silent] == [False] * 17 + [True] * 3
-        entrance.entrance.answered(asking.getsockname())
+        entrance.entrance.on_response_sent(asking.getsockname())
         entrance.come()
         assert not is_open(asking)
 
@@ -101,10 +101,10 @@ def test_who_has_asked_keeps_his_place_until_he_is_known() -> None:
 def test_those_who_ask_without_end_push_out_nobody_who_has_just_come() -> None:
     with door(8, 4) as entrance:
         for _ in range(4):
-            entrance.entrance.heard(entrance.come().getsockname())
+            entrance.entrance.on_request_head(entrance.come().getsockname())
         fresh = entrance.come()
         assert is_open(fresh)
-        entrance.entrance.heard(fresh.getsockname())
+        entrance.entrance.on_request_head(fresh.getsockname())
         entrance.come()
         assert is_open(fresh)
 
@@ -124,7 +124,7 @@ def test_as_whom_a_stranger_is_counted(address: str, network: str) -> None:
 
 
 async def page(request: Request) -> Response:
-    greet(request.scope, "anna")
+    mark_authenticated(request.scope, "anna")
     return PlainTextResponse("hello")
 
 
@@ -141,7 +141,7 @@ def test_who_says_nothing_is_sent_away_and_who_has_asked_stays(monkeypatch: pyte
                 )
                 monkeypatch.setattr(entrances, "SILENT_NS", 0)
                 assert await asyncio.wait_for(silent[0].read(), PATIENCE_SECONDS) == b""
-            assert [guest.client for guest in listening._present()] == ["anna"]
+            assert [guest.client for guest in listening._open_connections()] == ["anna"]
             for _, writer in (asking, silent):
                 writer.close()
             server.should_exit = True

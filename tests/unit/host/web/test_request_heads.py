@@ -88,5 +88,5 @@ def test_what_proxies_and_old_programs_send_is_answered() -> None:
 @pytest.mark.parametrize("raw", REFUSED.values(), ids=REFUSED.keys())
 def test_the_receiver_of_answers_refuses_them_too(raw: bytes) -> None:
     with pytest.raises(Refused) as caught:
-        Exchange().received(raw)
+        Exchange().receive_data(raw)
     assert caught.value.status == 400

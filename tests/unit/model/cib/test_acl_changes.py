@@ -185,7 +185,7 @@ def test_a_patch_set_between_two_documents_is_judged_as_well() -> None:
 
 @pytest.mark.parametrize("xpath", ["//nvpair[@name='passwd']/@value", "//nvpair[matches(@name, 'passw')]", "//nvpair["])
 def test_a_denial_that_names_an_attribute_or_cannot_be_read_hides_what_it_means(xpath: str) -> None:
-    seen = acl.readable(document(f'deny xpath="{xpath}"'), "eve")
+    seen = acl.readable_copy(document(f'deny xpath="{xpath}"'), "eve")
     assert seen is None or b"secret" not in seen.serialize()
 
 

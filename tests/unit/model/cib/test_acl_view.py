@@ -71,7 +71,7 @@ CASES: dict[tuple[str, ...], str | None] = {
 def test_a_user_sees_what_the_lists_grant(rules: tuple[str, ...], expected: str | None) -> None:
     cib = document(*rules)
     before, elements = cib.serialize(), list(cib.root.iter())
-    seen = acl.readable(cib, "eve")
+    seen = acl.readable_copy(cib, "eve")
     assert (seen and seen.serialize().decode()) == (expected and expected.replace("\n", ""))
     assert cib.serialize() == before and list(cib.root.iter()) == elements
 
@@ -79,7 +79,7 @@ def test_a_user_sees_what_the_lists_grant(rules: tuple[str, ...], expected: str 
 def test_the_document_is_whole_again_after_an_error_and_after_sections_were_missed() -> None:
     cib = document('read xpath="//nodes"')
     before, elements = cib.serialize(), list(cib.root.iter())
-    with pytest.raises(KeyError), acl.shown(cib, "eve") as seen:
+    with pytest.raises(KeyError), acl.readable_view(cib, "eve") as seen:
         assert seen is not None and seen.section("acls") is None and not len(seen.status)
         etree.SubElement(seen.configuration, "crm_config")
         raise KeyError
@@ -96,7 +96,7 @@ def test_nothing_but_what_the_lists_speak_of_is_looked_at_one_by_one() -> None:
     cib = document('read xpath="/cib"', 'deny object-type="nvpair"')
     cib.status[0].append(etree.fromstring(f"<lrm>{operations}</lrm>"))
     began = time.process_time()
-    with acl.shown(cib, "eve") as seen:
+    with acl.readable_view(cib, "eve") as seen:
         assert seen is not None and len(seen.status[0][0]) == 10_000 and next(seen.root.iter("nvpair"), None) is None
     assert time.process_time() - began < 0.5
 
@@ -127,16 +127,16 @@ NOT_EVALUATED = [
 def test_searches_that_every_node_does(xpath: str) -> None:
     cib = document()
     by_libxml = [cib.root] if xpath == "/" else list(cib.root.xpath(xpath))
-    assert acl.is_evaluated(xpath) and acl.found(cib.root, xpath) == by_libxml
+    assert acl.is_supported(xpath) and acl.select_elements(cib.root, xpath) == by_libxml
 
 
 @pytest.mark.parametrize("xpath", NOT_EVALUATED)
 def test_what_cannot_be_evaluated_grants_nothing_and_denies_everything(xpath: str) -> None:
     search = xpath.replace("'", "&apos;").replace(">", "&gt;")
-    assert not acl.is_evaluated(xpath)
-    assert acl.readable(document(f'read xpath="{search}"'), "eve") is None
+    assert not acl.is_supported(xpath)
+    assert acl.readable_copy(document(f'read xpath="{search}"'), "eve") is None
     for attribute in ("", ' attribute="value"'):
         deeper = ('read xpath="//resources"', 'read object-type="nvpair" attribute="name"')
         cib = document('write xpath="/cib"', f'deny xpath="{search}"{attribute}', *deeper)
-        assert acl.readable(cib, "eve") is None
+        assert acl.readable_copy(cib, "eve") is None
         assert check(cib, "eve", Operation(kind="delete", xml=b'<primitive id="db"/>', section="resources"))

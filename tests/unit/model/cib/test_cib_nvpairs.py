@@ -6,11 +6,11 @@ import pytest
 
 from quorate.model.cib import Cib, CibError, apply, options_at
 from quorate.model.cib.nvpairs import (
-    PairPlace,
-    cluster_options_place,
-    defaults_place,
+    PairLocation,
+    cluster_options_location,
+    defaults_location,
     find_pairs,
-    resource_place,
+    resource_location,
     sanitize_id,
     set_pair,
     values,
@@ -25,21 +25,21 @@ TEXT = (
 )
 
 
-def resource_meta() -> PairPlace:
-    return resource_place(Cib.parse(TEXT), "r", "meta_attributes")
+def resource_meta() -> PairLocation:
+    return resource_location(Cib.parse(TEXT), "r", "meta_attributes")
 
 
 @pytest.mark.parametrize(
     ("place", "name", "id"),
     [
-        (cluster_options_place(), "no-quorum-policy", "cib-bootstrap-options-no-quorum-policy"),
-        (defaults_place("rsc_defaults"), "resource-stickiness", "rsc_defaults-options-resource-stickiness"),
-        (defaults_place("op_defaults"), "timeout", "op_defaults-options-timeout"),
+        (cluster_options_location(), "no-quorum-policy", "cib-bootstrap-options-no-quorum-policy"),
+        (defaults_location("rsc_defaults"), "resource-stickiness", "rsc_defaults-options-resource-stickiness"),
+        (defaults_location("op_defaults"), "timeout", "op_defaults-options-timeout"),
         (resource_meta(), "#health-x", "r-meta_attributes-.health-x"),
         (resource_meta(), "target-role", "r-meta_attributes-target-role"),
     ],
 )
-def test_a_pair_is_set_and_changed_in_each_place(place: PairPlace, name: str, id: str) -> None:
+def test_a_pair_is_set_and_changed_in_each_place(place: PairLocation, name: str, id: str) -> None:
     cib = Cib.parse(TEXT)
     for value in ("1", "2", "a'<>&\""):
         outcome = apply(cib, set_pair(cib, place, name, value))
@@ -51,28 +51,28 @@ def test_a_pair_is_set_and_changed_in_each_place(place: PairPlace, name: str, id
 
 def test_a_pair_stays_where_it_is() -> None:
     cib = Cib.parse(TEXT)
-    apply(cib, set_pair(cib, cluster_options_place(), "a", "1", set_id="mine", pair_id="odd"))
-    apply(cib, set_pair(cib, cluster_options_place(), "a", "2"))
+    apply(cib, set_pair(cib, cluster_options_location(), "a", "1", set_id="mine", pair_id="odd"))
+    apply(cib, set_pair(cib, cluster_options_location(), "a", "2"))
     found = cib.find_id("odd")
     assert found is not None and found.get("value") == "2"
-    assert values(cib, cluster_options_place()) == {"a": "2"}
+    assert values(cib, cluster_options_location()) == {"a": "2"}
 
 
 def test_an_option_is_found_under_every_name() -> None:
     cib = Cib.parse(TEXT)
-    apply(cib, set_pair(cib, cluster_options_place(), "fencing-enabled", "false"))
+    apply(cib, set_pair(cib, cluster_options_location(), "fencing-enabled", "false"))
     assert options_at(cib, 0).stonith_enabled is False
 
 
 def test_several_pairs_of_one_name_need_an_id() -> None:
     cib = Cib.parse(TEXT)
     for set_id in ("x", "y"):
-        apply(cib, set_pair(cib, cluster_options_place(), "a", set_id, set_id=set_id))
+        apply(cib, set_pair(cib, cluster_options_location(), "a", set_id, set_id=set_id))
     with pytest.raises(CibError, match="x-a, y-a") as caught:
-        set_pair(cib, cluster_options_place(), "a", "3")
+        set_pair(cib, cluster_options_location(), "a", "3")
     assert caught.value.report.exit_code == ExitCode.MULTIPLE
-    apply(cib, set_pair(cib, cluster_options_place(), "a", "3", set_id="x"))
-    assert [pair.get("value") for pair in find_pairs(cib, cluster_options_place(), "a")] == ["3", "y"]
+    apply(cib, set_pair(cib, cluster_options_location(), "a", "3", set_id="x"))
+    assert [pair.get("value") for pair in find_pairs(cib, cluster_options_location(), "a")] == ["3", "y"]
 
 
 def test_the_bootstrap_set_and_then_the_score_decide() -> None:
@@ -80,7 +80,7 @@ def test_the_bootstrap_set_and_then_the_score_decide() -> None:
     section = cib.section("crm_config")
     assert section is not None
     for set_id, rank, limit in (("low", "1", "1"), ("high", "2", "2"), ("cib-bootstrap-options", "0", "3")):
-        apply(cib, set_pair(cib, cluster_options_place(), "batch-limit", limit, set_id=set_id))
+        apply(cib, set_pair(cib, cluster_options_location(), "batch-limit", limit, set_id=set_id))
         found = cib.find_id(set_id)
         assert found is not None
         found.set("score", rank)
@@ -93,7 +93,7 @@ def test_the_bootstrap_set_and_then_the_score_decide() -> None:
 
 def test_an_unknown_resource_is_refused_with_nosuch() -> None:
     with pytest.raises(CibError) as caught:
-        resource_place(Cib.parse(TEXT), "zz", "meta_attributes")
+        resource_location(Cib.parse(TEXT), "zz", "meta_attributes")
     assert caught.value.report.exit_code == ExitCode.NOSUCH
 
 

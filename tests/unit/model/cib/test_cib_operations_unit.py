@@ -19,7 +19,7 @@ from quorate.model.cib import (
     query_paths,
     validate,
 )
-from quorate.model.cib.nvpairs import cluster_options_place, set_pair
+from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.reports import ExitCode
 from quorate.model.sentences import say
 from quorate.model.values import expand_score, score
@@ -149,7 +149,7 @@ def test_a_patch_may_put_another_configuration_in_the_place_of_the_whole(indexed
     version = document.version
     numbers = f'admin_epoch="{version.admin_epoch}" num_updates="{version.num_updates}"'
     other = Cib.parse(document.serialize())
-    apply(other, set_pair(other, cluster_options_place(), "stop-all-resources", "true"))
+    apply(other, set_pair(other, cluster_options_location(), "stop-all-resources", "true"))
     text = etree.tostring(other.configuration).decode()
     diff = (
         f'<diff format="2"><version><source {numbers} epoch="{version.epoch}"/><target {numbers} epoch="{version.epoch + 1}"/></version>'
@@ -228,16 +228,16 @@ def restricted() -> Cib:
 
 
 def test_access_is_free_for_root_or_when_not_enabled() -> None:
-    assert acl.readable(document := rich(), "ann") is document
-    assert acl.readable(document := restricted(), "root") is document
+    assert acl.readable_copy(document := rich(), "ann") is document
+    assert acl.readable_copy(document := restricted(), "root") is document
     assert not acl.is_restricted(restricted(), None)
 
 
 def test_a_user_reads_only_what_the_access_lists_allow() -> None:
     document = restricted()
-    assert acl.readable(document, "bob") is None
+    assert acl.readable_copy(document, "bob") is None
     for user, groups in (("ann", ()), ("bob", ("staff",))):
-        seen = acl.readable(document, user, groups)
+        seen = acl.readable_copy(document, user, groups)
         assert seen is not None
         assert seen.find_id("w1-m-t") is not None
         assert seen.find_id("w1-i-port") is None

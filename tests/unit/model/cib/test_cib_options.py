@@ -10,7 +10,7 @@ from lxml import etree
 
 from quorate.model import options
 from quorate.model.cib import Cib, apply, options_at
-from quorate.model.cib.nvpairs import cluster_options_place, set_pair
+from quorate.model.cib.nvpairs import cluster_options_location, set_pair
 from quorate.model.options import (
     CLUSTER,
     CLUSTER_OPTIONS,
@@ -23,7 +23,7 @@ from quorate.model.options import (
     option_value,
 )
 from quorate.model.options.__main__ import reference_page
-from quorate.model.reports import EXIT_DESCRIPTIONS, ExitCode, Flaw, ReportPlace, exit_description, exit_name
+from quorate.model.reports import EXIT_DESCRIPTIONS, Diagnostic, ExitCode, Location, exit_description, exit_name
 from tests import REPO_ROOT
 
 TABLES = (CLUSTER_OPTIONS, RESOURCE_OPTIONS, OPERATION_OPTIONS, FENCING_OPTIONS)
@@ -32,7 +32,7 @@ TABLES = (CLUSTER_OPTIONS, RESOURCE_OPTIONS, OPERATION_OPTIONS, FENCING_OPTIONS)
 def with_options(**pairs: str) -> Cib:
     cib = Cib.empty("3.20.1")
     for name, value in pairs.items():
-        assert apply(cib, set_pair(cib, cluster_options_place(), name.replace("_", "-"), value)).rc == 0
+        assert apply(cib, set_pair(cib, cluster_options_location(), name.replace("_", "-"), value)).rc == 0
     return cib
 
 
@@ -94,11 +94,11 @@ def test_the_reference_page_is_current() -> None:
 
 
 def test_reports_read_well() -> None:
-    place = ReportPlace(element="nvpair", id="a", line=3, file="f.xml")
-    report = Flaw(code="x", what="is odd", place=place, remedy="mend it")
+    place = Location(element="nvpair", id="a", line=3, file="f.xml")
+    report = Diagnostic(code="x", what="is odd", place=place, remedy="mend it")
     assert str(report) == "f.xml: <nvpair id='a'>, line 3: is odd (mend it)"
-    assert str(Flaw(code="x", what="is odd")) == "is odd"
-    assert str(ReportPlace(file="f")) == "f" and str(ReportPlace(id="a")) == "'a'"
+    assert str(Diagnostic(code="x", what="is odd")) == "is odd"
+    assert str(Location(file="f")) == "f" and str(Location(id="a")) == "'a'"
 
 
 def test_exit_codes_have_names_and_descriptions() -> None:

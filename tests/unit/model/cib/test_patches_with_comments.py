@@ -9,7 +9,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, Operation, apply, diff, patch
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 PARTS = ("<!--x-->", "<!--y-->", '<node id="1"/>', '<node id="2"/>', '<node id="3"/>')
 
@@ -27,7 +27,7 @@ def test_every_order_can_be_reached_and_no_comment_is_moved(every_place: bool) -
     for number, old in enumerate(orders):
         new = orders[(number * 71 + 13) % len(orders)]
         replica, wanted = document(old), document(new, epoch=2)
-        changes = diff(replica, wanted, every_place=every_place)
+        changes = diff(replica, wanted, all_moves=every_place)
         assert b'operation="move" path="/cib/configuration/nodes/comment"' not in changes
         outcome = patch(replica, changes)
         assert outcome.rc == 0, (old, new, changes, outcome.message)
@@ -51,7 +51,7 @@ def test_crm_diff_tells_all_that_changed_their_place_and_the_patch_can_be_applie
     """As Pacemaker 3.0.0 writes it: both of two elements, and attributes that kept their value."""
     old = document(("<!--x-->", '<node id="1" type="member" uname="a"/>', '<node id="2"/>'))
     new = document(("<!--x-->", '<node id="2"/>', '<node id="1" uname="a" type="member"/>'))
-    call, out, _ = captured("crm_diff", "-O", old.serialize().decode(), "-N", new.serialize().decode())
+    call, out, _ = capturing_invocation("crm_diff", "-O", old.serialize().decode(), "-N", new.serialize().decode())
     assert pacemaker_commands.execute(call) == 1
     changes = [
         (
@@ -75,7 +75,7 @@ def test_crm_diff_gives_the_result_no_version_that_the_changes_do_not_name() -> 
     changes = b"""<diff format="2"><version><source admin_epoch="0" epoch="1" num_updates="0"/>
         <target admin_epoch="0" epoch="2" num_updates="0"/></version>
         <change operation="delete" path="/cib/configuration/nodes/node[@id='1']"/></diff>"""
-    call, out, err = captured(
+    call, out, err = capturing_invocation(
         "crm_diff", "--cib", "-O", document(PARTS[2:4]).serialize().decode(), "-p", "-", stdin=changes
     )
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
@@ -116,7 +116,7 @@ def test_who_may_write_may_take_comments_away_with_the_elements_between_them() -
 @pytest.mark.parametrize(("option", "code", "epoch"), [((), 0, "7"), (("--cib",), 103, None)])
 def test_crm_diff_looks_at_versions_only_when_told_to(option: tuple[str, ...], code: int, epoch: str | None) -> None:
     changes = diff(document(PARTS[2:4]), document(PARTS[2:5])).decode()
-    call, out, err = captured(
+    call, out, err = capturing_invocation(
         "crm_diff", "-O", document(PARTS[2:4], epoch=7).serialize().decode(), "-p", "-", *option, stdin=changes.encode()
     )
     assert pacemaker_commands.execute(call) == code, err.getvalue()

@@ -55,7 +55,7 @@ def found(cib: Cib, search: str) -> list[Element]:
 @pytest.mark.parametrize("search", QUICK)
 def test_a_quick_search_finds_what_xpath_finds(search: str) -> None:
     cib = Cib.parse(CIB)
-    assert paths.is_quick(search) and paths.quick(cib.root, search) == found(cib, search)
+    assert paths.is_quick(search) and paths.quick_search(cib.root, search) == found(cib, search)
 
 
 steps = st.tuples(
@@ -69,12 +69,12 @@ steps = st.tuples(
 @given(st.lists(steps.map("".join), min_size=1, max_size=4).map("".join), st.sampled_from(["", "/@id"]))
 def test_whatever_is_quick_finds_the_same(path: str, end: str) -> None:
     cib = Cib.parse(CIB)
-    assert paths.quick(cib.root, path + end) == found(cib, path + end)
+    assert paths.quick_search(cib.root, path + end) == found(cib, path + end)
 
 
 @pytest.mark.parametrize("search", SLOW)
 def test_all_others_are_left_to_who_asks(search: str) -> None:
-    assert not paths.is_quick(search) and paths.quick(Cib.parse(CIB).root, search) is None
+    assert not paths.is_quick(search) and paths.quick_search(Cib.parse(CIB).root, search) is None
 
 
 def test_what_grew_with_the_square_of_the_document_does_not_any_more() -> None:
@@ -84,14 +84,14 @@ def test_what_grew_with_the_square_of_the_document_does_not_any_more() -> None:
         f'<cib><configuration/><status><node_state id="1" crmd="online">{operations}</node_state></status></cib>'.encode()
     )
     began = time.process_time()
-    assert paths.quick(cib.root, "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']") == []
+    assert paths.quick_search(cib.root, "//node_state[@crmd='online']//nvpair[@name='rmq-cookie']") == []
     assert time.process_time() - began < 1
 
 
 def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
     cib = Cib.parse(CIB)
     search = "//nvpair[@name='x' and @value='1']"
-    path = paths.path_to(paths.chosen("modify", found(cib, search)), search)
+    path = paths.path_to(paths.affected_matches("modify", found(cib, search)), search)
     group = "/cib/configuration/resources/group[@id='g']/primitive[@id='a']"
     assert path == f"{group}/meta_attributes[@id='am']/nvpair[@id='x'][@name='x'][@value='1']"
     change = Operation(kind="modify", xpath=path, xml=b'<nvpair id="x" value="2"/>')
@@ -104,7 +104,7 @@ def test_a_change_names_what_was_found_by_ids_and_by_what_was_asked() -> None:
 )
 def test_deletions_take_away_what_was_found(search: str) -> None:
     ours, theirs = Cib.parse(CIB), Cib.parse(CIB)
-    deletions = paths.deletions(paths.chosen("delete-all", found(ours, search)), search)
+    deletions = paths.deletions(paths.affected_matches("delete-all", found(ours, search)), search)
     assert all(paths.is_path(each.get("path", "")) for each in etree.fromstring(deletions))
     assert apply(ours, Operation(kind="patch", xml=deletions), validate=False).rc == 0
     assert apply(theirs, Operation(kind="delete-all", xpath=search), validate=False).rc == 0

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.posix.program import STATES_MAX
 
 
@@ -38,13 +38,13 @@ from quorate.model.posix.program import STATES_MAX
     ],
 )
 def test_a_pattern_finds_the_names_that_match(pattern: str, found: list[str], missed: list[str]) -> None:
-    assert [name for name in found + missed if compiled(pattern).search(name)] == found
+    assert [name for name in found + missed if compile_pattern(pattern).search(name)] == found
 
 
 def test_case_and_the_beginning() -> None:
-    assert compiled("^N[a-c]$", any_case=True).search("nB") and not compiled("^N[a-c]$").search("nB")
-    assert not compiled("[^a]", any_case=True).search("aA")
-    assert compiled("b|c", at_start=True).search("bx") and not compiled("b|c", at_start=True).search("xc")
+    assert compile_pattern("^N[a-c]$", any_case=True).search("nB") and not compile_pattern("^N[a-c]$").search("nB")
+    assert not compile_pattern("[^a]", any_case=True).search("aA")
+    assert compile_pattern("b|c", at_start=True).search("bx") and not compile_pattern("b|c", at_start=True).search("xc")
 
 
 @pytest.mark.parametrize(
@@ -63,13 +63,13 @@ def test_case_and_the_beginning() -> None:
     ],
 )
 def test_groups_hold_the_parts_that_they_matched(pattern: str, name: str, held: list[str]) -> None:
-    match = compiled(pattern).search(name)
+    match = compile_pattern(pattern).search(name)
     assert match is not None and [match[number] for number in range(len(held))] == held
 
 
 def test_references_are_replaced() -> None:
-    match = compiled("^vm-(.*)-(.*)$").search("vm-a-b")
-    assert match is not None and match.expanded("%1.%2-%3 100% %0") == "a.b- 100% vm-a-b"
+    match = compile_pattern("^vm-(.*)-(.*)$").search("vm-a-b")
+    assert match is not None and match.expand("%1.%2-%3 100% %0") == "a.b- 100% vm-a-b"
 
 
 @pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def test_references_are_replaced() -> None:
 )
 def test_a_bad_pattern_is_refused_with_its_reason(pattern: str, text: str) -> None:
     with pytest.raises(PatternError) as caught:
-        compiled(pattern)
+        compile_pattern(pattern)
     assert text in str(caught.value)
 
 
@@ -106,7 +106,7 @@ def test_a_bad_pattern_is_refused_with_its_reason(pattern: str, text: str) -> No
 def test_no_pattern_takes_long(pattern: str) -> None:
     name = "a" * 150 + "-"
     began = time.process_time()
-    assert compiled(pattern).search(name) is None
+    assert compile_pattern(pattern).search(name) is None
     assert time.process_time() - began < 5
 
 
@@ -129,14 +129,14 @@ names = st.text("ab-", max_size=8)
 @given(st.sampled_from(["", "^"]), trees, st.sampled_from(["", "$"]), names)
 def test_it_finds_what_re_finds(begin: str, tree: str, end: str, name: str) -> None:
     pattern = begin + tree + end
-    assert (compiled(pattern).search(name) is None) == (re.search(pattern, name) is None)
+    assert (compile_pattern(pattern).search(name) is None) == (re.search(pattern, name) is None)
 
 
 @settings(max_examples=100, deadline=None)
 @given(trees, names)
 def test_it_takes_the_longest_of_what_begins_first(tree: str, name: str) -> None:
     spans = [(i, j) for i in range(len(name) + 1) for j in range(len(name), i - 1, -1) if re.fullmatch(tree, name[i:j])]
-    match = compiled(tree).search(name)
+    match = compile_pattern(tree).search(name)
     assert (None if match is None else match[0]) == (name[slice(*spans[0])] if spans else None)
 
 
@@ -147,7 +147,7 @@ parts = st.sampled_from(["a*", "[ab]+", "b?a", "(?:ab)*", "(?:a|b){1,3}", ".?"])
 @given(st.lists(parts, min_size=1, max_size=4), st.lists(st.text("ab", max_size=4), min_size=1, max_size=4))
 def test_groups_hold_what_they_do_in_re(groups: list[str], texts: list[str]) -> None:
     pattern, name = f"^{'-'.join(f'({each})' for each in groups)}$", "-".join(texts)
-    ours, theirs = compiled(pattern).search(name), re.search(pattern, name)
+    ours, theirs = compile_pattern(pattern).search(name), re.search(pattern, name)
     assert (ours is None) == (theirs is None)
     if ours is not None and theirs is not None:
         assert [ours[number] for number in range(len(groups) + 1)] == [
@@ -157,4 +157,4 @@ def test_groups_hold_what_they_do_in_re(groups: list[str], texts: list[str]) -> 
 
 def test_a_very_long_pattern_is_refused_before_it_is_parsed() -> None:
     with pytest.raises(PatternError, match="longer than 32768 characters"):
-        compiled("(" + "a" * 500_000)
+        compile_pattern("(" + "a" * 500_000)

@@ -12,7 +12,7 @@ from lxml import etree
 
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.time import parse_moment, parse_zoned
-from quorate.model.zones import DAY, UTC, Zone, find_zone, fixed
+from quorate.model.zones import DAY, UTC, Zone, find_zone, fixed_zone
 
 
 def zone(name: str) -> Zone:
@@ -144,7 +144,7 @@ def test_a_date_without_a_zone_is_local_and_one_with_a_zone_is_not() -> None:
     assert parse_moment("2026-12-01", None, berlin) == utc(
         "2026-12-01 00:00"
     )  # a day alone begins in UTC, as the peer's
-    assert parse_zoned("2026-12-01 12:00 +05:30") == (utc("2026-12-01 06:30"), fixed(19_800))
+    assert parse_zoned("2026-12-01 12:00 +05:30") == (utc("2026-12-01 06:30"), fixed_zone(19_800))
 
 
 def test_times_that_the_clock_skips_or_shows_twice_come_when_it_first_shows_them_or_more() -> None:
@@ -162,5 +162,5 @@ def test_a_day_lasts_until_the_same_hour_of_the_next_also_when_the_clock_is_chan
 
 
 def test_no_zone_is_utc() -> None:
-    assert (UTC.offset(0), UTC.moment(5), fixed(0)) == (0, 5, UTC)
-    assert [fixed(offset).offset(10**9) for offset in (3600, -12_600)] == [3600, -12_600]
+    assert (UTC.offset(0), UTC.moment(5), fixed_zone(0)) == (0, 5, UTC)
+    assert [fixed_zone(offset).offset(10**9) for offset in (3600, -12_600)] == [3600, -12_600]

@@ -6,7 +6,7 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.messages import settings as protocol
 from quorate.model.settings import Settings, SettingsError
-from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_in, differences
+from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_settings, differences
 from quorate.model.words import in_words
 
 FILE = """
@@ -45,16 +45,16 @@ token_file = "/etc/quorate/token"
 
 def test_settings_survive_the_way_through_the_cib():
     chosen = Settings.parse(FILE, "quorate.toml")
-    agreed = Agreed.of(chosen)
+    agreed = Agreed.from_settings(chosen)
     assert Agreed.parse(agreed.text) == agreed
-    assert agreed.over(chosen) == chosen
+    assert agreed.apply_to(chosen) == chosen
     cib = Cib.empty(feature_set="3.16.1", cluster_name="demo")
-    assert agreed_in(cib) is None
+    assert agreed_settings(cib) is None
     options = cib.section("crm_config")
     holder = options.makeelement("cluster_property_set", {"id": SET})
     holder.append(holder.makeelement("nvpair", {"id": f"{SET}-1", "name": NAME, "value": agreed.text}))
     options.append(holder)
-    assert agreed_in(Cib.parse(cib.serialize())) == agreed
+    assert agreed_settings(Cib.parse(cib.serialize())) == agreed
 
 
 def test_a_link_keeps_its_number():
@@ -73,14 +73,14 @@ def test_what_is_no_settings_is_refused():
 
 def test_differences_are_told_in_words():
     chosen = Settings.parse(FILE, "x")
-    agreed = Agreed.of(chosen)
+    agreed = Agreed.from_settings(chosen)
     other = (
         FILE.replace("id = 2", "id = 2\nvotes = 3")
         .replace('"10.0.0.2"', '"10.0.0.9"')
         .replace('name = "lock"', 'name = "locks"')
     )
     other = other.replace('node = "n1"', 'node = "n1"\ntoken_ms = 2000')
-    told = tuple(in_words(each) for each in differences(agreed, Agreed.of(Settings.parse(other, "x"))))
+    told = tuple(in_words(each) for each in differences(agreed, Agreed.from_settings(Settings.parse(other, "x"))))
     assert told[:4] == (
         "node n2 has another votes",
         "link net0 has another addresses",
@@ -92,7 +92,7 @@ def test_differences_are_told_in_words():
 
 
 def test_requests_about_settings_survive_the_socket():
-    agreed = Agreed.of(Settings.parse(FILE, "x"))
+    agreed = Agreed.from_settings(Settings.parse(FILE, "x"))
     asked = protocol.SettingsChange(serial=1, request="a", next=agreed)
     assert msgspec.msgpack.decode(msgspec.msgpack.encode(asked), type=protocol.SettingsChange) == asked
     told = protocol.SettingsReply(

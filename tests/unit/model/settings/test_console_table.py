@@ -20,10 +20,10 @@ def parsed(table: str) -> Settings:
 def test_addresses_and_names_are_read_from_the_table() -> None:
     chosen = parsed('listen = "0.0.0.0:7480"\nnames = ["db1.example.org"]\nmetrics_listen = "[::1]:9664"')
     assert (chosen.console.listen, chosen.console.metrics) == (("0.0.0.0", 7480), ("::1", 9664))
-    assert chosen.console.is_on and not chosen.console.is_plain
+    assert chosen.console.is_enabled and not chosen.console.is_plain
     assert names_of(chosen)[:3] == ("db1.example.org", "10.0.0.1", "n1")
     assert parsed('listen = "127.0.0.1:7480"').console.is_plain
-    assert not parsed("").console.is_on
+    assert not parsed("").console.is_enabled
 
 
 @pytest.mark.parametrize(

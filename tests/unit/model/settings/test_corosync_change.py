@@ -11,7 +11,7 @@ from quorate.model.arbiters import Arbiter
 from quorate.model.sentences import say
 from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
 from quorate.model.settings import corosync as corosync_conf
-from quorate.model.settings.corosync_change import corrected, plan
+from quorate.model.settings.corosync_change import plan, update_pings
 
 from .corosync_conf_helpers import parsed
 
@@ -35,7 +35,7 @@ def moved(link: UdpLink, port: int = 0) -> UdpLink:
 
 
 NET0, NET1 = (link for link in parsed().links if isinstance(link, UdpLink))
-FILE = corosync_conf.write(parsed()) + EXTRA
+FILE = corosync_conf.format_conf(parsed()) + EXTRA
 
 
 def test_what_is_so_already_is_left_alone() -> None:
@@ -60,7 +60,7 @@ def test_an_arbiter_takes_the_veto_from_votequorum() -> None:
     """It would stop the node that the arbiter lets go on. Without the arbiter, it counts again."""
     alone = msgspec.structs.replace(parsed(links=1), nodes=parsed().nodes[:2], quorum=Quorum())
     helped = msgspec.structs.replace(alone, arbiters=(Arbiter(name="q", kind="lock"),))
-    file = corosync_conf.write(alone)
+    file = corosync_conf.format_conf(alone)
     (made,) = plan(file, alone, helped).steps
     assert "two_node: 1" not in file and "two_node: 1" in made and plan(made, helped, helped).steps == ()
     (back,) = plan(made, helped, alone).steps
@@ -97,7 +97,7 @@ def test_the_users_own_times_stay_while_the_token_does() -> None:
 
 def former(token_ms: int = 1000, links: int = 2) -> str:
     """As earlier versions wrote it."""
-    text = corosync_conf.write(parsed(token_ms, links)) + EXTRA
+    text = corosync_conf.format_conf(parsed(token_ms, links)) + EXTRA
     text = re.sub(r"    (link_mode|token_retransmits_before_loss_const): .*\n", "", text)
     timeout = min(250, token_ms // 4)
     text = re.sub(r"knet_ping_timeout: .*", f"knet_ping_timeout: {timeout}", text)
@@ -108,21 +108,21 @@ def former(token_ms: int = 1000, links: int = 2) -> str:
 @pytest.mark.parametrize("token_ms", [200, 500, 1000, 3000])
 def test_the_times_of_an_earlier_version_are_corrected(token_ms: int, links: int) -> None:
     chosen = parsed(token_ms, links)
-    text = corrected(former(token_ms, links), chosen)
+    text = update_pings(former(token_ms, links), chosen)
     assert {each.what.code for each in corosync_conf.check(text, chosen)} <= {"conf.switched-off"}
     assert (
         "link_mode: active" in text and "model: net" in text and "# of the house" in text and text.count(" token:") == 1
     )
-    assert corrected(text, chosen) == text
+    assert update_pings(text, chosen) == text
     assert plan(former(token_ms, links), chosen, chosen).final == text, "and with the next change of the settings"
 
 
 def test_times_of_a_person_stay_at_a_start() -> None:
     own = FILE.replace("knet_ping_timeout: 700", "knet_ping_timeout: 400")
-    assert corrected(own, parsed()) == own
-    assert corrected("totem {", parsed()) == "totem {"
+    assert update_pings(own, parsed()) == own
+    assert update_pings("totem {", parsed()) == "totem {"
     broken = former().replace("aes256", "none")
-    assert corrected(broken, parsed()) == broken
+    assert update_pings(broken, parsed()) == broken
 
 
 def test_pings_fit_the_number_of_links() -> None:
@@ -166,10 +166,10 @@ def test_votequorum_takes_nothing_from_one_of_two_nodes_whose_quorum_others_deci
     after = pair(Quorum(auto_tie_breaker=decides == "tie breaker", wait_for_all=False))
     if decides == "arbiter":
         after = msgspec.structs.replace(after, arbiters=(Arbiter(name="office", kind="lock"),))
-    for text in (corosync_conf.write(after), plan(corosync_conf.write(before), before, after).final):
+    for text in (corosync_conf.format_conf(after), plan(corosync_conf.format_conf(before), before, after).final):
         assert text.count("two_node: 1") == 1 and text.count("wait_for_all: 0") == 1 and "wait_for_all: 1" not in text
         assert corosync_conf.check(text, after) == []
-    (told,) = corosync_conf.check(corosync_conf.write(after).replace("two_node: 1", ""), after)
+    (told,) = corosync_conf.check(corosync_conf.format_conf(after).replace("two_node: 1", ""), after)
     assert told.what == say("conf.two-node-decided")
-    with_device = plan(corosync_conf.write(pair(Quorum())) + EXTRA, pair(Quorum()), after).final
+    with_device = plan(corosync_conf.format_conf(pair(Quorum())) + EXTRA, pair(Quorum()), after).final
     assert "two_node" not in with_device, "Corosync refuses both"

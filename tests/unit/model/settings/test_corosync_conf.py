@@ -26,11 +26,11 @@ def codes(text: str) -> list[str]:
 
 @pytest.mark.parametrize("token_ms", [200, 1000, 30_000])
 def test_what_is_written_is_sound(token_ms: int) -> None:
-    text = corosync_conf.write(parsed(token_ms))
+    text = corosync_conf.format_conf(parsed(token_ms))
     assert [each.what.code for each in corosync_conf.check(text, parsed(token_ms))] == (
         ["conf.switched-off"] if token_ms < 1000 else []
     )
-    assert corosync_conf.check(corosync_conf.write(parsed(token_ms, links=1)), parsed(token_ms, links=1)) == []
+    assert corosync_conf.check(corosync_conf.format_conf(parsed(token_ms, links=1)), parsed(token_ms, links=1)) == []
     token, consensus = corosync_conf.effective_times(corosync_conf.parse(text, ""))
     assert token + consensus == token_ms and consensus * 10 >= token * 12
 
@@ -40,7 +40,7 @@ def test_what_is_written_is_sound(token_ms: int) -> None:
 def test_times_are_possible_for_libknet_and_corosync(token_ms: int, links: int) -> None:
     """libknet asks at its links every 200 ms, whatever it is told, and from 1.27 on takes no shorter time-out; Corosync sends a token
     again after 30 ms or later (totemconfig.c, MINIMUM_TIMEOUT)."""
-    totem = corosync_conf.parse(corosync_conf.write(parsed(token_ms, links)), "").merged("totem")
+    totem = corosync_conf.parse(corosync_conf.format_conf(parsed(token_ms, links)), "").merged_section("totem")
     for interface in totem.all("interface"):
         interval, timeout = (int(interface.values[key]) for key in ("knet_ping_interval", "knet_ping_timeout"))
         lost = (timeout - 1) // 200  # answers in a row that may be missing
@@ -58,7 +58,7 @@ def test_corosync_accepts_the_written_file(tmp_path: Path, token_ms: int) -> Non
         pytest.skip("Corosync is not installed")
     key, conf = tmp_path / "authkey", tmp_path / "corosync.conf"
     key.write_bytes(bytes(corosync_conf.KEY_BYTES))
-    text = corosync_conf.write(parsed(token_ms), key_file=str(key))
+    text = corosync_conf.format_conf(parsed(token_ms), key_file=str(key))
     conf.write_text(text.replace("10.0.0.", "127.0.0.").replace("10.1.0.", "127.0.1."))  # it looks for itself
     done = subprocess.run([program, "-t", "-c", str(conf)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
@@ -86,26 +86,28 @@ def test_corosync_accepts_the_written_file(tmp_path: Path, token_ms: int) -> Non
     ],
 )
 def test_faults_are_named(before: str, after: str, code: str) -> None:
-    text = corosync_conf.write(parsed())
+    text = corosync_conf.format_conf(parsed())
     assert before in text
     assert f"conf.{code}" in codes(text.replace(before, after, 1))
 
 
 def test_times_that_corosync_cannot_keep_are_named() -> None:
-    text = corosync_conf.write(parsed())
+    text = corosync_conf.format_conf(parsed())
     shaky = text.replace("_timeout: 700", "_timeout: 250", 1).replace("_interval: 200", "_interval: 50", 1)
     assert found(shaky) == [] and found(shaky, "warning") == [
         "c.conf: totem.interface 0: one lost packet is enough to take link net0 down: Corosync waits 250 ms for an answer, and asks every "
         "200 ms; write knet_ping_interval: 200, knet_ping_timeout: 700 and knet_pong_count: 2 on all nodes, then run `corosync-cfgtool -R`"
     ]
-    assert found(corosync_conf.write(parsed(500)), "warning", 500) == [
+    assert found(corosync_conf.format_conf(parsed(500)), "warning", 500) == [
         "c.conf: totem.token: if the interface of a link is switched off, a healthy node can be lost although another link works: Corosync "
         "needs up to 1000 ms to use the other one alone, and a peer is lost after 500 ms; set token_ms to 1000 or more (`quorate set "
         "token_ms=1000`)"
     ]
     late = text.replace("knet_ping_timeout: 700", "knet_ping_timeout: 900").replace("    link_mode: active\n", "")
     assert codes(late) == ["conf.takeover-late"]
-    refused = corosync_conf.write(parsed(200, links=1)).replace("    token_retransmits_before_loss_const: 2\n", "")
+    refused = corosync_conf.format_conf(parsed(200, links=1)).replace(
+        "    token_retransmits_before_loss_const: 2\n", ""
+    )
     assert [str(each) for each in corosync_conf.check(refused, parsed(200, links=1), "c.conf")] == [
         "c.conf: totem.token: Corosync does not start with a token of 90 ms: it would send it again after 21 ms, and takes 30 ms or more; "
         "write token_retransmits_before_loss_const: 2"
@@ -113,7 +115,7 @@ def test_times_that_corosync_cannot_keep_are_named() -> None:
 
 
 def test_a_fault_is_told_with_its_place_and_remedy() -> None:
-    text = corosync_conf.write(parsed())
+    text = corosync_conf.format_conf(parsed())
     short = (
         "c.conf: totem.token: is shorter than the manager can keep: a peer is lost after 846 ms (token 300 and consensus 546), and "
         "quorate.toml says token_ms = 1000; write token: 454, token_coefficient: 0, consensus: 546, or change token_ms in quorate.toml on "
@@ -126,7 +128,7 @@ def test_a_fault_is_told_with_its_place_and_remedy() -> None:
 
 
 def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
-    text = corosync_conf.write(parsed())
+    text = corosync_conf.format_conf(parsed())
     for line in ("    token: 454\n", "    token_coefficient: 0\n", "    consensus: 546\n"):
         text = text.replace(line, "")
     assert found(text) == []
@@ -141,7 +143,7 @@ def test_corosyncs_own_defaults_are_slow_not_wrong() -> None:
 def test_what_corosync_cannot_do_is_refused() -> None:
     cable = TOML + '[[links]]\nname = "ser0"\nkind = "serial"\ndevices = {{ a = "/dev/ttyS0", b = "/dev/ttyS0" }}\n'
     with pytest.raises(SaidError) as refused:
-        corosync_conf.write(Settings.parse(cable.format(token_ms=1000), "quorate.toml"))
+        corosync_conf.format_conf(Settings.parse(cable.format(token_ms=1000), "quorate.toml"))
     assert refused.value.said == say("conf.no-serial", links=("ser0",))
 
 
@@ -165,7 +167,7 @@ def test_the_key_is_private_and_long_enough() -> None:
 
 def test_what_an_editor_puts_before_the_first_line() -> None:
     """Corosync takes a byte order mark for a part of the first word, and says nothing: it would run without its section totem."""
-    text = corosync_conf.write(parsed())
+    text = corosync_conf.format_conf(parsed())
     assert found("\ufeff" + text.replace("\n", "\r\n")) == [], "a comment comes first"
     assert codes("\ufeff" + text.partition("\n")[2]) == ["conf.marked"]
     assert codes(text.replace("version: 2", "version:\u00a02")) == ["conf.unseen"]

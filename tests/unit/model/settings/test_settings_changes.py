@@ -9,7 +9,7 @@ from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
 
-PAIR = Agreed.of(
+PAIR = Agreed.from_settings(
     Settings.parse(
         """
 cluster = "demo"
@@ -44,74 +44,74 @@ LOCK = {"url": "https://lock:5480", "token_file": "/etc/quorate/token"}
 
 
 def test_a_third_node_ends_two_node_and_its_removal_brings_it_back():
-    three = change.node_added(PAIR, "n3", ["10.0.0.3", "10.1.0.3"])
+    three = change.add_node(PAIR, "n3", ["10.0.0.3", "10.1.0.3"])
     assert three.nodes[2] == ConfiguredNode(name="n3", id=3)
     assert [link.addresses["n3"] for link in (three.links[0], three.links[2])] == ["10.0.0.3", "10.1.0.3"]
     assert not three.quorum.two_node and not three.quorum.wait_for_all
-    assert change.node_removed(three, "n3") == PAIR
+    assert change.remove_node(three, "n3") == PAIR
 
 
 def test_a_cable_goes_with_its_node():
-    alone = change.node_removed(PAIR, "n2")
+    alone = change.remove_node(PAIR, "n2")
     assert [link.name for link in alone.links] == ["net0", "net1"]
     assert [link.number for link in alone.links] == [0, 2]
-    assert change.link_added(alone, "net2", {"n1": "10.2.0.1"}, {}).links[2].number == 3
+    assert change.add_link(alone, "net2", {"n1": "10.2.0.1"}, {}).links[2].number == 3
 
 
 def test_a_new_name_is_everywhere():
-    agreed = change.node_renamed(PAIR, "n2", "db2")
+    agreed = change.rename_node(PAIR, "n2", "db2")
     assert agreed.name_of(2) == "db2"
     assert all("n2" not in (getattr(link, "addresses", None) or link.devices) for link in agreed.links)
 
 
 def test_an_arbiter_that_votes_takes_the_place_of_two_node_in_one_step():
-    agreed = change.arbiter_added(PAIR, "office", "lock", {**LOCK, "lease_ms": "9000"})
+    agreed = change.add_arbiter(PAIR, "office", "lock", {**LOCK, "lease_ms": "9000"})
     assert not agreed.quorum.two_node and agreed.arbiters[0].lease_ms == 9000
-    assert effect.votes(agreed) == effect.Votes(total=3, needed=2, may_fail=1)
-    moved = change.arbiter_changed(agreed, "office", {"url": "https://other:5480"})
+    assert effect.count_votes(agreed) == effect.Votes(total=3, needed=2, may_fail=1)
+    moved = change.change_arbiter(agreed, "office", {"url": "https://other:5480"})
     assert moved.arbiters[0].option("url") == "https://other:5480"
-    assert change.arbiter_removed(agreed, "office") == PAIR
+    assert change.remove_arbiter(agreed, "office") == PAIR
 
 
 def test_what_somebody_has_chosen_stays():
     chosen = change.options_set(PAIR, {"two_node": "false", "votes.n1": "2", "token_ms": "2000", "token_min_ms": "250"})
     assert (chosen.nodes[0].votes, chosen.token_ms, chosen.token_min_ms) == (2, 2000, 250)
     assert change.options_set(chosen, {"token_min_ms": "0"}).token_min_ms == 0
-    with_delay = change.arbiter_added(chosen, "later", "delay", {})
+    with_delay = change.add_arbiter(chosen, "later", "delay", {})
     assert not with_delay.quorum.two_node
 
 
 @pytest.mark.parametrize(
     ("wrong", "sentence"),
     [
-        (lambda: change.node_added(PAIR, "n1", ["10.0.0.3", "10.1.0.3"]), "there is a node n1 already"),
-        (lambda: change.node_added(PAIR, "n3", ["10.0.0.2", "10.1.0.3"]), "10.0.0.2 is the address of n2 on link net0"),
+        (lambda: change.add_node(PAIR, "n1", ["10.0.0.3", "10.1.0.3"]), "there is a node n1 already"),
+        (lambda: change.add_node(PAIR, "n3", ["10.0.0.2", "10.1.0.3"]), "10.0.0.2 is the address of n2 on link net0"),
         (
-            lambda: change.node_added(PAIR, "n3", ["10.0.0.3"]),
+            lambda: change.add_node(PAIR, "n3", ["10.0.0.3"]),
             r"n3 needs 2 addresses, one for each link \(net0, net1\)",
         ),
         (
-            lambda: change.node_added(PAIR, "n3", ["cellar", "10.1.0.3"]),
+            lambda: change.add_node(PAIR, "n3", ["cellar", "10.1.0.3"]),
             "link net0: 'cellar' of n3 is not an IP address",
         ),
-        (lambda: change.node_added(PAIR, "n 3", ["10.0.0.3", "10.1.0.3"]), "'n 3' is not a name"),
-        (lambda: change.node_removed(PAIR, "n3"), "there is no node n3; there are n1, n2"),
-        (lambda: change.node_removed(change.node_removed(PAIR, "n2"), "n1"), "n1 is the last node"),
-        (lambda: change.node_renamed(PAIR, "n1", "n2"), "there is a node n2 already"),
+        (lambda: change.add_node(PAIR, "n 3", ["10.0.0.3", "10.1.0.3"]), "'n 3' is not a name"),
+        (lambda: change.remove_node(PAIR, "n3"), "there is no node n3; there are n1, n2"),
+        (lambda: change.remove_node(change.remove_node(PAIR, "n2"), "n1"), "n1 is the last node"),
+        (lambda: change.rename_node(PAIR, "n1", "n2"), "there is a node n2 already"),
         (lambda: change.options_set(PAIR, {"tokenms": "5"}), "there is no option tokenms; did you mean token_ms"),
         (lambda: change.options_set(PAIR, {"state_dir": "/x"}), "state_dir belongs to each machine"),
         (lambda: change.options_set(PAIR, {"token_ms": "soon"}), "token_ms: 'soon' is not a whole number"),
         (lambda: change.options_set(PAIR, {"votes.n9": "1"}), "there is no node n9"),
         (
-            lambda: change.link_removed(change.link_removed(change.link_removed(PAIR, "ser0"), "net1"), "net0"),
+            lambda: change.remove_link(change.remove_link(change.remove_link(PAIR, "ser0"), "net1"), "net0"),
             "is the only link",
         ),
-        (lambda: change.link_changed(PAIR, "net0", {"n1": "10.0.0.2"}, {}), "10.0.0.2 is the address of two nodes"),
-        (lambda: change.link_changed(PAIR, "net0", {}, {"speed": "1"}), "there is no key speed"),
-        (lambda: change.engine_changed(PAIR, "corosync"), "multicast is a link of the embedded engine"),
+        (lambda: change.change_link(PAIR, "net0", {"n1": "10.0.0.2"}, {}), "10.0.0.2 is the address of two nodes"),
+        (lambda: change.change_link(PAIR, "net0", {}, {"speed": "1"}), "there is no key speed"),
+        (lambda: change.change_engine(PAIR, "corosync"), "multicast is a link of the embedded engine"),
         (lambda: change.options_set(PAIR, {"engine": "corosync"}), "`quorate engine corosync` changes it"),
-        (lambda: change.arbiter_added(PAIR, "x", "lock", {}), "arbiter x: url: is missing"),
-        (lambda: change.arbiter_added(PAIR, "x", "oracle", {}), "'oracle' is not one of its values"),
+        (lambda: change.add_arbiter(PAIR, "x", "lock", {}), "arbiter x: url: is missing"),
+        (lambda: change.add_arbiter(PAIR, "x", "oracle", {}), "'oracle' is not one of its values"),
     ],
 )
 def test_what_cannot_be_is_said_in_words_of_the_command(wrong, sentence):
@@ -121,11 +121,11 @@ def test_what_cannot_be_is_said_in_words_of_the_command(wrong, sentence):
 
 
 def told(former: Agreed, agreed: Agreed) -> tuple[str, ...]:
-    return tuple(map(in_words, effect.lines(former, agreed)))
+    return tuple(map(in_words, effect.describe_change(former, agreed)))
 
 
 def test_the_effect_in_words():
-    three = change.node_added(PAIR, "n3", ["10.0.0.3", "10.1.0.3"])
+    three = change.add_node(PAIR, "n3", ["10.0.0.3", "10.1.0.3"])
     assert told(PAIR, three) == (
         "node n3 is added (id 3): 10.0.0.3 on net0, 10.1.0.3 on net1",
         "two_node: true -> false",
@@ -134,13 +134,13 @@ def test_the_effect_in_words():
     )
     heavy = change.options_set(PAIR, {"votes.n1": "9", "two_node": "false"})
     assert told(PAIR, heavy)[-1].endswith("votes: 10, of which 6 are needed (before: 2 of 2); only n2 may fail")
-    renamed = change.node_renamed(PAIR, "n2", "db2")
+    renamed = change.rename_node(PAIR, "n2", "db2")
     assert told(PAIR, renamed) == ("node n2 is called db2",)
-    moved = change.link_changed(PAIR, "net0", {"n1": "10.0.0.9"}, {"port": "5407"})
+    moved = change.change_link(PAIR, "net0", {"n1": "10.0.0.9"}, {"port": "5407"})
     assert told(PAIR, moved) == ("link net0, n1: 10.0.0.1 -> 10.0.0.9", "link net0, port: 5405 -> 5407")
-    office = change.arbiter_added(
+    office = change.add_arbiter(
         PAIR, "office", "lock", {"url": "https://lock:5480", "token_file": "/etc/quorate/token"}
     )
     assert told(PAIR, office)[-1].startswith("office grants nothing in the first moments after its own start")
-    assert effect.quorum_lost(three, ["n1"]) == say("changes.quorum-lost", votes=1, total=3, needed=2)
-    assert not effect.quorum_lost(three, ["n1", "n3"])
+    assert effect.no_quorum_reason(three, ["n1"]) == say("changes.quorum-lost", votes=1, total=3, needed=2)
+    assert not effect.no_quorum_reason(three, ["n1", "n3"])

@@ -5,7 +5,7 @@ import pytest
 from quorate.model.settings import Settings
 from quorate.model.settings import changes as change
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.text import written
+from quorate.model.settings.text import update_text
 
 FILE = """\
 # our cluster
@@ -40,55 +40,55 @@ user = "nobody"
 
 
 def agreed_by(text: str) -> Agreed:
-    return Agreed.of(Settings.parse(text, ""))
+    return Agreed.from_settings(Settings.parse(text, ""))
 
 
 def test_a_new_node_and_what_stays():
-    agreed = change.options_set(change.node_added(agreed_by(FILE), "n3", ["10.0.0.3"]), {"token_ms": "2000"})
+    agreed = change.options_set(change.add_node(agreed_by(FILE), "n3", ["10.0.0.3"]), {"token_ms": "2000"})
     expected = (
         FILE.replace('"/srv/state"\n', '"/srv/state"\ntoken_ms = 2000\n')
         .replace("two_node = true ", "two_node = false ")
         .replace("id = 2  # for ever\n", 'id = 2  # for ever\n\n[[nodes]]\nname = "n3"\nid = 3\n')
         .replace('n2 = "10.0.0.2" }', 'n2 = "10.0.0.2", n3 = "10.0.0.3" }')
     )
-    assert written(FILE, agreed) == expected
-    assert written(expected, agreed) == expected
+    assert update_text(FILE, agreed) == expected
+    assert update_text(expected, agreed) == expected
 
 
 def test_back_to_two_nodes_brings_the_former_text_back():
-    three = change.node_added(agreed_by(FILE), "n3", ["10.0.0.3"])
-    assert written(written(FILE, three), agreed_by(FILE)) == FILE
+    three = change.add_node(agreed_by(FILE), "n3", ["10.0.0.3"])
+    assert update_text(update_text(FILE, three), agreed_by(FILE)) == FILE
 
 
 def test_a_node_that_has_another_name_finds_it_by_its_id():
-    text = written(FILE, change.node_renamed(agreed_by(FILE), "n2", "db2"))
+    text = update_text(FILE, change.rename_node(agreed_by(FILE), "n2", "db2"))
     assert 'node = "db2"  # the only line that differs' in text
     assert '# in the cellar\n[[nodes]]\nname = "db2"' in text
     assert 'addresses = { n1 = "10.0.0.1", db2 = "10.0.0.2" }  # switch A' in text
 
 
 def test_comments_go_with_what_they_are_about():
-    text = written(FILE, change.node_removed(agreed_by(FILE), "n1"))
+    text = update_text(FILE, change.remove_node(agreed_by(FILE), "n1"))
     assert "the first" not in text and "two_node = false" in text
     for kept in ("our cluster", "in the cellar", "both switches", "about alerts"):
         assert kept in text
 
 
 def test_a_removed_link_leaves_the_others_their_numbers():
-    both = change.link_added(agreed_by(FILE), "net1", {"n1": "10.1.0.1", "n2": "10.1.0.2"}, {"port": "5406"})
-    text = written(FILE, both)
-    one = change.link_removed(both, "net0")
-    assert agreed_by(written(text, one)) == one
-    assert "number = 1" in written(text, one)
+    both = change.add_link(agreed_by(FILE), "net1", {"n1": "10.1.0.1", "n2": "10.1.0.2"}, {"port": "5406"})
+    text = update_text(FILE, both)
+    one = change.remove_link(both, "net0")
+    assert agreed_by(update_text(text, one)) == one
+    assert "number = 1" in update_text(text, one)
 
 
 def test_ids_are_written_out_before_they_would_change():
     bare = FILE.replace("id = 1\n", "").replace("id = 2  # for ever\n", "")
     agreed = agreed_by(bare)
     assert agreed.nodes[0].id == (10 << 24) + 1
-    assert written(bare, change.options_set(agreed, {"token_ms": "2000"})).count("id =") == 0
-    moved = change.link_changed(agreed, "net0", {"n1": "10.0.0.9"}, {})
-    assert agreed_by(written(bare, moved)) == moved
+    assert update_text(bare, change.options_set(agreed, {"token_ms": "2000"})).count("id =") == 0
+    moved = change.change_link(agreed, "net0", {"n1": "10.0.0.9"}, {})
+    assert agreed_by(update_text(bare, moved)) == moved
 
 
 def test_arbiters_with_their_options_in_every_spelling():
@@ -102,11 +102,11 @@ need = 1
 reboot = true
 """
     agreed = agreed_by(FILE + arbiter)
-    assert written(FILE + arbiter, change.options_set(agreed, {"token_ms": "3000"})).endswith(arbiter)
-    other = change.arbiter_changed(agreed, "near", {"need": "2"})
-    text = written(FILE + arbiter, other)
+    assert update_text(FILE + arbiter, change.options_set(agreed, {"token_ms": "3000"})).endswith(arbiter)
+    other = change.change_arbiter(agreed, "near", {"need": "2"})
+    text = update_text(FILE + arbiter, other)
     assert agreed_by(text) == other and "# the gateway" in text
-    assert written(text, change.arbiter_removed(other, "near")) == FILE
+    assert update_text(text, change.remove_arbiter(other, "near")) == FILE
 
 
 @pytest.mark.parametrize(
@@ -123,10 +123,10 @@ reboot = true
     ids=["in lines", "subtable", "carriage returns"],
 )
 def test_other_shapes_of_the_same_file(text):
-    three = change.node_added(agreed_by(text), "n3", ["10.0.0.3"])
-    result = written(text, three)
+    three = change.add_node(agreed_by(text), "n3", ["10.0.0.3"])
+    result = update_text(text, three)
     assert agreed_by(result) == three
     before, after = Settings.parse(text, ""), Settings.parse(result, "")
     assert (before.log_file, before.state_dir, before.alerts) == (after.log_file, after.state_dir, after.alerts)
-    two = change.node_removed(three, "n1")
-    assert agreed_by(written(result.replace('"n1"', '"n2"', 1) if text.startswith("node") else result, two)) == two
+    two = change.remove_node(three, "n1")
+    assert agreed_by(update_text(result.replace('"n1"', '"n2"', 1) if text.startswith("node") else result, two)) == two

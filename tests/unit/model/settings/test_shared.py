@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.quorum.agreement import counted_by
+from quorate.core.quorum.agreement import voting_settings
 from quorate.model import entries
 from quorate.model.secrets import names_a_secret
 from quorate.model.settings import OPTIONS, Settings, effect
 from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.changes import options_set
 from quorate.model.settings.options import SETTABLE, SettingType
-from quorate.model.settings.text import written
+from quorate.model.settings.text import update_text
 from quorate.model.shared_settings import SHARED_KEYS
 from quorate.model.words import in_words
 
@@ -67,22 +67,24 @@ def test_reports_show_its_value(name: str) -> None:
 
 @pytest.mark.parametrize(("new", "former", "meanwhile"), [(250, 400, 400), (400, 250, 400), (250, 0, 0), (0, 250, 0)])
 def test_during_a_change_the_declaration_says_which_value_counts(new: int, former: int, meanwhile: int) -> None:
-    one, other = (Agreed.of(Settings.parse(f"token_min_ms = {value}\n{FILE}", "")) for value in (new, former))
+    one, other = (
+        Agreed.from_settings(Settings.parse(f"token_min_ms = {value}\n{FILE}", "")) for value in (new, former)
+    )
     assert one.with_times_of(other).token_min_ms == meanwhile
 
 
 @pytest.mark.parametrize("name", SETTABLE)
 def test_what_is_set_is_told_written_and_compared(name: str) -> None:
     file, value = Settings.parse(FILE, ""), other_value(name)
-    former = Agreed.of(file)
+    former = Agreed.from_settings(file)
     agreed = options_set(former, {name: value})
     assert str(getattr(agreed, name)).lower() == value
-    for told in (effect.lines(former, agreed), differences(former, agreed)):
+    for told in (effect.describe_change(former, agreed), differences(former, agreed)):
         assert [name in in_words(line) and value in in_words(line) for line in told] == [True]
     assert Agreed.parse(agreed.text) == agreed
-    assert Settings.parse(written(FILE, agreed), "") == agreed.over(file) != file
-    assert agreed.over(file).digest() != file.digest()
-    assert counted_by(agreed) == counted_by(former), "it gives no right"
+    assert Settings.parse(update_text(FILE, agreed), "") == agreed.apply_to(file) != file
+    assert agreed.apply_to(file).digest() != file.digest()
+    assert voting_settings(agreed) == voting_settings(former), "it gives no right"
 
 
 @pytest.mark.parametrize(
@@ -95,7 +97,7 @@ def test_what_is_set_is_told_written_and_compared(name: str) -> None:
 def test_digest_and_text_are_those_of_earlier_releases(line: str, digest: str, end: str) -> None:
     file = Settings.parse(line + FILE, "")
     assert file.digest() == digest
-    assert msgspec.structs.replace(Agreed.of(file), epoch=2).text == (
+    assert msgspec.structs.replace(Agreed.from_settings(file), epoch=2).text == (
         '{"cluster":"demo","nodes":[{"name":"n1","id":1,"votes":1}],"links":[],"engine":"heartbeat","token_ms":1000,'
         '"quorum":{"two_node":false,"wait_for_all":false,"last_man_standing":false,"last_man_standing_window_ms":10000,'
         '"auto_tie_breaker":false,"auto_tie_breaker_node":"lowest"},"epoch":2' + end + "}"

@@ -8,7 +8,7 @@ from quorate.core.replication.apply import Rules, apply_entry
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.status_marks import SAID, exit_reason
+from quorate.model.cib.status_marks import LOCALIZED_REASON, exit_reason
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
@@ -31,14 +31,14 @@ def recorded(later: int, said: entries.Sentence | None = LATE):
         status=2,
         call_id=1,
         reason=in_words(said) if said else "no disk",
-        said=entries.coded(said or ""),
+        said=entries.localized_field(said or ""),
     )
     apply_entry(state, result, Rules(feature_set="3.19.0", lineage_reached=True, later=later))
     return [record for record in state.cib.status.iter("lrm_rsc_op") if record.get("rc-code") == "1"]
 
 
 def test_the_code_stands_beside_the_text() -> None:
-    found = recorded(entries.SAID_REASONS)
+    found = recorded(entries.LOCALIZED_REASONS)
     assert found and all(exit_reason(each) == LATE for each in found)
     assert all(
         each.get("exit-reason", "").startswith("Resource agent did not complete within 20s: waits for")
@@ -47,20 +47,20 @@ def test_the_code_stands_beside_the_text() -> None:
 
 
 def test_what_an_agent_has_written_is_its_text() -> None:
-    (first, *_) = recorded(entries.SAID_REASONS, None)
-    assert first.get(SAID) is None and exit_reason(first) == "no disk"
+    (first, *_) = recorded(entries.LOCALIZED_REASONS, None)
+    assert first.get(LOCALIZED_REASON) is None and exit_reason(first) == "no disk"
 
 
 def test_members_of_earlier_releases_have_the_text_only() -> None:
-    assert [each.get(SAID) for each in recorded(entries.SAID_REASONS - 1)] == [None] * len(
-        recorded(entries.SAID_REASONS)
+    assert [each.get(LOCALIZED_REASON) for each in recorded(entries.LOCALIZED_REASONS - 1)] == [None] * len(
+        recorded(entries.LOCALIZED_REASONS)
     )
 
 
 @pytest.mark.parametrize("damaged", ["", "{", "[]", '{"code": 1}', "[" * 5_000])
 def test_what_cannot_be_read_is_told_as_text(damaged: str) -> None:
-    (record, *_) = recorded(entries.SAID_REASONS)
-    record.set(SAID, damaged)
+    (record, *_) = recorded(entries.LOCALIZED_REASONS)
+    record.set(LOCALIZED_REASON, damaged)
     assert exit_reason(record) == record.get("exit-reason")
 
 
@@ -75,8 +75,8 @@ def test_what_cannot_be_read_is_told_as_text(damaged: str) -> None:
 )
 def test_what_this_release_cannot_say_is_told_as_text(unknown: str) -> None:
     """A manager that is to say why it fences a node must not end at it."""
-    (record, *_) = recorded(entries.SAID_REASONS)
-    record.set(SAID, unknown)
+    (record, *_) = recorded(entries.LOCALIZED_REASONS)
+    record.set(LOCALIZED_REASON, unknown)
     assert exit_reason(record) == record.get("exit-reason")
 
 

@@ -14,9 +14,9 @@ from quorate.core.doctor import CODES, meaning
 from quorate.model import words
 from quorate.model.options import CLUSTER
 from quorate.model.options.option import OptionError
-from quorate.model.sentences import say, with_texts
-from quorate.model.words import LANGUAGES, fields_of, has_words, in_words, problem_and_remedy, table
-from quorate.model.words.reports import sentence
+from quorate.model.sentences import map_texts, say
+from quorate.model.words import LANGUAGES, can_localize, fields_of, in_words, problem_and_remedy, table
+from quorate.model.words.reports import format_report
 
 SOURCE = Path(quorate.__path__[0])
 PARTS = {
@@ -178,14 +178,14 @@ def test_a_word_gets_its_article(what: str, told: str) -> None:
 
 def test_a_report_may_hold_sentences() -> None:
     fields = {"what": say("doctor.no-fencing"), "remedy": say("doctor.stop-part")}
-    assert sentence("not-safe-yet", fields).startswith("Not safe yet: No fencing device is configured. ")
+    assert format_report("not-safe-yet", fields).startswith("Not safe yet: No fencing device is configured. ")
 
 
 def test_a_sentence_of_another_release_may_have_no_words() -> None:
-    assert has_words(say("manager.stranger", node="n1"), "chinese")
-    assert not has_words(say("manager.stranger", name="n1"), "chinese")
-    assert not has_words(say("manager.of-tomorrow"), "english") and not has_words(say("tomorrow.new"), "english")
-    assert not has_words(
+    assert can_localize(say("manager.stranger", node="n1"), "chinese")
+    assert not can_localize(say("manager.stranger", name="n1"), "chinese")
+    assert not can_localize(say("manager.of-tomorrow"), "english") and not can_localize(say("tomorrow.new"), "english")
+    assert not can_localize(
         say("manager.unfenced-idle", node="n1", look=say("manager.of-tomorrow"), command=""), "english"
     )
 
@@ -195,7 +195,7 @@ def test_what_is_wrong_and_what_to_do_can_be_taken_apart(language: str) -> None:
     said = say("manager.lapse", node="db. 2", seconds=7, command="halt")
     problem, remedy = problem_and_remedy(said)
     whole = in_words(said, language)
-    assert has_words(problem, language) and has_words(remedy, language) and "\n" not in whole
+    assert can_localize(problem, language) and can_localize(remedy, language) and "\n" not in whole
     assert (
         "db. 2" in in_words(problem, language)
         and "halt" in in_words(remedy, language)
@@ -214,7 +214,7 @@ def test_a_break_parts_each_template_in_all_languages_or_in_none() -> None:
 
 def test_texts_within_a_sentence_can_be_changed() -> None:
     inner = say("manager.names", names=("a", "b"), more="")
-    changed = with_texts(say("manager.unfenced", node="n", services=inner, look="l", command="c"), str.upper)
+    changed = map_texts(say("manager.unfenced", node="n", services=inner, look="l", command="c"), str.upper)
     assert changed == say(
         "manager.unfenced", node="N", services=say("manager.names", names=("A", "B"), more=""), look="L", command="C"
     )

@@ -8,10 +8,10 @@ import socket
 import pytest
 
 from quorate.core.store.table import KeyTable
-from quorate.host.sockets.connections import user_at
+from quorate.host.sockets.connections import socket_owner
 from quorate.model.store import requests as rq
 from quorate.model.store.entries import Delete, Image, Put, Transacted, Transaction
-from quorate.model.store.requests import end_of, is_under
+from quorate.model.store.requests import is_under, prefix_end
 from quorate.store import watches
 
 
@@ -29,13 +29,13 @@ def test_the_kernel_knows_the_user_until_the_socket_is_closed(address: str) -> N
         with socket.create_connection(here) as client:
             there = client.getsockname()[:2]
             connection, _ = listening.accept()
-            assert user_at(there, here) == os.getuid()
+            assert socket_owner(there, here) == os.getuid()
         with connection:
-            assert user_at(there, here) is None
+            assert socket_owner(there, here) is None
 
 
 def test_a_range_that_reaches_beyond_its_prefix_is_not_under_it() -> None:
-    assert end_of(b"/service/") == b"/service0" and end_of(b"\xff") == b"\0"
+    assert prefix_end(b"/service/") == b"/service0" and prefix_end(b"\xff") == b"\0"
     assert is_under(rq.Read(b"/service/a", b"/service0"), b"/service/")
     for key, end in ((b"/service/a", b"/service1"), (b"/service/a", b"\0"), (b"/servic", b""), (b"/", b"/service0")):
         assert not is_under(rq.Read(key, end), b"/service/")
@@ -50,7 +50,7 @@ def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkey
     changes.watch("all", rq.Watch(b"/", b"0"), told.append)
     for number in range(6):
         _, events = table.apply(Transacted(Transaction(then=(Put(b"/a", b"%d" % number), Put(b"/b", b"")))))
-        changes.happened(tuple(events))
+        changes.record(tuple(events))
         changes.deliver()
     revisions = [event.revision for each in told if isinstance(each, rq.Seen) for event in each.events]
     assert revisions == sorted(2 * [*range(2, 8)])
@@ -61,5 +61,5 @@ def test_a_watch_is_ended_where_changes_are_forgotten_and_never_skips_one(monkey
     changes.watch("in time", rq.Watch(b"/a", since=7), late.append)
     changes.deliver()
     assert [event.row.value for event in late[1].events if event.row] == [b"5"]  # type: ignore[attr-defined]
-    changes.break_off(table)
-    assert told[-1] == rq.WatchEnded(7) and not changes.are_followed
+    changes.cancel_all(table)
+    assert told[-1] == rq.WatchEnded(7) and not changes.has_watches

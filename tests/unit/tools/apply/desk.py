@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 
 from quorate.cli import main as command
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.shell.shells import Shell
 
 _STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
@@ -113,7 +113,7 @@ class Desk:
         self.command("crm_simulate", "--xml-file", str(self.shell.path), "--in-place", "--quiet")
 
     def command(self, name: str, *words: str) -> str:
-        call, out, err = captured(name, *words, environ=self.shell.environ, cwd=str(self.shell.directory))
+        call, out, err = capturing_invocation(name, *words, environ=self.shell.environ, cwd=str(self.shell.directory))
         assert pacemaker_commands.execute(call) == 0, err.getvalue()
         return out.getvalue()
 

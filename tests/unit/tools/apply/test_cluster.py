@@ -15,7 +15,7 @@ from quorate.model.messages.courier import Fitness
 from quorate.model.messages.settings import NodeSettings, SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
-from quorate.tools.changes.cluster import Answers, ChangedCluster
+from quorate.tools.changes.cluster import ChangedCluster, FitnessReports
 from tests.unit.tools.fake_manager import FakeManager
 
 from .desk import CIB, SETTINGS, WEB, Desk, document
@@ -34,7 +34,7 @@ class Manager(FakeManager):
         super().__init__(directory)
         self.cib = Cib.parse(CIB.encode())
         self.agreed = msgspec.structs.replace(
-            Agreed.of(Settings.parse('node = "node1"\n' + SETTINGS, "")), epoch=1, identity="x"
+            Agreed.from_settings(Settings.parse('node = "node1"\n' + SETTINGS, "")), epoch=1, identity="x"
         )
         self.presence = "online"
         self.is_quorate = True
@@ -45,10 +45,13 @@ class Manager(FakeManager):
     def changes(self) -> list[str]:
         return [type(each).__name__ for each in self.asked if isinstance(each, SettingsChange | protocol.CibChange)]
 
-    def answers(self, agreed: Agreed) -> Answers:
+    def answers(self, agreed: Agreed) -> FitnessReports:
         now = time.time() * 1000
-        return Answers(
-            found={"node2": Fitness(objections=self.objections, wall_ms=int(now))}, problems={}, began=now, ended=now
+        return FitnessReports(
+            by_node={"node2": Fitness(objections=self.objections, wall_ms=int(now))},
+            problems={},
+            start_ms=now,
+            end_ms=now,
         )
 
     def modify(self, section: str, xml: str) -> None:
@@ -84,7 +87,7 @@ def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytes
     desk.config.parent.mkdir()
     desk.config.write_text('node = "node1"\n' + SETTINGS)
     with Manager(run) as made:
-        monkeypatch.setattr(ChangedCluster, "answers", lambda _, agreed: made.answers(agreed))
+        monkeypatch.setattr(ChangedCluster, "query_fitness", lambda _, agreed: made.answers(agreed))
         yield made
 
 

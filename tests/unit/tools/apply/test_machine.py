@@ -44,7 +44,7 @@ def test_a_member_gets_only_its_own_keys(desk: Desk, settings: str) -> None:
         document(settings=f'log_file = "/var/log/q"\n{settings}[console]\nlisten = "127.0.0.1:8443"\n'), "--local"
     )
     written = read_settings(desk.config)
-    assert (written.log_file, written.manager_stall_ms, written.console.is_on) == ("/var/log/q", 20000, True)
+    assert (written.log_file, written.manager_stall_ms, written.console.is_enabled) == ("/var/log/q", 20000, True)
     assert desk.config.read_text().startswith("# by hand\n")
 
 

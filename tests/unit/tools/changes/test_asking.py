@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorate.cli.init import first_configuration
+from quorate.cli.init import format_initial_config
 from quorate.model.messages import courier
 from quorate.model.messages.courier import Follow
 from quorate.model.sentences import Sentence
@@ -16,7 +16,7 @@ from quorate.tools.changes import cluster
 from quorate.tools.failure import CommandFailed, Exit
 
 SETTINGS = Settings.parse(
-    first_configuration(
+    format_initial_config(
         cluster="demo",
         this="n1",
         members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
@@ -24,11 +24,11 @@ SETTINGS = Settings.parse(
         port=5405,
         token_ms=1000,
         baud=115200,
-        places={},
+        paths={},
     ),
     "quorate.toml",
 )
-WORK = Follow(agreed=Agreed.of(SETTINGS))
+WORK = Follow(agreed=Agreed.from_settings(SETTINGS))
 HERE = courier.NodeAnswer(data=b"x")
 
 

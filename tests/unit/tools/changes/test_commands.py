@@ -11,7 +11,7 @@ from click.testing import CliRunner, Result
 
 from quorate.cli import leave as leave_command
 from quorate.cli import main as command
-from quorate.cli.init import first_configuration
+from quorate.cli.init import format_initial_config
 from quorate.model.messages import courier, protocol
 from quorate.model.messages.courier import Fitness, SeeOut
 from quorate.model.messages.settings import NodeSettings, SettingsReply
@@ -19,7 +19,7 @@ from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
 from quorate.tools.changes import cluster as tables
 from quorate.tools.changes import leave, proposal
-from quorate.tools.changes.cluster import Answers
+from quorate.tools.changes.cluster import FitnessReports
 from quorate.tools.failure import CommandFailed, Exit
 
 CIB = b"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.8" epoch="1" num_updates="0" admin_epoch="0"><configuration>
@@ -34,7 +34,7 @@ class Standing:
     """Two nodes, n1 and n2; asked on n1."""
 
     def __init__(self, home: Path) -> None:
-        text = first_configuration(
+        text = format_initial_config(
             cluster="demo",
             this="n1",
             members=[("n1", ["10.0.0.1"]), ("n2", ["10.0.0.2"])],
@@ -42,12 +42,12 @@ class Standing:
             port=5405,
             token_ms=1000,
             baud=115200,
-            places={},
+            paths={},
         )
         self.path = home / "quorate.toml"
         self.path.write_text(text)
         self.settings = Settings.parse(text, str(self.path))
-        self.agreed = msgspec.structs.replace(Agreed.of(self.settings), epoch=4, identity="x")
+        self.agreed = msgspec.structs.replace(Agreed.from_settings(self.settings), epoch=4, identity="x")
         self.up = ["n1", "n2"]
         self.says: dict[str, Fitness] = {}
         self.silent: dict[str, str] = {}
@@ -75,11 +75,11 @@ class Standing:
         )
         return protocol.StatusReply(serial=0, cib=CIB, nodes=nodes)
 
-    def answers(self, agreed: Agreed) -> Answers:
+    def answers(self, agreed: Agreed) -> FitnessReports:
         now = time.time() * 1000
         own = Fitness(keys=("k",), file=self.agreed.bare, wall_ms=int(now))
         found = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
-        return Answers(found=found, problems=self.silent, began=now - 5, ended=now + 5)
+        return FitnessReports(by_node=found, problems=self.silent, start_ms=now - 5, end_ms=now + 5)
 
     def change(self, agreed: Agreed, force: bool) -> SettingsReply:
         if self.refusal:
@@ -287,7 +287,7 @@ def test_this_node_leaves_for_good(cluster, monkeypatch):
         raise CommandFailed(Exit.DISCONNECT, "it went away with this node")
 
     monkeypatch.setattr(leave_command, "ask_peers", ask_peers)
-    monkeypatch.setattr(leave_command, "has_left", lambda settings: True)
+    monkeypatch.setattr(leave_command, "has_exited", lambda settings: True)
     assert "leaves for good" in refused("leave --yes")
     assert quorate("leave --forget -n").return_value == 0 and not asked
     done = quorate("leave --forget --yes")
@@ -304,9 +304,9 @@ def test_nobody_is_there_to_see_this_node_out(cluster):
 
 def test_another_node_is_seen_out(cluster, monkeypatch):
     monkeypatch.setattr(leave, "ChangedCluster", lambda config: cluster)
-    assert leave.see_out(cluster.path, "n2") == ""
+    assert leave.remove_leaving_node(cluster.path, "n2") == ""
     assert cluster.did == ["stop n2", "change"] and [node.name for node in cluster.agreed.nodes] == ["n1"]
-    assert "n1 is the last node" in leave.see_out(cluster.path, "n1")
+    assert "n1 is the last node" in leave.remove_leaving_node(cluster.path, "n1")
 
 
 def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):

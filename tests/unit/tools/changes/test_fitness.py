@@ -10,14 +10,14 @@ from quorate.model.files import authkey
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import (
-    arbiter_added,
-    engine_changed,
-    link_added,
-    link_changed,
-    node_added,
-    node_removed,
+    add_arbiter,
+    add_link,
+    add_node,
+    change_engine,
+    change_link,
+    remove_node,
 )
-from quorate.tools.changes.fitness import fitness, is_held_by_node
+from quorate.tools.changes.fitness import check_fitness, is_held_by_node
 from quorate.tools.setup import corosync
 from tests.ports import free_port
 
@@ -54,7 +54,7 @@ addresses = {{ n1 = "127.0.0.1", n2 = "127.0.0.2" }}
 
 
 def present(home) -> Agreed:
-    return Agreed.of(Settings.parse((home / "quorate.toml").read_text(), ""))
+    return Agreed.from_settings(Settings.parse((home / "quorate.toml").read_text(), ""))
 
 
 def test_only_what_is_new_here_is_tried(home):
@@ -62,18 +62,18 @@ def test_only_what_is_new_here_is_tried(home):
     port = agreed.links[0].port
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as engine:  # of this very node
         engine.bind(("127.0.0.2", port))
-        found = fitness(home / "quorate.toml", node_added(agreed, "n3", ["127.0.0.3"]))
+        found = check_fitness(home / "quorate.toml", add_node(agreed, "n3", ["127.0.0.3"]))
         assert (found.objections, found.warnings, found.file) == ((), (), agreed)
         assert len(found.keys) == 1 and found.wall_ms
-        busy = fitness(
+        busy = check_fitness(
             home / "quorate.toml",
-            link_added(agreed, "net1", {"n1": "127.0.0.9", "n2": "127.0.0.2"}, {"port": str(port + 1)}),
+            add_link(agreed, "net1", {"n1": "127.0.0.9", "n2": "127.0.0.2"}, {"port": str(port + 1)}),
         )
         assert busy.objections == ()
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
             other.bind(("127.0.0.2", 0))
             taken = str(other.getsockname()[1])
-            found = fitness(home / "quorate.toml", link_changed(agreed, "net0", {}, {"port": taken}))
+            found = check_fitness(home / "quorate.toml", change_link(agreed, "net0", {}, {"port": taken}))
             assert f"link net0: port {taken} of 127.0.0.2 is in use by another program" in found.objections[0]
 
 
@@ -95,44 +95,45 @@ def test_a_former_port_is_still_this_nodes(home, family, own, address):
 
 
 def test_an_address_that_is_not_here(home):
-    moved = link_changed(present(home), "net0", {"n2": "192.0.2.7"}, {})
+    moved = change_link(present(home), "net0", {"n2": "192.0.2.7"}, {})
     assert (
-        "link net0: 192.0.2.7 is not an address of this machine" in fitness(home / "quorate.toml", moved).objections[0]
+        "link net0: 192.0.2.7 is not an address of this machine"
+        in check_fitness(home / "quorate.toml", moved).objections[0]
     )
-    other = link_changed(present(home), "net0", {"n1": "192.0.2.7"}, {})
-    assert fitness(home / "quorate.toml", other).objections == ()
+    other = change_link(present(home), "net0", {"n1": "192.0.2.7"}, {})
+    assert check_fitness(home / "quorate.toml", other).objections == ()
 
 
 def test_a_node_that_goes_has_nothing_against_it(home):
-    assert fitness(home / "quorate.toml", node_removed(present(home), "n2")).objections == ()
+    assert check_fitness(home / "quorate.toml", remove_node(present(home), "n2")).objections == ()
 
 
 def test_a_new_arbiter_is_asked_by_each_node(home):
     options = {"url": f"http://127.0.0.1:{free_port()}", "token_file": "/nowhere/token", "insecure": "true"}
-    found = fitness(home / "quorate.toml", arbiter_added(present(home), "office", "lock", options))
+    found = check_fitness(home / "quorate.toml", add_arbiter(present(home), "office", "lock", options))
     assert found.objections == () and found.warnings[0].startswith("arbiter office: ")
 
 
 def test_no_key_and_no_configuration(home):
     (home / "authkey").unlink()
     agreed = present(home)
-    assert "there is no key file" in fitness(home / "quorate.toml", agreed).objections[0]
+    assert "there is no key file" in check_fitness(home / "quorate.toml", agreed).objections[0]
     (home / "quorate.toml").write_text("cluster = 5\n")
-    found = fitness(home / "quorate.toml", agreed)
+    found = check_fitness(home / "quorate.toml", agreed)
     assert found.file is None and found.objections[0].startswith("its configuration cannot be used: ")
 
 
 def test_another_engine_needs_its_program_file_and_key(home, monkeypatch):
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(home / "corosync.conf"))
-    monkeypatch.setattr(locations, "corosync_runs", lambda: False)
+    monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
     monkeypatch.setattr(locations, "corosync_program", lambda: "/usr/sbin/corosync")
-    config, wanted = home / "quorate.toml", engine_changed(present(home), "corosync")
-    assert fitness(config, wanted).objections == (
+    config, wanted = home / "quorate.toml", change_engine(present(home), "corosync")
+    assert check_fitness(config, wanted).objections == (
         f"{home}/corosync.conf: there is no such file; `quorate engine corosync --files` writes Corosync's file and key for all nodes",
     )
-    assert corosync.write(wanted.over(Settings.parse(config.read_text(), "")), None, False) == 0
-    found = fitness(config, wanted)
+    assert corosync.write(wanted.apply_to(Settings.parse(config.read_text(), "")), None, False) == 0
+    found = check_fitness(config, wanted)
     assert (found.objections, len(found.keys)) == ((), 1)
-    assert found.keys != fitness(config, present(home)).keys
-    monkeypatch.setattr(locations, "corosync_runs", lambda: True)
-    assert "a Corosync runs here already" in fitness(config, wanted).objections[0]
+    assert found.keys != check_fitness(config, present(home)).keys
+    monkeypatch.setattr(locations, "is_corosync_running", lambda: True)
+    assert "a Corosync runs here already" in check_fitness(config, wanted).objections[0]

@@ -33,7 +33,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     ):
         (tmp_path / file).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / file).touch()
-    monkeypatch.setattr(policy, "PROGRAMS", str(tmp_path))
+    monkeypatch.setattr(policy, "PROGRAM_SEARCH_PATH", str(tmp_path))
     monkeypatch.setattr(policy, "PROFILES", tmp_path / "apparmor.d")
     monkeypatch.setattr(policy, "SELINUX_CONFIG", tmp_path / "selinux/config")
     monkeypatch.setattr(policy, "prefix", lambda: REPO_ROOT)

@@ -11,7 +11,13 @@ from quorate.core.doctor import MachineFacts, Severity, examine
 from quorate.model import confinement
 from quorate.model.confinement import APPARMOR, SELINUX, Need, Unconfined
 from quorate.model.words import LANGUAGES, in_words
-from quorate.tools.confinement.problems import ConfinedProcess, Denial, judged, parse_denials, running_processes
+from quorate.tools.confinement.problems import (
+    ConfinedProcess,
+    Denial,
+    check_processes,
+    parse_denials,
+    running_processes,
+)
 from tests.unit.core.doctor.clusters import facts
 
 AVC = (
@@ -65,7 +71,7 @@ def test_a_denial_counts_for_a_day_or_until_the_process_is_replaced() -> None:
     def found(began: float, at: float) -> list[str]:
         return [
             each.code
-            for each in judged(
+            for each in check_processes(
                 SELINUX, [process("engine", is_confined=True, began=began)], [Denial("engine", at, "read")]
             )
         ]
@@ -80,7 +86,7 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
         process("arbiter"),
         process("etcd", is_confined=True),
     ]
-    problems = tuple(judged(APPARMOR, running, ()))
+    problems = tuple(check_processes(APPARMOR, running, ()))
     (finding,) = [
         each for each in examine(facts(machine=MachineFacts(problems=problems))).findings if each.code == "unconfined"
     ]
@@ -91,7 +97,7 @@ def test_processes_with_one_reason_are_one_piece_of_advice() -> None:
 
 def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
     (tmp_path / "unconfined").touch()
-    (problem,) = judged(SELINUX, [process("engine", Unconfined("off"))], ())
+    (problem,) = check_processes(SELINUX, [process("engine", Unconfined("off"))], ())
     assert "switched off" in in_words(problem.said)
 
 
@@ -133,7 +139,7 @@ def test_it_says_when_somebody_has_switched_it_off(tmp_path: Path) -> None:
     ],
 )
 def test_a_place_that_would_be_denied_has_its_command(module: str, role: str, need: Need, first: str) -> None:
-    (problem,) = judged(module, [process(role, Unconfined("need", need))], ())
+    (problem,) = check_processes(module, [process(role, Unconfined("need", need))], ())
     assert problem.lines[0] == first and need.path in in_words(problem.said)
 
 

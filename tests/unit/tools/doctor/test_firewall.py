@@ -9,13 +9,13 @@ from collections.abc import Mapping
 
 import pytest
 
-from quorate.core.doctor import Card, MachineProblem
+from quorate.core.doctor import MachineProblem, NetworkInterface
 from quorate.model.settings import Settings
 from quorate.model.words import in_words
 from quorate.tools import firewall
 from tests import build
 
-CARDS = {"10.0.0.1": Card(interface="eth0", network="10.0.0.0/24", carrier="eth0")}
+CARDS = {"10.0.0.1": NetworkInterface(interface="eth0", network="10.0.0.0/24", carrier="eth0")}
 UFW = """*filter
 :INPUT DROP [0:0]
 :ufw-before-input - [0:0]

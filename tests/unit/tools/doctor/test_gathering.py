@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.core.doctor import Card, MachineProblem
+from quorate.core.doctor import MachineProblem, NetworkInterface
 from quorate.host import last_exit
 from quorate.host.manager.storage import Storage
 from quorate.model import entries
@@ -39,9 +39,9 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("QUORATE_CONFIG", str(tmp_path / "quorate.toml"))
     monkeypatch.delenv("QUORATE_RUN", raising=False)
     monkeypatch.setattr(os, "uname", lambda: type("Name", (), {"nodename": "n1"}))
-    monkeypatch.setattr(accounts, "missing", lambda: [])  # whoever this machine has
-    monkeypatch.setattr(gathering, "own_cards", dict)
-    monkeypatch.setattr(gathering, "problem_of_room", lambda *_: None)
+    monkeypatch.setattr(accounts, "missing_accounts", lambda: [])  # whoever this machine has
+    monkeypatch.setattr(gathering, "local_interfaces", dict)
+    monkeypatch.setattr(gathering, "disk_space_problem", lambda *_: None)
     monkeypatch.setattr(gathering.machine, "cgroup_problems", lambda: ())
     return tmp_path
 
@@ -183,11 +183,11 @@ def test_every_finding_is_in_the_list_and_on_the_page(quorate: Run) -> None:
 
 
 def test_a_node_answers_the_doctor_on_another(home: Path) -> None:
-    told = gathering.examined(home / "quorate.toml")
+    told = gathering.examine_for_peer(home / "quorate.toml")
     assert told.digest == Settings.parse((home / "quorate.toml").read_text(), "f").digest()
     assert [problem.fatal for problem in told.problems] == [True]  # no key file yet
     (home / "quorate.toml").write_text("cluster = 7\n")
-    changed = gathering.examined(home / "quorate.toml")
+    changed = gathering.examine_for_peer(home / "quorate.toml")
     assert changed.digest == "" and changed.problems and all(problem.fatal for problem in changed.problems)
 
 
@@ -201,7 +201,7 @@ def test_the_card_below_a_vlan_is_found() -> None:
             **link,
         }
 
-    found = machine.parse_cards(
+    found = machine.parse_interfaces(
         [
             interface("eth0", "10.0.0.1"),
             interface("eth0.7", "10.0.7.1", "vlan", "eth0"),
@@ -210,7 +210,7 @@ def test_the_card_below_a_vlan_is_found() -> None:
             interface("veth1", "10.0.5.1", "veth", "veth0"),
         ]
     )
-    assert found["10.0.7.1"] == Card(interface="eth0.7", network="10.0.7.0/24", carrier="eth0")
+    assert found["10.0.7.1"] == NetworkInterface(interface="eth0.7", network="10.0.7.0/24", carrier="eth0")
     assert (found["10.0.9.1"].carrier, found["10.0.5.1"].carrier) == ("", "veth1")
 
 

@@ -26,7 +26,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from quorate.base import handshake
 from quorate.cli import join
 from quorate.cli import main as command
-from quorate.cli.init import first_configuration
+from quorate.cli.init import format_initial_config
 from quorate.model.files import authkey
 from quorate.model.messages import enrolment
 from quorate.model.sentences import say
@@ -45,7 +45,7 @@ PATIENCE = 60.0
 
 def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2", "n3")) -> str:
     """What n1 of a cluster has in its quorate.toml; node N has the address 127.0.0.N."""
-    return first_configuration(
+    return format_initial_config(
         cluster=cluster,
         this="n1",
         members=[(name, [f"127.0.0.{name[1:]}"]) for name in nodes],
@@ -53,7 +53,7 @@ def text(home: Path, cluster: str = "web", nodes: tuple[str, ...] = ("n1", "n2",
         port=free_port(),
         token_ms=1000,
         baud=115200,
-        places={name: str(home / "old" / name) for name in ("key_file", "state_dir", "run_dir")},
+        paths={name: str(home / "old" / name) for name in ("key_file", "state_dir", "run_dir")},
     )
 
 
@@ -93,23 +93,23 @@ def test_the_new_file_differs_in_its_own_lines_only(tmp_path: Path) -> None:
 
 def test_who_is_not_up_is_invited(tmp_path: Path) -> None:
     settings = Settings.parse(text(tmp_path), "quorate.toml")
-    assert invite.invited(settings, (), set()) == ["n2", "n3"]
-    assert invite.invited(settings, (), {"n1", "n2"}) == ["n3"]
-    assert invite.invited(settings, ("n2", "n2"), {"n1", "n2"}) == ["n2"]
+    assert invite.nodes_to_invite(settings, (), set()) == ["n2", "n3"]
+    assert invite.nodes_to_invite(settings, (), {"n1", "n2"}) == ["n3"]
+    assert invite.nodes_to_invite(settings, ("n2", "n2"), {"n1", "n2"}) == ["n2"]
     for named, up, words in (
         (("n9",), {"n1"}, "n9 is no node"),
         (("n1",), {"n1"}, "is this node"),
         ((), {"n2", "n3"}, "every other"),
     ):
         with pytest.raises(CommandFailed, match=words):
-            invite.invited(settings, named, up)
+            invite.nodes_to_invite(settings, named, up)
 
 
 def test_each_node_gets_the_key_once() -> None:
     invitation = invite.Invitation(["n2"])
-    assert invitation.choose("n3") and not invitation.is_over
-    assert invitation.choose("n2") == "" and not invitation.is_over
-    assert "has fetched its files already" in invitation.choose("n2")
+    assert invitation.admit_node("n3") and not invitation.is_over
+    assert invitation.admit_node("n2") == "" and not invitation.is_over
+    assert "has fetched its files already" in invitation.admit_node("n2")
 
 
 def offer(home: Path, cluster: str = "web") -> enrolment.Configuration:
@@ -128,7 +128,7 @@ def wishes(home: Path, node: str = "", force: bool = False) -> join.Wishes:
 
 def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
     def node(*local: str, uname: str = "box", wish: str = "") -> str:
-        return join.judge(offer(tmp_path), wishes(tmp_path, wish), local.__contains__, uname).settings.node
+        return join.plan_join(offer(tmp_path), wishes(tmp_path, wish), local.__contains__, uname).settings.node
 
     assert node("127.0.0.3") == "n3"
     assert node("127.0.0.2", "127.0.0.3", uname="n2") == "n2"
@@ -144,10 +144,10 @@ def test_a_machine_is_the_node_whose_address_it_has(tmp_path: Path) -> None:
 
 def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     def plan(force: bool = False, cluster: str = "web") -> join.JoinPlan:
-        return join.judge(offer(tmp_path, cluster), wishes(tmp_path, "n2", force), lambda _: True, "n2")
+        return join.plan_join(offer(tmp_path, cluster), wishes(tmp_path, "n2", force), lambda _: True, "n2")
 
     target, key = tmp_path / "new/quorate.toml", tmp_path / "new/authkey"
-    join.write(plan(), authkey.render(KEYS), target)
+    join.write_files(plan(), authkey.render(KEYS), target)
     assert [stat.S_IMODE(path.stat().st_mode) for path in (target, key)] == [0o644, 0o600]
     plan()  # the same cluster's may be fetched again
     with pytest.raises(CommandFailed, match="quorate.toml is of cluster web: --force") as caught:
@@ -156,7 +156,7 @@ def test_files_of_another_cluster_are_kept(tmp_path: Path) -> None:
     before = target.read_text()
     forced = plan(cluster="shop", force=True)
     assert forced.former is not None and forced.former.cluster == "web"
-    join.write(forced, authkey.render(KEYS), target)
+    join.write_files(forced, authkey.render(KEYS), target)
     assert (tmp_path / "new/quorate.toml.old").read_text() == before and 'cluster = "shop"' in target.read_text()
 
     target.unlink()
@@ -176,15 +176,17 @@ def test_corosyncs_key_and_file_come_along(tmp_path: Path, monkeypatch: pytest.M
     (both[0] / "corosync.conf").write_text(f"totem {{\n    keyfile: {both[0]}/authkey\n}}\n")
     (both[0] / "authkey").write_bytes(bytes(range(256)))
     settings = Settings.parse(text(tmp_path).replace("token_ms", 'engine = "corosync"\ntoken_ms', 1), "")
-    taken = keys.carried(settings)
+    taken = keys.load_transfer_key(settings)
     monkeypatch.setenv("COROSYNC_MAIN_CONFIG_FILE", str(both[1] / "corosync.conf"))
-    assert keys.marks_at(settings) == ()
-    join.write(join.JoinPlan(settings=settings, text="x"), taken.text, tmp_path / "quorate.toml")
-    assert (both[1] / "authkey").read_bytes() == bytes(range(256)) and keys.marks_at(settings) == taken.marks
+    assert keys.installed_fingerprints(settings) == ()
+    join.write_files(join.JoinPlan(settings=settings, text="x"), taken.text, tmp_path / "quorate.toml")
+    assert (both[1] / "authkey").read_bytes() == bytes(range(256)) and keys.installed_fingerprints(
+        settings
+    ) == taken.marks
     assert stat.S_IMODE((both[1] / "authkey").stat().st_mode) == 0o400
     assert corosync_conf.check((both[1] / "corosync.conf").read_text(), settings) == []
     with pytest.raises(ValueError, match="no key of Corosync"):
-        keys.files(settings, "%")
+        keys.engine_files(settings, "%")
 
 
 def test_a_clock_years_off_is_set_first() -> None:
@@ -209,12 +211,14 @@ class Both:
     async def run(self, visits: Callable[[], Awaitable[None]]) -> None:
         settings = Settings.parse(text(self.home), "")
         guests = [
-            invite.Guest(
+            invite.Invitee(
                 name=name, code=enrolment.read_code(CODES[name]), addresses=invite.addresses_of(settings, name)
             )
             for name in self.invitation.waiting
         ]
-        listener = invite.Listener(self.invitation, guests, text(self.home), keys.of_file(KEYS), self.said.append)
+        listener = invite.Listener(
+            self.invitation, guests, text(self.home), keys.to_transfer_key(KEYS), self.said.append
+        )
         serving = asyncio.create_task(
             listener.serve(["127.0.0.1"], self.port, self._seconds, lambda _: self._ready.set())
         )
@@ -227,7 +231,7 @@ class Both:
         wish = wishes(self.home, node, force)
 
         def decide(offered: enrolment.Configuration) -> join.JoinPlan:
-            return join.judge(offered, wish, lambda _: True, "box")
+            return join.plan_join(offered, wish, lambda _: True, "box")
 
         return await join.fetch("127.0.0.1", self.port, enrolment.read_code(code), decide, wish.target)
 
@@ -266,7 +270,7 @@ def test_a_code_is_good_for_one_node(tmp_path: Path) -> None:
         await both.run(visits)
         return both
 
-    assert asyncio.run(run()).invitation.lacking() == ""
+    assert asyncio.run(run()).invitation.format_missing() == ""
 
 
 def test_a_code_is_good_at_the_address_of_its_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -294,7 +298,7 @@ def test_strangers_who_say_nothing_keep_no_node_out(tmp_path: Path) -> None:
         both = Both(tmp_path, ["n2"])
 
         async def visits() -> None:
-            silent = [await asyncio.open_connection("127.0.0.1", both.port) for _ in range(3 * invite.TALKS_MAX)]
+            silent = [await asyncio.open_connection("127.0.0.1", both.port) for _ in range(3 * invite.CONNECTIONS_MAX)]
             await both.fetch("n2")
             for _, each in silent:
                 each.close()
@@ -310,7 +314,7 @@ def test_some_wrong_codes_end_the_invitation(tmp_path: Path) -> None:
         both = Both(tmp_path, ["n2"])
 
         async def visits() -> None:
-            for _ in range(invite.WRONG_MAX):
+            for _ in range(invite.WRONG_CODES_MAX):
                 with pytest.raises(CommandFailed, match="has not accepted the code") as caught:
                     await both.fetch("n2", enrolment.new_code(secrets.choice))
                 assert caught.value.code == Exit.INSUFFICIENT_PRIV
@@ -371,7 +375,7 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
 
         async def visits() -> None:
             assert await knock(both.port, b"GET / HTTP/1.1\r\n" + bytes(40)) == b""
-            hello = handshake.Caller(talk.LANGUAGE, handshake.Secret(enrolment.read_code(CODES["n2"]))).hello
+            hello = handshake.Initiator(talk.LANGUAGE, handshake.Secret(enrolment.read_code(CODES["n2"]))).hello
             answer = await knock(both.port, hello + struct.pack(">I", enrolment.REQUEST_BYTES_MAX + 1))
             assert len(answer) == len(hello)  # the greeting, and then the end
             await both.fetch("n2")
@@ -447,7 +451,7 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
                     "127.0.0.1",
                     port,
                     code,
-                    lambda offered: join.judge(offered, wish, lambda _: True, "box"),
+                    lambda offered: join.plan_join(offered, wish, lambda _: True, "box"),
                     wish.target,
                 )
                 await over.wait()
@@ -460,8 +464,8 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
     assert (tmp_path / "new/authkey").exists() and len(inviter) > 500
     assert authkey.render(KEYS).encode() not in opened_with(code, joiner, inviter)
     # and nothing is left to open it with: the same code greets with another key each time
-    again = handshake.Caller(talk.LANGUAGE, handshake.Secret(code))
-    with pytest.raises(handshake.Forged):
+    again = handshake.Initiator(talk.LANGUAGE, handshake.Secret(code))
+    with pytest.raises(handshake.AuthenticationError):
         again.finish(inviter[: handshake.HELLO_BYTES])
 
 
@@ -545,7 +549,10 @@ def test_files_that_could_not_be_written_are_said_on_both_sides(tmp_path: Path) 
         return both
 
     both = asyncio.run(run())
-    assert "n2 (127.0.0.2) was sent its files, but" in both.said[-1] and "n2 did not get" in both.invitation.lacking()
+    assert (
+        "n2 (127.0.0.2) was sent its files, but" in both.said[-1]
+        and "n2 did not get" in both.invitation.format_missing()
+    )
     assert not (tmp_path / "new/quorate.toml").exists()
 
 

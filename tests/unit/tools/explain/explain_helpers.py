@@ -50,8 +50,8 @@ def asked(root: etree._Element, name: str, node: str | None = None) -> tuple[cau
     rsc = causes.find(done.working_set, name)
     assert rsc is not None
     views = [causes.explain(done, part) for part in primitives(rsc)]
-    return views[0], trials.moves(done, rsc, views, NOW, node)
+    return views[0], trials.find_moves(done, rsc, views, NOW, node)
 
 
 def told(root: etree._Element, name: str, waiting: tuple[protocol.Waiting, ...] = ()) -> str:
-    return command.answer(root, NOW, name, None, False, waiting)
+    return command.format_explanation(root, NOW, name, None, False, waiting)

@@ -73,11 +73,11 @@ def test_failures_and_their_clean_up() -> None:
 def test_a_failure_is_told_also_where_nothing_follows_from_it() -> None:
     failed = history("a", 1, "stop", rc=1, reason="umount: /data: target is busy")
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    said = [text.sentence(one) for one in (*view.blocked, *view.failures)]
+    said = [text.format_cause(one) for one in (*view.blocked, *view.failures)]
     assert said == ["a is blocked by the failed a_stop_0 on n1: rc=1 umount: /data: target is busy"]
     failed = history("a", 1, "monitor", rc=1, reason="no answer").replace('interval="0"', 'interval="10000"')
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    assert [text.sentence(one) for one in view.failures] == ["a_monitor_0 failed on n1: rc=1 no answer"]
+    assert [text.format_cause(one) for one in view.failures] == ["a_monitor_0 failed on n1: rc=1 no answer"]
 
 
 def test_a_reached_limit_says_what_the_last_failure_was() -> None:
@@ -85,7 +85,7 @@ def test_a_reached_limit_says_what_the_last_failure_was() -> None:
         1, fail_count_a__start_0="INFINITY", last_failure_a__start_0=str(NOW - 60)
     )
     view, _ = asked(scenario(primitive("a"), status={1: failed}), "a")
-    said = [text.sentence(one) for one in view_of(view, "n1").because]
+    said = [text.format_cause(one) for one in view_of(view, "n1").because]
     assert said == [
         "fail-count-a has reached the limit: INFINITY of migration-threshold INFINITY",
         "a_start_0 failed on n1: rc=1 no such address",
@@ -170,7 +170,7 @@ def test_no_command_is_told_of_which_a_shell_would_run_a_part(name: str) -> None
 
 def test_a_start_that_cannot_come_is_not_announced() -> None:
     root = scenario(primitive("b", STOPPED) + primitive("a"), '<rsc_order id="o" first="b" then="a"/>')
-    assert command.answer(root, NOW, "a", None, False).startswith("a: is and stays Stopped")
+    assert command.format_explanation(root, NOW, "a", None, False).startswith("a: is and stays Stopped")
 
 
 def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
@@ -183,7 +183,7 @@ def test_the_connection_to_a_remote_node_comes_before_a_start_there() -> None:
 
 def test_what_runs_and_loses_quorum_does_not_stay() -> None:
     root = scenario(primitive("a"), quorum=0, status={1: history("a", 1)})
-    said = command.answer(root, NOW, "a", None, False)
+    said = command.format_explanation(root, NOW, "a", None, False)
     assert (
         said.startswith("a: is Started on n1, will be Stopped\n  does not go on: ")
         and "bring back enough nodes" in said
@@ -199,8 +199,8 @@ def test_an_error_that_counts_for_all_nodes_is_named_where_it_was() -> None:
     failed = history("a", 2, rc=6, reason="no such card") + attributes(2, fail_count_a__start_0="INFINITY")
     view, _ = asked(scenario(primitive("a"), status={2: failed}), "a")
     told = "a_start_0 failed on n2: rc=6 no such card"
-    assert [text.sentence(one) for one in view_of(view, "n1").because] == [f"{told} (this counts for all nodes)"]
-    assert [text.sentence(one) for one in view_of(view, "n2").because].count(told) == 1
+    assert [text.format_cause(one) for one in view_of(view, "n1").because] == [f"{told} (this counts for all nodes)"]
+    assert [text.format_cause(one) for one in view_of(view, "n2").because].count(told) == 1
 
 
 def test_a_limit_of_a_clone_and_a_group() -> None:
@@ -328,15 +328,15 @@ def test_the_normal_path_keeps_no_ledger() -> None:
 
 def test_answers_as_text_and_values() -> None:
     root = scenario(primitive("a"), '<rsc_location id="never" rsc="a" node="n1" score="-INFINITY"/>')
-    text = command.answer(root, NOW, "a", None, False)
+    text = command.format_explanation(root, NOW, "a", None, False)
     assert "n1: not possible, score -INFINITY" in text and "location constraint never (-INFINITY)" in text
-    values = json.loads(command.answer(root, NOW, "a", "n1", True))
+    values = json.loads(command.format_explanation(root, NOW, "a", "n1", True))
     assert values["primitives"][0]["node"] == "n2"
     assert values["primitives"][0]["nodes"][0]["because"][0]["subject"] == "never"
     with pytest.raises(CommandFailed, match="there is no resource 'x'; there are: a"):
-        command.answer(root, NOW, "x", None, False)
+        command.format_explanation(root, NOW, "x", None, False)
     with pytest.raises(CommandFailed, match="there is no node 'x'"):
-        command.answer(root, NOW, "a", "x", False)
+        command.format_explanation(root, NOW, "a", "x", False)
 
 
 def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-untyped-def]
@@ -356,7 +356,7 @@ def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-un
 
 def test_an_arrow_that_another_path_implies_is_left_out() -> None:
     graph = schedule(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'), NOW).graph
-    arrows = dot.waits(graph)
+    arrows = dot.direct_prerequisites(graph)
     keys = {action.id: action.key for synapse in graph.synapses for action in synapse.actions}
     start = next(number for number, key in keys.items() if key == "b_start_0")
     assert "a_start_0" in [keys[first] for first in arrows[start]]

@@ -13,7 +13,7 @@ from quorate.cli import explain_resource
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
 from quorate.tools.explain import causes
-from quorate.tools.explain.overview import overview
+from quorate.tools.explain.overview import format_overview
 from tests.build import meta, primitive
 from tests.unit.core.doctor.states import NOW, cluster, up
 from tests.unit.core.doctor.verdict_helpers import MATRIX, ONE
@@ -24,7 +24,7 @@ from .explain_way_out_helpers import failed, histories
 
 def said(name: str) -> list[str]:
     state, more, _ = MATRIX[name]
-    return overview(state.cib.root, NOW, state.reply(**more), False).splitlines()
+    return format_overview(state.cib.root, NOW, state.reply(**more), False).splitlines()
 
 
 @pytest.mark.parametrize(
@@ -88,7 +88,7 @@ def test_a_node_that_is_here_and_rests_is_the_cause_and_not_one_that_is_away() -
     state = cluster(up("power"), standby=(2, 3), away={1: "down"}, **ONE)
     assert (
         "app    does not run: node n2 is in standby (standby)"
-        in overview(state.cib.root, NOW, None, False).splitlines()
+        in format_overview(state.cib.root, NOW, None, False).splitlines()
     )
 
 
@@ -96,7 +96,7 @@ def test_who_may_not_read_the_status_is_told_so_and_nothing_else() -> None:
     state = cluster(up("power"), **ONE)
     root = state.cib.root
     root.remove(next(root.iterchildren("status")))
-    (line,) = overview(root, NOW, state.reply(), False).splitlines()
+    (line,) = format_overview(root, NOW, state.reply(), False).splitlines()
     assert line.startswith("You may not see the state of the nodes")
 
 

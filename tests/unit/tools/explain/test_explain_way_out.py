@@ -159,7 +159,7 @@ def test_of_a_lost_node_nobody_says_that_something_runs_there() -> None:
     option.set("value", "true")
     for name, value in {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "member"}.items():
         state.set(name, value)
-    said = command.answer(root, NOW, "a", None, False)
+    said = command.format_explanation(root, NOW, "a", None, False)
     assert said.startswith("a: was Started on n2, which is lost; will be Started on n1\n")
     assert "--cleanup" not in said  # nobody there can say whether it still runs
     assert "were higher by" not in said and "put in standby" not in said  # no wish helps before the fencing

@@ -12,7 +12,7 @@ from click.testing import CliRunner, Result
 
 from quorate.cli.history import history
 from quorate.core.quorum import agreement
-from quorate.core.replication.stored import carry_out
+from quorate.core.replication.stored import apply_stored_change
 from quorate.host.manager.writer import History
 from quorate.model import entries
 from quorate.model.cib import Cib
@@ -22,13 +22,13 @@ from quorate.model.settings import ConfiguredNode as Member
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
 from quorate.model.state import history as lineages
-from quorate.model.state.history import FORKS, LossNote, note_text
+from quorate.model.state.history import FORKS, LossNote, encode_note
 from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
-from quorate.tools.history.book import AWAY, FIRST, UNREAD, ConfigurationHistory, _authored
+from quorate.tools.history.book import OFFLINE_NOTE, OLDEST_NOTE, UNREADABLE_NOTE, ConfigurationHistory, _change_entry
 from quorate.tools.history.difference import difference
-from quorate.tools.history.text import head
+from quorate.tools.history.text import format_heading
 from quorate.tools.report import material
 from tests import build
 
@@ -63,23 +63,23 @@ class Node:
             at=self.at,
             command=command,
         )
-        assert carry_out(self.cib, change) == ""
+        assert apply_stored_change(self.cib, change) == ""
         position = Position(1_000_000, self.index)
-        self.behind = lineages.noted(self.behind, position, change.request)
+        self.behind = lineages.with_change(self.behind, position, change.request)
         if whole:
             self.save(entries.encode_change(msgspec.structs.replace(change, xml=None)))
         else:
             self.book.keep_changes([(position, entries.encode_change(change))])
 
     def save(self, change: bytes = b"", fork: str = "") -> None:
-        document = self.cib.serialize() + lineages.comment(self.behind)
+        document = self.cib.serialize() + lineages.format_reaches_comment(self.behind)
         self.book.keep_state(Position(1_000_000, self.index), document, change, fork, self.at)
 
     def keep_fork(self, name: str, cib: Cib, base: int) -> None:
         forks = self.state / "cib" / FORKS
         forks.mkdir(parents=True)
         (forks / f"{name}.xml").write_bytes(cib.serialize(pretty=True))
-        (forks / f"{name}.lost").write_bytes(note_text(LossNote(at=self.at, base=Position(1_000_000, base))))
+        (forks / f"{name}.lost").write_bytes(encode_note(LossNote(at=self.at, base=Position(1_000_000, base))))
 
 
 def changed(xml: str, section: str = "resources") -> entries.Change:
@@ -129,7 +129,7 @@ def test_each_change_is_listed_with_time_author_command_and_difference(node: Nod
         '-     params state="/a"',
         '+     params state="/b"',
     ]
-    assert FIRST in out
+    assert OLDEST_NOTE in out
 
 
 def test_what_an_agent_may_have_written_has_no_person(node: Node) -> None:
@@ -140,7 +140,7 @@ def test_what_an_agent_may_have_written_has_no_person(node: Node) -> None:
             f'<nodes><node id="1"><instance_attributes id="a">{pair.format(name)}</instance_attributes></node></nodes>'
         )
         written = msgspec.structs.replace(changed(xml, "nodes"), command=f"crm_attribute -n {name}", origin="n1")
-        told = head(_authored(entries.encode_change(written), Position(1, number), 1))
+        told = format_heading(_change_entry(entries.encode_change(written), Position(1, number), 1))
         assert f"{'on n1' if name == 'data-status' else 'root@n1'}  crm_attribute" in told
 
 
@@ -180,13 +180,13 @@ def failed(*words: str) -> str:
 
 def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
     node.change(dummy("a"))
-    assert carry_out(node.cib, changed(dummy("b"))) == ""
-    node.behind = lineages.noted(node.behind, Position(1_000_000, 2), "x")
+    assert apply_stored_change(node.cib, changed(dummy("b"))) == ""
+    node.behind = lineages.with_change(node.behind, Position(1_000_000, 2), "x")
     node.book = History(node.state / "history")
     node.save()
     node.save()
     *_, last = ConfigurationHistory(node.state / "history").latest(5)
-    assert last.note == AWAY and difference(Cib.parse(b"<cib><configuration/></cib>"), last.cib)
+    assert last.note == OFFLINE_NOTE and difference(Cib.parse(b"<cib><configuration/></cib>"), last.cib)
     assert len(ConfigurationHistory(node.state / "history").latest(5)) == 3
 
 
@@ -212,10 +212,10 @@ def test_damage_costs_the_differences_up_to_the_next_whole_configuration(node: N
     node.book = History(node.state / "history")
     node.change(dummy("d"))
     node.index += 1
-    node.behind = lineages.noted(node.behind, Position(1_000_000, node.index), "r")
+    node.behind = lineages.with_change(node.behind, Position(1_000_000, node.index), "r")
     node.save()
     out = run().output
-    assert "this record is damaged" in out and "a change before it is damaged" in out and UNREAD in out
+    assert "this record is damaged" in out and "a change before it is damaged" in out and UNREADABLE_NOTE in out
     assert [entry.number for entry in ConfigurationHistory(node.state / "history").latest(9)] == ["0", "1", "", "", "4"]
     with pytest.raises(CommandFailed, match="cannot be rebuilt: a change before it is damaged"):
         assert ConfigurationHistory(node.state / "history").latest(2)[0].cib
@@ -229,10 +229,10 @@ def test_restoring_leaves_nodes_votes_and_status_as_they_are(node: Node) -> None
     node.change(NODES.format("old", '<node id="2" uname="n2"/>'), "nodes")
     past = node.cib.copy()
     present = Cib.empty()
-    assert carry_out(present, changed(NODES.format("new", '<node id="3" uname="n3"/>'), "nodes")) == ""
+    assert apply_stored_change(present, changed(NODES.format("new", '<node id="3" uname="n3"/>'), "nodes")) == ""
     present.status.append(present.status.makeelement("node_state", {"id": "1", "uname": "n1"}))
     present.touch()
-    staged = restore.staged(present, restore.as_it_was(present, past), NOON)
+    staged = restore.stage_change(present, restore.with_past_configuration(present, past), NOON)
     assert staged is not None
     assert [each.get("uname") for each in staged.result.configuration.iterfind("nodes/node")] == ["n1", "n3"]
     assert staged.result.find_id("s-old") is not None and staged.result.find_id("s-new") is None
@@ -248,10 +248,10 @@ def test_one_section_comes_back_alone_and_what_the_cluster_would_refuse_is_told(
     node.change(dummy("b"))
     node.change('<constraints><rsc_location id="l" rsc="b" node="n1" score="1"/></constraints>', "constraints")
     with pytest.raises(CommandFailed, match="would refuse this: .*give other sections with it, or fewer"):
-        restore.staged(node.cib, restore.as_it_was(node.cib, past, ["resources"]), NOON)
-    staged = restore.staged(node.cib, restore.as_it_was(node.cib, past, ["constraints"]), NOON)
+        restore.stage_change(node.cib, restore.with_past_configuration(node.cib, past, ["resources"]), NOON)
+    staged = restore.stage_change(node.cib, restore.with_past_configuration(node.cib, past, ["constraints"]), NOON)
     assert staged is not None and staged.result.find_id("l") is None and staged.result.find_id("b") is not None
-    assert restore.staged(node.cib, restore.as_it_was(node.cib, node.cib), NOON) is None
+    assert restore.stage_change(node.cib, restore.with_past_configuration(node.cib, node.cib), NOON) is None
 
 
 def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) -> None:
@@ -269,11 +269,16 @@ def test_the_clusters_settings_are_told_in_words_and_never_restored(node: Node) 
     past = node.cib.copy()
     docs = []
     for agreed in (first, second):
-        assert carry_out(past, agreement.change(agreed, request="", node="n1", at=NOON, client="quorate-core")) == ""
+        assert (
+            apply_stored_change(
+                past, agreement.settings_change(agreed, request="", node="n1", at=NOON, client="quorate-core")
+            )
+            == ""
+        )
         docs.append(past.copy())
     assert difference(*docs) == ["+ settings: token_ms is 2000 instead of 1000"]
     assert difference(node.cib, docs[0]) == []
-    assert restore.staged(node.cib, restore.as_it_was(node.cib, docs[1]), NOON) is None
+    assert restore.stage_change(node.cib, restore.with_past_configuration(node.cib, docs[1]), NOON) is None
 
 
 def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
@@ -281,8 +286,8 @@ def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
     base = node.cib.copy()
     fork, present = base.copy(), base.copy()
     for cib, name in ((fork, "mine"), (present, "theirs")):
-        assert carry_out(cib, changed(dummy(name))) == ""
-    staged = restore.staged(present, restore.with_changes_of(present, base, fork), NOON)
+        assert apply_stored_change(cib, changed(dummy(name))) == ""
+    staged = restore.stage_change(present, restore.with_changes_of(present, base, fork), NOON)
     assert staged is not None and staged.lines == ["+ primitive mine ocf:quorate:Dummy"]
     assert {each.get("id") for each in staged.result.configuration.iter("primitive")} == {"common", "mine", "theirs"}
 
@@ -290,7 +295,7 @@ def test_a_forks_changes_come_back_beside_what_came_since(node: Node) -> None:
 def test_a_loss_is_told_until_somebody_has_looked(node: Node) -> None:
     node.change(dummy("common"))
     fork = node.cib.copy()
-    assert carry_out(fork, changed(dummy("mine"))) == ""
+    assert apply_stored_change(fork, changed(dummy("mine"))) == ""
     node.keep_fork("fork-1000000-1-ab", fork, base=1)
     assert "fork-1000000-1-ab: changes that the cluster does not have. NOBODY HAS LOOKED AT THEM" in run().output
     shown = run("show", "fork-1000000-1-ab").output

@@ -45,9 +45,9 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def setup(machine: Path, *words: str) -> str:
-    done = CliRunner().invoke(command.setup, [f"--root={machine}", *words], standalone_mode=False)
-    assert done.exception is None and done.return_value == 0, done.output
-    return done.output
+    result = CliRunner().invoke(command.setup, [f"--root={machine}", *words], standalone_mode=False)
+    assert result.exception is None and result.return_value == 0, result.output
+    return result.output
 
 
 def placed(machine: Path) -> dict[str, str]:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from quorate.model.migration import CannotImport
-from quorate.model.migration.corosync import Imported, imported
+from quorate.model.migration.corosync import Imported, convert
 from quorate.model.migration.members import KnownMembers
 from quorate.model.sentences import Sentence
 from quorate.model.settings import UdpLink
@@ -54,7 +54,7 @@ HOSTS = {"n1": "10.0.0.1", "n2.example.net": "10.0.0.2", "n2": "10.0.0.2", "n3":
 
 def take(text: str, names: Mapping[str, str] | None = None, node: str = "n1") -> Imported:
     known = KnownMembers(names=names or {}, resolve=lambda host: HOSTS.get(host, ""), source="corosync.conf")
-    return imported(parse(text, "corosync.conf"), known, node=node, cluster="", target="quorate.toml")
+    return convert(parse(text, "corosync.conf"), known, node=node, cluster="", target="quorate.toml")
 
 
 def three(quorum: str) -> str:

@@ -11,7 +11,7 @@ from quorate.model.migration.configuration import differences, first_cib
 from quorate.model.migration.members import Member
 from quorate.model.migration.old_defaults import old_defaults, old_sets
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests import build
 
 OPTIONS = {
@@ -67,7 +67,7 @@ def test_an_import_takes_them_to_their_new_place():
 def test_an_upgrade_takes_them_to_their_new_place(words: tuple[str, ...], tmp_path: Path):
     file = tmp_path / "cib.xml"
     file.write_bytes(document().serialize())
-    call, _, err = captured(*words, environ={"CIB_file": str(file)})
+    call, _, err = capturing_invocation(*words, environ={"CIB_file": str(file)})
     assert (pacemaker_commands.execute(call), err.getvalue()) == (0, "")
     upgraded = Cib.parse(file.read_bytes())
     assert written(upgraded) == MEANT

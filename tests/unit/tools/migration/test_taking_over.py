@@ -14,7 +14,7 @@ from quorate.cli.import_ import import_
 from quorate.model.cib import Cib, options_at, parse_fragment
 from quorate.model.cib.holdings import holders
 from quorate.model.files import authkey
-from quorate.model.migration.configuration import differences, first_cib, where_it_ran
+from quorate.model.migration.configuration import active_nodes_by_resource, differences, first_cib
 from quorate.model.migration.members import Member
 from quorate.model.settings import Settings
 from quorate.tools.doctor.stored import read_configuration
@@ -113,7 +113,10 @@ def test_both_nodes_get_their_files(place: Place) -> None:
     stored = [read_configuration(place.directory / node / "state" / "cib") for node in ("n1", "n2")]
     assert stored[0] is not None and stored[1] is not None and stored[0].digest() == stored[1].digest()
     assert options_at(stored[0], 0).maintenance_mode
-    assert where_it_ran(stored[0]) == {"web": {"n1"}, "db": {"n2"}} and set(holders(stored[0])) == {"n1", "n2"}
+    assert active_nodes_by_resource(stored[0]) == {"web": {"n1"}, "db": {"n2"}} and set(holders(stored[0])) == {
+        "n1",
+        "n2",
+    }
 
 
 def test_a_dry_run_shows_all_and_changes_nothing(place: Place) -> None:
@@ -233,7 +236,7 @@ def test_what_is_not_here_is_told() -> None:
         assert what in said
     first = first_cib(cib, MEMBERS, cluster="shop", version="1", engine="heartbeat")
     assert [node.get("uname") for node in first.configuration.iterfind("nodes/node")] == ["n1", "n2"]
-    assert where_it_ran(first) == {"web": {"n1"}}
+    assert active_nodes_by_resource(first) == {"web": {"n1"}}
 
 
 def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.build import QUORATE, VALIDATED, cib_xml, nvpairs
 
 
@@ -46,6 +46,6 @@ def state(number: int, content: str = "", *, online: bool = True) -> str:
 
 
 def run(directory: Path, *args: str) -> str:
-    call, out, err = captured("crm_mon", *args, environ={"QUORATE_RUN": str(directory), "TZ": "UTC"})
+    call, out, err = capturing_invocation("crm_mon", *args, environ={"QUORATE_RUN": str(directory), "TZ": "UTC"})
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     return out.getvalue()

@@ -13,9 +13,9 @@ from lxml import etree
 from quorate.model.cib import parse_fragment
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.monitor import html, output_schema, text, words, xml
-from quorate.tools.monitor.options import ShownParts, choose
+from quorate.tools.monitor.options import ShownParts, apply_section_option
 from quorate.tools.monitor.status import build, name_key
 from quorate.tools.pacemaker_commands import crm_mon
 from tests.build import primitive
@@ -77,14 +77,16 @@ def test_maintenance_stands_in_the_document_where_the_installed_schema_knows_it(
         place.mkdir()
         for version in schemas:
             (place / f"resources-2.{version}.rng").touch()
-    monkeypatch.setattr(output_schema, "PLACE", str(place))
+    monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(place))
     (tmp_path / "cib.xml").write_bytes(
         two_nodes(
             primitive("a") + f'<group id="g">{primitive("b")}</group>',
             options='<nvpair id="o-m" name="maintenance-mode" value="true"/>',
         )
     )
-    call, out, _ = captured("crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call, out, _ = capturing_invocation(
+        "crm_mon", "-1r", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")}
+    )
     assert pacemaker_commands.execute(call) == 0
     found = list(etree.fromstring(out.getvalue().encode()).find("resources").iter("resource", "group"))
     assert [each.get("maintenance") for each in found] == [told] * 3
@@ -101,9 +103,11 @@ def test_what_later_schemas_demand_is_there_and_earlier_ones_are_spared(
     if newest is not None:
         (tmp_path / f"crm_mon-2.{newest}.rng").touch()
         (tmp_path / "resources-2.4.rng").touch()
-        monkeypatch.setattr(output_schema, "PLACE", str(tmp_path))
+        monkeypatch.setattr(output_schema, "SCHEMA_DIRECTORY", str(tmp_path))
     (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a"), states=state(1, lrm("1", ("a", history("a"))))))
-    call, out, _ = captured("crm_mon", "-1ro", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call, out, _ = capturing_invocation(
+        "crm_mon", "-1ro", "--output-as=xml", environ={"CIB_file": str(tmp_path / "cib.xml")}
+    )
     assert pacemaker_commands.execute(call) == 0
     root = etree.fromstring(out.getvalue().encode())
     for element in (root.find("resources/resource"), root.find("node_history//resource_history")):
@@ -186,7 +190,7 @@ def test_html_is_escaped() -> None:
     [(0, "0s"), (33, "33ms"), (10_000, "10s"), (15_001, "15.001s"), (90_000, "1m30s"), (3_600_000, "1h")],
 )
 def test_intervals_are_shown_in_their_units(value: int, shown: str) -> None:
-    assert words.interval(value) == shown
+    assert words.format_interval(value) == shown
 
 
 def test_names_with_numbers_sort_as_numbers() -> None:
@@ -257,9 +261,9 @@ def test_a_description_is_shown_by_node_or_when_asked_for() -> None:
 
 def test_sections_are_chosen_from_left_to_right() -> None:
     sections = {"nodes"}
-    choose(sections, "all", include=False, default=frozenset({"nodes"}))
-    choose(sections, "dc,times", include=True, default=frozenset())
-    choose(sections, "dc", include=False, default=frozenset())
+    apply_section_option(sections, "all", include=False, default=frozenset({"nodes"}))
+    apply_section_option(sections, "dc,times", include=True, default=frozenset())
+    apply_section_option(sections, "dc", include=False, default=frozenset())
     assert sections == {"times"}
 
 
@@ -289,7 +293,7 @@ def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
             "!! FENCING IS SWITCHED OFF\n!! no arbiter\n\nCluster Summary:\n  * Stack: heartbeat (Pacemaker is running)\n"
         )
         assert (
-            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at {words.iso(NOW + 2)}"
+            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at {words.format_iso_time(NOW + 2)}"
             " (a later attempt from node1 succeeded)\n" in out
         )
         assert "Pending Fencing Actions:\n  * reboot of node2 for controller@node1 pending\n" in out
@@ -356,7 +360,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
         manager.fences = (off, waits, fence(3, "failed"))
         out = run(tmp_path, "-1")
         assert (
-            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {words.iso(began + 5)}: {cause}\n"
+            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {words.format_iso_time(began + 5)}: {cause}\n"
             in out
         )
         assert (
@@ -364,7 +368,9 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
             and "(no power)" in out
             and "lost" not in out
         )
-        assert f"completed='{words.iso(began + 5)}', cause='{cause}'" in run(tmp_path, "-1", "--show-detail")
+        assert f"completed='{words.format_iso_time(began + 5)}', cause='{cause}'" in run(
+            tmp_path, "-1", "--show-detail"
+        )
         events = etree.fromstring(run(tmp_path, "--output-as=xml").encode()).iter("fence_event")
         assert sorted((each.get("status"), each.get("exit-reason")) for each in events) == [
             ("failed", "no power"),
@@ -377,14 +383,14 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
 
 def test_without_a_cluster_every_form_says_so(tmp_path: Path) -> None:
     for args, where in ((["-1"], "err"), (["--output-as=xml"], "out"), (["-s"], "out")):
-        call, out, err = captured("crm_mon", *args, environ={"QUORATE_RUN": str(tmp_path)})
+        call, out, err = capturing_invocation("crm_mon", *args, environ={"QUORATE_RUN": str(tmp_path)})
         assert pacemaker_commands.execute(call) == 102
         assert "not running" in (out if where == "out" else err).getvalue()
 
 
 def offline(path: Path, data: bytes, *args: str) -> str:
     path.write_bytes(data)
-    call, out, _ = captured("crm_mon", *args, environ={"CIB_file": str(path), "TZ": "UTC"})
+    call, out, _ = capturing_invocation("crm_mon", *args, environ={"CIB_file": str(path), "TZ": "UTC"})
     assert pacemaker_commands.execute(call) == 0
     return out.getvalue()
 
@@ -429,16 +435,16 @@ def test_failures_of_a_node_that_is_away_are_not_listed(tmp_path: Path) -> None:
 def test_a_page_for_a_web_server_is_made_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...]
 ) -> None:
-    monkeypatch.setattr(crm_mon, "_again", lambda *_: pytest.fail("it would never end"))
+    monkeypatch.setattr(crm_mon, "_refresh_forever", lambda *_: pytest.fail("it would never end"))
     with FakeManager(str(tmp_path)):
-        call, out, _ = captured("crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path)})
+        call, out, _ = capturing_invocation("crm_mon", *words, environ={"QUORATE_RUN": str(tmp_path)})
         call.interactive = True
         assert pacemaker_commands.execute(call) == 0 and out.getvalue().startswith("Content-Type: text/html")
 
 
 def test_a_file_is_shown_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(crm_mon, "_again", lambda *_: pytest.fail("it would never end"))
+    monkeypatch.setattr(crm_mon, "_refresh_forever", lambda *_: pytest.fail("it would never end"))
     (tmp_path / "cib.xml").write_bytes(two_nodes(primitive("a")))
-    call, out, _ = captured("crm_mon", environ={"CIB_file": str(tmp_path / "cib.xml")})
+    call, out, _ = capturing_invocation("crm_mon", environ={"CIB_file": str(tmp_path / "cib.xml")})
     call.interactive = True
     assert pacemaker_commands.execute(call) == 0 and "Node List" in out.getvalue()

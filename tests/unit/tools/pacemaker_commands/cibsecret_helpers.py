@@ -13,7 +13,7 @@ from quorate.model.messages import courier
 from quorate.model.messages.courier import NodeAnswer, PeerAnswers
 from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config/><nodes/><resources><primitive id="f" class="stonith" type="fence_x"><instance_attributes id="f-p">
@@ -45,7 +45,7 @@ class Nodes:
                 match work:
                     case courier.KeepSecrets():
                         self.seen.append(self.parameter("key"))
-                        answer: object = self.stores[name].keep(work.secrets)
+                        answer: object = self.stores[name].merge(work.secrets)
                     case courier.ReadSecret():
                         answer = self.stores[name].get(work.resource, work.parameter)
                     case _:
@@ -60,7 +60,7 @@ class Nodes:
         return None if found is None else found.get("value")
 
     def run(self, *words: str, stdin: bytes = b"") -> tuple[int, str, str]:
-        call, out, err = captured("cibsecret", *words, environ={"CIB_file": str(self.cib)}, stdin=stdin)
+        call, out, err = capturing_invocation("cibsecret", *words, environ={"CIB_file": str(self.cib)}, stdin=stdin)
         code = pacemaker_commands.execute(call)
         assert isinstance(out, io.StringIO)
         return code, out.getvalue(), err.getvalue()

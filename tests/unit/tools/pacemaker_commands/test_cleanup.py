@@ -9,7 +9,7 @@ import pytest
 from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.fake_manager import CIB, FakeManager
 
 MONITOR = (
@@ -21,7 +21,7 @@ MONITOR = (
 def asked(directory: Path, rc: bytes, *words: str) -> list[tuple[str | None, str | None, bool]]:
     with FakeManager(str(directory)) as manager:
         manager.cib = Cib.parse(CIB.replace(b"</lrm_resource>", MONITOR % {b"rc": rc}))
-        call, _, err = captured("crm_resource", *words, environ={"QUORATE_RUN": manager.directory})
+        call, _, err = capturing_invocation("crm_resource", *words, environ={"QUORATE_RUN": manager.directory})
         assert pacemaker_commands.execute(call) == 0, err.getvalue()
         return [
             (each.resource, each.node, each.failures_only)

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="o-s" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
@@ -21,7 +21,7 @@ CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" n
 
 
 def run(*words: str, cib: str = CIB % "") -> tuple[int, str, str]:
-    call, out, err = captured(*words, environ={"CIB_file": "-", "TZ": "UTC"}, stdin=cib.encode())
+    call, out, err = capturing_invocation(*words, environ={"CIB_file": "-", "TZ": "UTC"}, stdin=cib.encode())
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
@@ -94,7 +94,7 @@ CONSTRAINTS = '<constraints><rsc_location id="q" rsc="p" node="n1" score="1"/></
 def test_a_text_counts_before_standard_input(tmp_path: Path, words: tuple[str, ...]) -> None:
     file = tmp_path / "cib.xml"
     file.write_text(CIB % '<primitive id="p" class="ocf" provider="heartbeat" type="Dummy"/>')
-    call, _, err = captured(
+    call, _, err = capturing_invocation(
         "cibadmin", "-R", "-o", "constraints", *words, environ={"CIB_file": str(file)}, stdin=CONSTRAINTS.encode()
     )
     assert (pacemaker_commands.execute(call), err.getvalue()) == (0, "")

@@ -13,7 +13,7 @@ import pytest
 
 from quorate.model.messages import protocol
 from quorate.tools import group_facts, pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.fake_manager import FakeManager
 from tests.waiting import PATIENCE_SECONDS
 
@@ -47,7 +47,7 @@ class Node:
         self.file.write_text(SETTINGS)
 
     def run(self, name: str, *args: str) -> tuple[int, str, str]:
-        call, out, err = captured(
+        call, out, err = capturing_invocation(
             name, *args, environ={"QUORATE_CONFIG": str(self.file), "QUORATE_RUN": str(self.place)}
         )
         call.wall = lambda: 0.0

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 
 @pytest.mark.parametrize(
@@ -21,14 +21,14 @@ from quorate.tools.invocation import captured
     ],
 )
 def test_each_kind_of_number_has_its_own_meanings(args: list[str], said: str) -> None:
-    call, out, err = captured("crm_error", *args)
+    call, out, err = capturing_invocation("crm_error", *args)
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     assert out.getvalue() == said
 
 
 def test_a_list_has_all_numbers_of_its_kind_in_order() -> None:
     for kind, some in (([], {0, 1, 201, 217}), (["--rc"], {-1039, -1001, 0, 1}), (["--exit"], {0, 105, 193})):
-        call, out, _ = captured("crm_error", "--list", *kind)
+        call, out, _ = capturing_invocation("crm_error", "--list", *kind)
         assert pacemaker_commands.execute(call) == 0
         numbers = [int(line.partition(":")[0]) for line in out.getvalue().splitlines()]
         assert numbers == sorted(set(numbers))
@@ -37,7 +37,7 @@ def test_a_list_has_all_numbers_of_its_kind_in_order() -> None:
 
 @pytest.mark.parametrize("word", ["5x", "", "1" * 40, "٣"])
 def test_what_is_no_number_is_refused(word: str) -> None:
-    call, out, err = captured("crm_error", word)
+    call, out, err = capturing_invocation("crm_error", word)
     assert pacemaker_commands.execute(call) == 64
     assert "must be a whole number" in err.getvalue()
     assert not out.getvalue()

@@ -7,13 +7,13 @@ from lxml import etree
 
 from quorate.model.options import CLUSTER_OPTIONS, FENCING_OPTIONS
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import DAEMONS, captured
+from quorate.tools.invocation import DAEMONS, capturing_invocation
 
 TYPES = {"boolean", "string", "integer", "percentage", "time", "select"}  # of the schema with which pcs checks it
 
 
 def parameters(daemon: str) -> dict[str, etree._Element]:
-    call, out, err = captured(f"/usr/lib/pacemaker/{daemon}", "metadata")
+    call, out, err = capturing_invocation(f"/usr/lib/pacemaker/{daemon}", "metadata")
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     agent = etree.fromstring(out.getvalue())
     assert agent.get("name") == daemon and agent.findtext("version") == "1.1"
@@ -40,12 +40,12 @@ def test_each_option_is_told_by_one_daemon() -> None:
 
 
 def test_the_version_stands_where_crmsh_looks_for_it() -> None:
-    call, out, _ = captured("pacemaker-controld", "version")
+    call, out, _ = capturing_invocation("pacemaker-controld", "version")
     assert pacemaker_commands.execute(call) == 0
     assert out.getvalue().split()[2][0].isdigit()
 
 
 def test_who_would_start_a_daemon_is_told_what_to_start() -> None:
-    call, out, err = captured("pacemaker-controld")
+    call, out, err = capturing_invocation("pacemaker-controld")
     assert pacemaker_commands.execute(call) == 64
     assert "systemctl start quorate" in err.getvalue() and not out.getvalue()

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="o-h" name="node-health-strategy" value="migrate-on-red"/></cluster_property_set>
@@ -32,7 +32,9 @@ def path(tmp_path: Path) -> Path:
 
 
 def run(path: Path, *args: str) -> tuple[int, str, str]:
-    call, out, err = captured("crm_resource", *args, environ={"CIB_file": str(path), "TZ": "UTC"}, cwd=str(path.parent))
+    call, out, err = capturing_invocation(
+        "crm_resource", *args, environ={"CIB_file": str(path), "TZ": "UTC"}, cwd=str(path.parent)
+    )
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 

@@ -80,7 +80,9 @@ def test_a_clones_primitive_is_all_of_its_instances() -> None:
         0,
     )
     for name in ("web", "web:0", "web:1", "c"):
-        assert resources.active(ws, name) == (1, 0) and [node.name for node in resources.where(ws, name)] == ["n2"]
+        assert resources.count_active(ws, name) == (1, 0) and [
+            node.name for node in resources.running_nodes(ws, name)
+        ] == ["n2"]
 
 
 def test_what_somebody_else_is_stopping_is_left_to_them(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from quorate.tools import backends, pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """<cib crm_feature_set="3.20.1" validate-with="pacemaker-3.9" epoch="3" num_updates="0" admin_epoch="0"><configuration>
 <crm_config/><nodes/><resources><primitive id="a" class="ocf" provider="pacemaker" type="Dummy"/></resources><constraints/>
@@ -24,7 +24,7 @@ class Sandbox:
         self.environ = {"CIB_file": str(self.live), "CIB_shadow_dir": str(self.shadows), "HOME": str(place)}
 
     def run(self, name: str, *args: str, **environ: str) -> tuple[int, str, str]:
-        call, out, err = captured(name, *args, environ=self.environ | environ)
+        call, out, err = capturing_invocation(name, *args, environ=self.environ | environ)
         return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
@@ -93,8 +93,8 @@ def test_shadows_lie_where_pacemaker_keeps_them_and_older_ones_are_found(
     sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     ours, before = tmp_path / "pacemaker", tmp_path / "before"
-    monkeypatch.setattr(backends, "_SHADOWS_OF_ADMINISTRATORS", str(ours))
-    monkeypatch.setattr(backends, "_SHADOWS_BEFORE", str(before))
+    monkeypatch.setattr(backends, "_ADMIN_SHADOW_DIR", str(ours))
+    monkeypatch.setattr(backends, "_LEGACY_SHADOW_DIR", str(before))
     monkeypatch.setattr(backends.os, "geteuid", lambda: 0)
     before.mkdir()
     (before / "shadow.old").write_text(CIB)

@@ -13,7 +13,7 @@ from quorate.model.cib import Cib
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools.commands import agents
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from tests.unit.tools.fake_manager import CIB, FakeManager
 
 AGENT = """#!/bin/sh
@@ -43,7 +43,9 @@ def manager(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[FakeMan
 
 
 def run(manager: FakeManager, *words: str, **environ: str) -> tuple[int, str, str]:
-    call, out, err = captured("stonith_admin", *words, environ={"QUORATE_RUN": manager.directory, **environ})
+    call, out, err = capturing_invocation(
+        "stonith_admin", *words, environ={"QUORATE_RUN": manager.directory, **environ}
+    )
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 
 
@@ -182,7 +184,7 @@ def test_what_is_not_clear_fences_nobody(manager: FakeManager, words: tuple[str,
 
 
 def test_a_takeover_is_told_step_by_step() -> None:
-    from quorate.tools.shell.levels.history import takeover_lines
+    from quorate.tools.shell.levels.history import format_failover
 
     starts = [
         (1_700_000_011, "address", "node1", True),
@@ -190,7 +192,7 @@ def test_a_takeover_is_told_step_by_step() -> None:
         (1_699_999_000, "old", "node1", False),
         (1_700_000_012, "there", "node2", False),
     ]
-    told = [line.split("  ", 1)[1].split(None, 1)[1] for line in takeover_lines(record(0, "success"), starts)]
+    told = [line.split("  ", 1)[1].split(None, 1)[1] for line in format_failover(record(0, "success"), starts)]
     assert told == [
         "lost or condemned: the node is gone without a word",
         "+  0 s  reboot asked of node1",
@@ -204,6 +206,6 @@ def test_a_takeover_is_told_step_by_step() -> None:
 def test_the_time_line_says_why_a_node_was_fenced(manager: FakeManager) -> None:
     cause = "db could not be stopped there (exit code 1)"
     manager.fences = (msgspec.structs.replace(record(0, "success"), cause=cause),)
-    call, out, err = captured("crm", "history", "timeline", environ={"QUORATE_RUN": manager.directory})
+    call, out, err = capturing_invocation("crm", "history", "timeline", environ={"QUORATE_RUN": manager.directory})
     assert pacemaker_commands.execute(call) == 0, err.getvalue()
     assert f": success; cause: {cause}\n" in out.getvalue()

@@ -19,7 +19,7 @@ from quorate.model.options import CLUSTER, FENCING, RESOURCE
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.masks import MaskError, Masks
 from quorate.tools.pacemaker_commands import crm_report
 from quorate.tools.report import material
@@ -36,7 +36,7 @@ LOG = (
     "  a line that belongs to it\n"
     "2026-11-21T12:00:00.000Z n1 manager notice stopping: after\n"
 )
-NOON = int(material.moment("2026-11-21T12:00:00Z") or 0)
+NOON = int(material.line_timestamp("2026-11-21T12:00:00Z") or 0)
 
 
 def test_secrets_are_hidden_by_their_names() -> None:
@@ -216,15 +216,19 @@ def test_differences_between_nodes_and_what_is_missing_stand_out() -> None:
 
 def test_what_was_masked_is_told_by_name_and_number() -> None:
     nodes = {"n1": {"masked.txt": b"passwd 3\npass phrase 1\n"}, "n2": {"masked.txt": b"passwd 2\n"}}
-    assert crm_report.masked(nodes) == "Masked values: pass phrase (1), passwd (5)"
-    assert crm_report.masked({"n1": {"masked.txt": b""}, "n2": {}}) == "Masked values: none; unknown of n2"
+    assert crm_report.format_masked_summary(nodes) == "Masked values: pass phrase (1), passwd (5)"
+    assert (
+        crm_report.format_masked_summary({"n1": {"masked.txt": b""}, "n2": {}}) == "Masked values: none; unknown of n2"
+    )
     many = b"".join(b"key%d 1\n" % number for number in range(100))
-    assert crm_report.masked({"n1": {"masked.txt": many}}).endswith(", and 70 more names (NODE/masked.txt)")
+    assert crm_report.format_masked_summary({"n1": {"masked.txt": many}}).endswith(
+        ", and 70 more names (NODE/masked.txt)"
+    )
 
 
 def report(place: Path, *words: str) -> tuple[int, str, str]:
     environ = {"QUORATE_CONFIG": str(place / "quorate.toml"), "QUORATE_RUN": str(place / "run")}
-    call, out, err = captured("crm_report", *words, environ=environ, cwd=str(place))
+    call, out, err = capturing_invocation("crm_report", *words, environ=environ, cwd=str(place))
     call.wall = lambda: float(NOON)
     return pacemaker_commands.execute(call), out.getvalue(), err.getvalue()
 

@@ -36,7 +36,9 @@ def write(place: Path, *more: str) -> Result:
 def errors(place: Path) -> list[str]:
     settings = Settings.parse((place / "quorate.toml").read_text(), "quorate.toml")
     return [
-        in_words(found.whole) for found in examine(settings) if found.fatal and found.reason != "machine.no-corosync"
+        in_words(found.full_message)
+        for found in examine(settings)
+        if found.fatal and found.reason != "machine.no-corosync"
     ]
 
 
@@ -118,7 +120,7 @@ def test_times_of_an_earlier_version_are_corrected_before_corosync_starts(
     good = conf.read_text()
     former = good.replace("_interval: 200", "_interval: 50").replace("_timeout: 700", "_timeout: 250")
     conf.write_text(former)
-    monkeypatch.setattr(locations, "corosync_runs", lambda: runs)
+    monkeypatch.setattr(locations, "is_corosync_running", lambda: runs)
     monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")  # whoever runs the tests owns it
     corosync_process.check(settings)
     warnings = [found.reason for found in examine(settings) if not found.fatal]
@@ -135,7 +137,7 @@ def test_corosync_finds_the_directories_that_only_its_unit_makes(
 ) -> None:
     wanted = (tmp_path / "lib/corosync", tmp_path / "log/corosync")
     monkeypatch.setattr(corosync_process, "DIRECTORIES", wanted)
-    monkeypatch.setattr(locations, "corosync_runs", lambda: False)
+    monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
     monkeypatch.setattr(locations, "_COROSYNC_PATH", str(tmp_path))
     (tmp_path / "corosync").write_text("#!/bin/sh\n")
     (tmp_path / "corosync").chmod(0o755)
@@ -159,7 +161,7 @@ def test_a_running_corosync_gets_better_times_and_nothing_hangs_on_it(
     monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
     if answer == "read-only":
         monkeypatch.setattr(os, "replace", lambda source, target: (_ for _ in ()).throw(OSError(errno.EROFS, answer)))
-    change = corosync_process.Reconfiguration(settings, settings, runs=True)
+    change = corosync_process.Reconfiguration(settings, settings, is_running=True)
     change.run()
     assert change.problem == ""
     assert ("knet_ping_timeout: 700" in conf.read_text()) == (not answer)
@@ -180,8 +182,8 @@ def test_a_link_to_corosyncs_file_stays_one_and_its_rights_stay(
     monkeypatch.setattr(corosync_process, "_reload", lambda: answer)
     monkeypatch.setattr(corosync_process, "key_fault", lambda key: "")
     following, former = msgspec.structs.replace(settings, token_ms=3000), conf.read_text()
-    corosync_process.Reconfiguration(settings, following, runs=True).run()
-    monkeypatch.setattr(locations, "corosync_runs", lambda: False)
+    corosync_process.Reconfiguration(settings, following, is_running=True).run()
+    monkeypatch.setattr(locations, "is_corosync_running", lambda: False)
     corosync_process.check(following)
     assert conf.read_text() == plan(former, settings, following).final != former
     assert link.is_symlink() and stat.S_IMODE(conf.stat().st_mode) == 0o640

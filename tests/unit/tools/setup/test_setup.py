@@ -263,7 +263,7 @@ def test_check_of_users_and_groups(
     """Of those whom this node's processes and the administrator need."""
     init(home)
     quorate("keygen")
-    monkeypatch.setattr(accounts, "missing", lambda: list(accounts.ACCOUNTS))
+    monkeypatch.setattr(accounts, "missing_accounts", lambda: list(accounts.ACCOUNTS))
     assert quorate("check") == 0
     assert "missing: haclient, hacluster; make them: `quorate setup`" in capsys.readouterr().out
     with (home / "quorate.toml").open("a") as file:

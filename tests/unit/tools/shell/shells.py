@@ -9,7 +9,7 @@ import msgspec
 from lxml import etree
 
 from quorate.tools import pacemaker_commands
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 
 CIB = """\
 <cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="5" num_updates="0" admin_epoch="0">
@@ -105,7 +105,9 @@ class Shell:
         }
 
     def run(self, *words: str, stdin: str = "") -> Done:
-        call, out, err = captured("crm", *words, environ=self.environ, stdin=stdin.encode(), cwd=str(self.directory))
+        call, out, err = capturing_invocation(
+            "crm", *words, environ=self.environ, stdin=stdin.encode(), cwd=str(self.directory)
+        )
         code = pacemaker_commands.execute(call)
         return Done(code, out.getvalue(), err.getvalue(), self.path.read_text())
 

@@ -1,8 +1,8 @@
 """The options in front of the shell's first word."""
 
-from quorate.tools.shell.main import parse_line
+from quorate.tools.shell.main import parse_command_line
 
 
 def test_each_flag_may_be_joined_with_others():
-    line = parse_line(["-hRF", "status"])
+    line = parse_command_line(["-hRF", "status"])
     assert (line.help, line.options.force, line.words) == (True, True, ["status"])

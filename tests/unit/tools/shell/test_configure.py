@@ -45,11 +45,11 @@ def test_a_failed_line_is_named_and_the_others_go_on(shell: Shell) -> None:
 
 
 def test_a_commit_that_was_overtaken_is_refused(shell: Shell) -> None:
-    from quorate.tools.invocation import captured
+    from quorate.tools.invocation import capturing_invocation
     from quorate.tools.shell.navigator import Navigator
     from quorate.tools.shell.session import Session
 
-    call, _, err = captured("crm", environ=shell.environ)
+    call, _, err = capturing_invocation("crm", environ=shell.environ)
     session = Session(call, execute=execute)
     session.options.interactive = True
     navigator = Navigator(session)
@@ -491,10 +491,10 @@ def test_only_ocf_agents_are_promoted(shell: Shell) -> None:
 
 
 def test_only_yes_and_no_are_answers(shell: Shell) -> None:
-    from quorate.tools.invocation import captured
+    from quorate.tools.invocation import capturing_invocation
     from quorate.tools.shell.session import Session
 
-    session = Session(captured("crm", environ=shell.environ)[0])
+    session = Session(capturing_invocation("crm", environ=shell.environ)[0])
     for answers, expected in ((["cib diff", "y"], True), (["x", "no"], False), ([""], False)):
         given = iter(answers)
         session.ask = lambda _question, given=given: next(given)

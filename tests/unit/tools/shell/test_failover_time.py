@@ -10,8 +10,8 @@ from lxml import etree
 from quorate.model.cib import Cib
 from quorate.model.cib.options import option_texts
 from quorate.tools import pacemaker_commands
-from quorate.tools.history.restore import as_it_was
-from quorate.tools.invocation import captured
+from quorate.tools.history.restore import with_past_configuration
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.shell import completions
 from quorate.tools.shell.session import Session
 
@@ -37,7 +37,7 @@ def load(shell: Shell, method: str, text: str) -> Done:
 
 
 def run(*words: str, **environ: str) -> tuple[int, str]:
-    call, out, err = captured(*words, environ=environ)
+    call, out, err = capturing_invocation(*words, environ=environ)
     return pacemaker_commands.execute(call), out.getvalue() + err.getvalue()
 
 
@@ -76,7 +76,10 @@ def test_cibadmin_and_the_history_restore_a_backup_without_auto(tmp_path: Path) 
         "cibadmin", "--replace", "--scope", "configuration", "--xml-file", str(tmp_path / "backup.xml"), **shell.environ
     )
     assert code == 0 and "failover-time" not in shell.path.read_text(), text
-    assert option_texts(as_it_was(Cib.parse(NEW.encode()), Cib.parse(SAVED_XML.encode())), "failover-time") == []
+    assert (
+        option_texts(with_past_configuration(Cib.parse(NEW.encode()), Cib.parse(SAVED_XML.encode())), "failover-time")
+        == []
+    )
 
 
 @pytest.mark.parametrize("value", ["15s", "1min", "20", "auto", "clean-stop", "compatible"])
@@ -104,6 +107,6 @@ def test_the_metadata_lets_other_shells_accept_both_forms(words: tuple[str, ...]
 
 
 def test_the_keywords_are_completed(shell: Shell) -> None:
-    call, _, _ = captured("crm", environ=shell.environ)
+    call, _, _ = capturing_invocation("crm", environ=shell.environ)
     offered = completions.object_line("property", Session(call), ["failover-time="])
     assert {"failover-time=auto", "failover-time=clean-stop", "failover-time=compatible"} <= set(offered)

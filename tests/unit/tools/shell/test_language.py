@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.tools.shell.language.kinds import BY_KEYWORD, Element, Object, assign
+from quorate.tools.shell.language.kinds import BY_KEYWORD, Element, Object, assign_ids
 from quorate.tools.shell.language.lexer import LanguageError, split
 from quorate.tools.shell.language.parse import kind_for, parse
 from quorate.tools.shell.language.render import render
@@ -200,7 +200,7 @@ def test_ids_are_made_of_their_parents() -> None:
     element = element_of(
         "primitive d Dummy params rule #uname eq node1 fake=1 params fake=2 op monitor interval=10s x=1"
     )
-    assign(element, {"d"})
+    assign_ids(element, {"d"})
     assert [each.get("id") for each in element.iter(etree.Element) if each.get("id")] == [
         "d",
         "d-instance_attributes",
@@ -217,13 +217,13 @@ def test_ids_are_made_of_their_parents() -> None:
 
 def test_an_id_that_is_taken_gets_a_number() -> None:
     element = element_of("location l a rule 1: x eq y")
-    assign(element, {"l", "l-rule"})
+    assign_ids(element, {"l", "l-rule"})
     assert element[0].get("id") == "l-rule-0"
 
 
 def test_names_that_cannot_be_ids_are_bent() -> None:
     element = element_of("node n attributes #health-x=red")
-    assign(element, {"n"})
+    assign_ids(element, {"n"})
     assert element[0][0].get("id") == "n-instance_attributes-_health-x"
 
 
@@ -237,7 +237,7 @@ def test_what_the_language_cannot_say_is_shown_as_xml() -> None:
 
 def test_passwords_are_obscured_in_both_forms() -> None:
     element = element_of("primitive f stonith:fence_x params password=secret")
-    assign(element, {"f"})
+    assign_ids(element, {"f"})
     found = Object(kind=BY_KEYWORD["primitive"], id="f", element=element)
     how = Rendering(hidden=lambda name: name == "password")
     assert 'password="******"' in render(found, how)
@@ -253,7 +253,7 @@ def test_a_document_type_is_not_accepted() -> None:
 def test_a_pair_with_an_id_that_others_refer_to() -> None:
     line = "primitive d Dummy params $shared:state=1 op monitor interval=10s op_params $depth=2"
     element = element_of(line)
-    assign(element, {"d"})
+    assign_ids(element, {"d"})
     pairs = {pair.get("id"): (pair.get("name"), pair.get("value")) for pair in element.iter("nvpair")}
     assert pairs == {"shared": ("state", "1"), "depth": ("depth", "2")}
     found = Object(kind=BY_KEYWORD["primitive"], id="d", element=element)
@@ -266,7 +266,7 @@ def test_an_id_that_loading_makes_again_is_not_shown() -> None:
     element = element_of("primitive d Dummy params state=1 fake=2")
     group = etree.Element("group", id="g")
     group.append(element)
-    assign(element, {"d"})
+    assign_ids(element, {"d"})
     found = Object(kind=BY_KEYWORD["primitive"], id="d", element=element)
     referenced = {"d-instance_attributes-state"}
     assert (

@@ -6,7 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorate.tools.shell.language.lexer import LanguageError, lines_of, quoted, split, straighten, words_of
+from quorate.tools.shell.language.lexer import (
+    LanguageError,
+    lines_of,
+    normalize_typography,
+    quote_value,
+    split,
+    tokenize_arguments,
+)
 
 
 def test_words_are_split_as_a_shell_does() -> None:
@@ -26,16 +33,22 @@ def test_an_open_quote_is_refused() -> None:
 
 
 def test_an_argument_with_blanks_was_quoted_already() -> None:
-    assert words_of(["params", 'fake=it is "so"', r"state=a\b"]) == ["params", 'fake=it is "so"', r"state=a\b"]
+    assert tokenize_arguments(["params", 'fake=it is "so"', r"state=a\b"]) == [
+        "params",
+        'fake=it is "so"',
+        r"state=a\b",
+    ]
 
 
 def test_an_xpath_keeps_its_quotation_marks_on_a_command_line() -> None:
     """The shell takes the outer ones, whether they stand around all or behind the colon."""
     path = "xpath://nvpair[@name='passwd']"
     for argument in (path, "xpath:\"//nvpair[@name='passwd']\"", "'xpath://nvpair[@name=\"passwd\"]'"):
-        assert words_of(["deny", argument])[1].replace('"', "'") == path
-    assert words_of(["xpath://nvpair[contains(@name,'-web#')]"]) == ["xpath://nvpair[contains(@name,'-web#')]"]
-    assert words_of(['xpath://nvpair[@name="a"]', "fake='[a]'"]) == ['xpath://nvpair[@name="a"]', "fake=[a]"]
+        assert tokenize_arguments(["deny", argument])[1].replace('"', "'") == path
+    assert tokenize_arguments(["xpath://nvpair[contains(@name,'-web#')]"]) == [
+        "xpath://nvpair[contains(@name,'-web#')]"
+    ]
+    assert tokenize_arguments(['xpath://nvpair[@name="a"]', "fake='[a]'"]) == ['xpath://nvpair[@name="a"]', "fake=[a]"]
 
 
 @pytest.mark.parametrize(
@@ -47,11 +60,11 @@ def test_an_xpath_keeps_its_quotation_marks_on_a_command_line() -> None:
     ],
 )
 def test_typographic_quotes_are_read_as_quotes(text: str, plain: str) -> None:
-    assert straighten(text) == (plain, "typographic quotation marks were read as plain ones")
+    assert normalize_typography(text) == (plain, "typographic quotation marks were read as plain ones")
 
 
 def test_an_apostrophe_in_a_word_is_none() -> None:
-    assert straighten("fake=it’s") == ("fake=it’s", "")
+    assert normalize_typography("fake=it’s") == ("fake=it’s", "")
 
 
 def test_lines_go_on_and_keep_their_number_and_comments() -> None:
@@ -65,13 +78,13 @@ def test_lines_go_on_and_keep_their_number_and_comments() -> None:
 
 @pytest.mark.parametrize("value", ["10.0.0.1", "a", "-INFINITY", "2.1.5-a3", "a_b"])
 def test_plain_values_are_shown_without_quotes(value: str) -> None:
-    assert quoted(value) == value
+    assert quote_value(value) == value
 
 
 @pytest.mark.parametrize("value", ["", "a b", "/x", "a:b", 'a"b', "a\\b", "é"])
 def test_other_values_are_quoted_and_come_back(value: str) -> None:
-    assert quoted(value).startswith('"')
-    assert split(f"x={quoted(value)}") == [f"x={value}"]
+    assert quote_value(value).startswith('"')
+    assert split(f"x={quote_value(value)}") == [f"x={value}"]
 
 
 @given(st.text(st.sampled_from(" \t\r\n'\"\\ab=$é\u00a0"), max_size=16))
@@ -98,4 +111,4 @@ def test_any_line_has_the_words_that_a_shell_gives_it(text: str) -> None:
     ],
 )
 def test_an_argument_is_what_was_typed(argument: str, words: list[str]) -> None:
-    assert words_of([argument]) == words
+    assert tokenize_arguments([argument]) == words

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.pacemaker_commands.crm import needs_caller
 from quorate.tools.shell import levels
-from quorate.tools.shell.interactive import complete, place_of
-from quorate.tools.shell.main import UsageError, parse_line
+from quorate.tools.shell.interactive import complete, target_name
+from quorate.tools.shell.main import UsageError, parse_command_line
 from quorate.tools.shell.navigator import Navigator
 from quorate.tools.shell.session import Session
 
@@ -17,7 +17,7 @@ from .shells import Shell
 
 
 def navigator_on(shell: Shell) -> Navigator:
-    call, _, _ = captured("crm", environ=shell.environ)
+    call, _, _ = capturing_invocation("crm", environ=shell.environ)
     return Navigator(Session(call, execute=execute))
 
 
@@ -79,7 +79,7 @@ def test_a_missing_script_exits_with_2(shell: Shell) -> None:
 
 
 def test_options_of_the_command_line() -> None:
-    line = parse_line(["-Fw", "-D", "plain", "-c", "x", "configure", "show", "-x"])
+    line = parse_command_line(["-Fw", "-D", "plain", "-c", "x", "configure", "show", "-x"])
     assert (line.options.force, line.options.wait, line.cib, line.words) == (
         True,
         True,
@@ -88,7 +88,7 @@ def test_options_of_the_command_line() -> None:
     )
     for bad in (["--nosuch"], ["-D", "frob"], ["-f"]):
         with pytest.raises(UsageError):
-            parse_line(bad)
+            parse_command_line(bad)
 
 
 def test_version_and_usage_are_printed_and_unknown_options_refused(shell: Shell) -> None:
@@ -174,6 +174,6 @@ def test_completion_offers_the_words_that_fit(shell: Shell, text: str, found: li
 
 def test_the_prompt_names_what_is_worked_on(shell: Shell) -> None:
     navigator = navigator_on(shell)
-    assert place_of(navigator.session) == "cib.xml"
+    assert target_name(navigator.session) == "cib.xml"
     navigator.run_line("cib new trial")
-    assert place_of(navigator.session) == "trial"
+    assert target_name(navigator.session) == "trial"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.tools.commands import agents
-from quorate.tools.shell.agents import AgentBook
+from quorate.tools.shell.agents import AgentRegistry
 
 from .shells import CIB, Shell
 
@@ -131,4 +131,4 @@ def test_a_fence_agent_that_is_not_installed_is_not_taken_for_another_one(
     agent: str, told: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(agents, "agents", lambda *_: ["fence_our_plugs", "fence_serial"])
-    assert AgentBook({}).missing(f"stonith:{agent}") == told
+    assert AgentRegistry({}).explain_missing_metadata(f"stonith:{agent}") == told

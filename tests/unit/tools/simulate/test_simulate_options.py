@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 
 STATE = 'in_ccm="true" crmd="online" join="member" expected="member"'
@@ -34,7 +34,7 @@ def run(tmp_path: Path, *args: str, code: int = 0) -> str:
     file = tmp_path / "cib.xml"
     if not file.exists():
         file.write_text(CIB)
-    call, out, err = captured("crm_simulate", "-x", str(file), *args, cwd=str(tmp_path))
+    call, out, err = capturing_invocation("crm_simulate", "-x", str(file), *args, cwd=str(tmp_path))
     assert execute(call) == code, err.getvalue()
     return out.getvalue() if not code else err.getvalue()
 
@@ -190,7 +190,7 @@ def test_the_actions_are_shown_as_json(tmp_path: Path) -> None:
 
 def test_profile_times_the_files_of_a_folder(tmp_path: Path) -> None:
     run(tmp_path, "-Q")
-    call, out, err = captured("crm_simulate", "--profile", str(tmp_path), "-N", "2")
+    call, out, err = capturing_invocation("crm_simulate", "--profile", str(tmp_path), "-N", "2")
     assert (
         execute(call) == 0
         and out.getvalue().startswith("Timings:\n  * Testing ")

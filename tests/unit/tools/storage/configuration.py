@@ -11,7 +11,7 @@ from quorate.tools.shell.language.parse import kind_for, parse
 from quorate.tools.shell.language.sets import Context
 from quorate.tools.shell.putting import insert
 from quorate.tools.storage import layout
-from quorate.tools.storage.wanted import Export, Volume, Wanted
+from quorate.tools.storage.wanted import Export, SetRequest, Volume
 
 
 def _agent(spec: str) -> tuple[str, str | None, str]:
@@ -29,7 +29,7 @@ def with_set(
     address: IPv4Interface | IPv6Interface | None = None,
 ) -> Cib:
     """`changes`: words of the lines to write otherwise; `without`: ids of objects to leave out."""
-    wanted = Wanted(
+    wanted = SetRequest(
         name="md11",
         disks=("/dev/shelf/d0", "/dev/shelf/d1"),
         volumes=(Volume(name="lun"),),
@@ -41,7 +41,7 @@ def with_set(
     )
     found = cib.copy()
     context = Context(find=found.find_id, agent=_agent, old_acls=False)
-    for line in layout.lines(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):
+    for line in layout.set_definition(wanted, storage_of(found.root), nodes, {"lun": "5e711000"}, 1):
         if line[1] not in without:
             words = [(changes or {}).get(word, word) for word in line]
             element = parse([word for word in words if word], context)

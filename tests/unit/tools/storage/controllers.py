@@ -77,7 +77,7 @@ class Controllers(msgspec.Struct):
         raise AssertionError(f"it never settles: {done[-10:]}")
 
     def states(self) -> dict[str, SetState]:
-        return {each.each.name: each for each in states(unpack(self.root, NOW))}
+        return {each.storage_set.name: each for each in states(unpack(self.root, NOW))}
 
     def where(self, resource: str) -> list[str]:
         return sorted(node.name for node in unpack(self.root, NOW).resource_by_id[resource].running_on)

@@ -94,7 +94,7 @@ def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.Mon
     found = Site(manager, machine)
     patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
     patch.setattr(storage_changes, "Devices", lambda: Devices(str(machine.root)))
-    patch.setattr("quorate.tools.storage.disks.ask_agent", lambda *given: None)
+    patch.setattr("quorate.tools.storage.disks.validate_with_agent", lambda *given: None)
     patch.setattr(works, "execute", found.execute)
     return found
 

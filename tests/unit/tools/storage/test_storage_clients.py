@@ -73,7 +73,7 @@ def test_a_volume_with_files_comes_and_goes(files: Site) -> None:  # noqa: F811
     assert (done.return_value, done.stderr) == (0, "")
     assert given(files, "clients-md11", "directories") == "/srv/md11/mail"
     (found,) = storage_of(files.manager.cib.root).sets
-    assert found.exported == ("mail",)
+    assert found.exported_names == ("mail",)
     files.volume("home")
     assert call("add-volume", "md11", "home", "--yes").return_value == 0 and len(files.done) == 4
 

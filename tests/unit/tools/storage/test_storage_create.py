@@ -11,8 +11,8 @@ from lxml import etree
 
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check
-from quorate.tools.storage.wanted import Export, Volume, Wanted
+from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_set
+from quorate.tools.storage.wanted import Export, SetRequest, Volume
 from quorate.tools.storage.works import Devices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, DISKS, A, B, Controllers, call, in_order
@@ -303,8 +303,8 @@ def test_without_fencing_the_findings_of_a_commit_stop_it(pair: Controllers) -> 
     assert pair.file.read_text() == bare
 
 
-def asked(*disks: str, journal: str = "", port: str = "san1") -> Wanted:
-    return Wanted(
+def asked(*disks: str, journal: str = "", port: str = "san1") -> SetRequest:
+    return SetRequest(
         name="md11",
         disks=tuple(f"/dev/disk/by-id/{name}" for name in disks),
         volumes=(Volume(name="lun"),),
@@ -334,7 +334,7 @@ def asked(*disks: str, journal: str = "", port: str = "san1") -> Wanted:
         (asked("a", "b", port="san9"), "this controller has no port san9; it has san1"),
     ],
 )
-def test_disks_and_ports_of_this_controller_are_looked_at(tmp_path: Path, wanted: Wanted, sentence: str) -> None:
+def test_disks_and_ports_of_this_controller_are_looked_at(tmp_path: Path, wanted: SetRequest, sentence: str) -> None:
     machine = Machine(tmp_path)
     machine.disk("sda", "a", "also-a")
     machine.disk("sdb", "b")
@@ -345,10 +345,10 @@ def test_disks_and_ports_of_this_controller_are_looked_at(tmp_path: Path, wanted
     bare = Controllers(tmp_path / "cib.xml")
     bare.file.write_text(BARE)
     if not sentence:
-        check(wanted, storage_of(bare.root), (A, B), Devices(str(tmp_path)))
+        check_new_set(wanted, storage_of(bare.root), (A, B), Devices(str(tmp_path)))
         return
     with pytest.raises(CommandFailed) as failed:
-        check(wanted, storage_of(bare.root), (A, B), Devices(str(tmp_path)))
+        check_new_set(wanted, storage_of(bare.root), (A, B), Devices(str(tmp_path)))
     assert sentence in failed.value.message and failed.value.message.endswith("nothing was changed")
 
 

@@ -11,16 +11,16 @@ from pathlib import Path
 import pytest
 
 from quorate.console.metrics import own as metrics
-from quorate.console.metrics.sheet import Sheet
+from quorate.console.metrics.sheet import Samples
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.invocation import captured
+from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.simulate.execution import FailedAction
 from quorate.tools.storage.create import create
-from quorate.tools.storage.wanted import Export, Volume, Wanted
+from quorate.tools.storage.wanted import Export, SetRequest, Volume
 from quorate.tools.storage.works import Devices
 from tests.unit.tools.storage.agents import install, stand_in
 from tests.unit.tools.storage.controllers import BARE, DISKS, NOW, A, B, Controllers, call
@@ -120,7 +120,7 @@ def test_without_sets_status_says_so(away: Controllers) -> None:
 
 def test_crm_mon_has_a_section_for_sets_that_are_away_and_none_otherwise(away: Controllers) -> None:
     def shown() -> str:
-        invocation, out, err = captured("crm_mon", "-1", environ={"CIB_file": str(away.file)})
+        invocation, out, err = capturing_invocation("crm_mon", "-1", environ={"CIB_file": str(away.file)})
         assert execute(invocation) == 0, err.getvalue()
         return out.getvalue()
 
@@ -187,7 +187,7 @@ def degraded(cib: Cib) -> None:
 
 def test_metrics_tell_what_status_does(away: Controllers) -> None:
     def rows(cib: Cib) -> list[str]:
-        sheet = Sheet()
+        sheet = Samples()
         metrics.fill_storage(sheet, "shop", unpack(cib.root, NOW))
         told = sheet.page().decode().replace('cluster="shop",', "").replace("quorate_storage_", "")
         return [line for line in told.splitlines() if not line.startswith("#")]
@@ -313,7 +313,7 @@ def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
     machine = Machine(tmp_path / "machine")
     machine.disk("sda", "a")
     machine.disk("sdb", "b")
-    wanted = Wanted(
+    wanted = SetRequest(
         name="md12",
         disks=("/dev/disk/by-id/a", "/dev/disk/by-id/b"),
         volumes=(Volume(name="lun"),),
@@ -322,7 +322,7 @@ def test_a_new_set_on_a_running_cluster_is_looked_at_by_its_agent(
     )
     refusal = 'echo "ocf-exit-reason:$OCF_RESKEY_disks are reserved by another cluster" >&2; exit 6'
     stand_in(tmp_path / "ocf", "heartbeat/makeRAID", refusal)
-    invocation, _, _ = captured("quorate", environ=dict(os.environ))
+    invocation, _, _ = capturing_invocation("quorate", environ=dict(os.environ))
     before = cluster.cib.serialize()
     with pytest.raises(CommandFailed) as failed:
         create(invocation, wanted, dry_run=False, yes=True, devices=Devices(str(machine.root)))

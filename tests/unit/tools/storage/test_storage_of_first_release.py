@@ -13,7 +13,7 @@ from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
 from quorate.tools.invocation import from_process
-from quorate.tools.monitor.storage_sets import Whereabouts
+from quorate.tools.monitor.storage_sets import SetLocation
 from quorate.tools.shell.session import Session
 from quorate.tools.shell.structure import group_add
 from tests.unit.core.doctor.clusters import facts
@@ -99,7 +99,7 @@ def running(made: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
 
 def test_they_start_at_home_and_move_when_a_port_fails(pair: Controllers) -> None:
     assert {name: state.whereabouts for name, state in pair.states().items()} == dict.fromkeys(
-        ("md11", "md21"), Whereabouts.HOME
+        ("md11", "md21"), SetLocation.HOME
     )
     assert not any(pair.states()["md21"].unserved.values())
     pair.port(A, "0")

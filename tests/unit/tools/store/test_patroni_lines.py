@@ -37,10 +37,10 @@ def with_store(more: str) -> Settings:
 
 
 def test_the_lines_name_the_address_of_the_store() -> None:
-    assert "etcd3:\n  host: 127.0.0.1:2379\n" in patroni.lines(with_store('listen = "127.0.0.1:2379"'))
-    assert "host: [::1]:2379" in patroni.lines(with_store('listen = "[::1]:2379"'))
+    assert "etcd3:\n  host: 127.0.0.1:2379\n" in patroni.format_config(with_store('listen = "127.0.0.1:2379"'))
+    assert "host: [::1]:2379" in patroni.format_config(with_store('listen = "[::1]:2379"'))
     with pytest.raises(CommandFailed, match="listen = "):
-        patroni.lines(with_store(""))
+        patroni.format_config(with_store(""))
 
 
 @pytest.mark.parametrize(
@@ -71,15 +71,15 @@ def test_it_is_said_who_else_has_the_port(tmp_path: Path) -> None:
     with HTTPServer(("127.0.0.1", 0), Etcd) as other:
         thread = threading.Thread(target=other.handle_request)
         thread.start()
-        assert "belongs to an etcd 3.5.9" in patroni.problem(("127.0.0.1", other.server_port))
+        assert "belongs to an etcd 3.5.9" in patroni.probe_endpoint(("127.0.0.1", other.server_port))
         thread.join()
         port = other.server_port
-    assert "does not answer Patroni" in patroni.problem(("127.0.0.1", port))
+    assert "does not answer Patroni" in patroni.probe_endpoint(("127.0.0.1", port))
     closed, store = Alone(), Alone()
     store.open()
     for each, words in ((closed, "no values of the store yet"), (store, "")):
         directory = tmp_path / (words.split()[0] if words else "open")
         directory.mkdir()
         with served(each, directory) as client:
-            said = patroni.problem(("127.0.0.1", client.port))
+            said = patroni.probe_endpoint(("127.0.0.1", client.port))
             assert words in said and bool(words) == bool(said)

@@ -12,7 +12,7 @@ import pytest
 from quorate.model.store import requests as rq
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.store import holding, releasing
-from quorate.tools.store.client import Absent, StoreConnection
+from quorate.tools.store.client import StoreConnection, StoreUnreachable
 
 DAY = 24 * 3600
 FREE = rq.Claimed("job", "", is_mine=False)
@@ -29,7 +29,7 @@ class FakeStore(StoreConnection):
 
     def ask(self, request: object) -> rq.Reply:
         if (answer := self.answer(request)) is None:
-            raise Absent(Exit.DISCONNECT, "No store answers")
+            raise StoreUnreachable(Exit.DISCONNECT, "No store answers")
         return answer
 
     def sleep(self, seconds: float) -> None:
@@ -39,7 +39,7 @@ class FakeStore(StoreConnection):
     def release(self, *, keep_until: float = 0.0, terminated_at: float = math.inf) -> bool:
         """Return whether the name was released."""
         with contextlib.suppress(CommandFailed):
-            releasing.release_patiently(
+            releasing.release_with_retries(
                 self, "job", "holder", keep_until=keep_until, is_terminated=lambda: self.now >= terminated_at
             )
             return True

@@ -36,7 +36,7 @@ class Store:
             self.parts += 1
             return self.table.apply(request.part)[0]
         assert isinstance(request, rq.Read)
-        return rq.Found(revision=self.table.revision, rows=self.table.found(request.key, request.end))
+        return rq.Found(revision=self.table.revision, rows=self.table.read_range(request.key, request.end))
 
     def looks(self) -> rq.StoreState:
         return rq.StoreState(
@@ -47,7 +47,7 @@ class Store:
 def test_a_restore_brings_back_what_was_saved_and_leaves_what_programs_hold() -> None:
     store = Store()
     store.put({b"\xff": b"\x00\xfe"})
-    data, count = backups.taken(store, 0.0)  # type: ignore[arg-type]
+    data, count = backups.create_backup(store, 0.0)  # type: ignore[arg-type]
     assert count == 3 and json.loads(data)["values"] == {"config": "old", "gone": "1"}
     store.put({b"config": b"new", b"later": b""})
     before = store.table.revision

@@ -25,7 +25,7 @@ def answer(client: int, serial: int, rc: int, message: Said, data: Any) -> fx.An
     The reply carries the message as plain text. If `message` is a localized message (`Sentence`), the reply also
     carries that, in `said`.
     """
-    said = message if isinstance(message, Sentence) else None
+    localized = message if isinstance(message, Sentence) else None
     return fx.Answer(
-        client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=said)
+        client=client, answer=protocol.Reply(serial=serial, rc=rc, message=in_words(message), data=data, said=localized)
     )

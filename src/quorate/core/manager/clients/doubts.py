@@ -26,96 +26,98 @@ from ..signs import Signs
 
 # How long a request is held: two probes by `host/manager/absent_nodes`, plus the time for their results to pass through
 # the replicated log.
-MOMENT_NS = 6 * SECOND
+HOLD_NS = 6 * SECOND
 HELD_MAX = 100  # if more requests are held, the oldest is refused
 
 
-class _Held(msgspec.Struct, frozen=True):
+class _HeldRequest(msgspec.Struct, frozen=True):
     """A request that is held because its target shows signs of life."""
 
     event: ev.Asked
     until: int  # when the request is refused, in ns
 
 
-class Doubts:
+class LivenessChecks:
     """Holds the requests whose target shows signs of life, until the signs disappear or the time is up."""
 
     def __init__(self, cluster: KnownCluster, signs: Signs, settings: AgreedSettings) -> None:
         self._cluster = cluster
         self._signs = signs
         self._settings = settings
-        self._held: list[_Held] = []
+        self._held: list[_HeldRequest] = []
 
     def __len__(self) -> int:
         return len(self._held)
 
-    def holds(self, event: ev.Asked, now: int) -> bool:
+    def hold_if_alive(self, event: ev.Asked, now: int) -> bool:
         """Hold the request if its target shows signs of life, and return whether it is held. `take_due` returns it
         later.
         """
         if self.objection(event) is None:
             return False
-        self._held.append(_Held(event, now + MOMENT_NS))
+        self._held.append(_HeldRequest(event, now + HOLD_NS))
         return True
 
-    def client_gone(self, client: int) -> None:
-        self._held = [each for each in self._held if each.event.client != client]
+    def on_client_gone(self, client: int) -> None:
+        self._held = [held for held in self._held if held.event.client != client]
 
-    def due(self, now: int) -> Iterator[tuple[ev.Asked, Sentence | None]]:
+    def take_due(self, now: int) -> Iterator[tuple[ev.Asked, Sentence | None]]:
         """Release the requests that need not wait any longer.
 
         Yield each with the reason to refuse it, or with None if it may be executed.
         """
         held, self._held = self._held, []
-        for left, each in zip(range(len(held), 0, -1), held, strict=True):
-            objection = self.objection(each.event)
-            if objection is None or now >= each.until or left > HELD_MAX:
-                yield each.event, objection
+        for remaining, pending in zip(range(len(held), 0, -1), held, strict=True):
+            objection = self.objection(pending.event)
+            if objection is None or now >= pending.until or remaining > HELD_MAX:
+                yield pending.event, objection
             else:
-                self._held.append(each)
+                self._held.append(pending)
 
     def objection(self, event: ev.Asked) -> Sentence | None:
         """Return the reason to refuse the request because its target is alive, or None."""
         match event.request:
             case protocol.FenceConfirmed(forced=False, target=name):
-                return self._said("refusals.alive-not-off", name)
+                return self._message_if_alive("refusals.alive-not-off", name)
             case protocol.TakeoverAsked(forced=False, word="now", node=name):
-                return self._said("refusals.alive-no-takeover", name)
+                return self._message_if_alive("refusals.alive-no-takeover", name)
             case protocol.NodeRemove(forced=False, node=name):
-                return self._of_removal(name)
+                return self._removal_objection(name)
             case SettingsChange(force=False) as change if (agreed := self._settings.agreed) is not None:
-                staying = {node.id for node in change.next.nodes}
+                remaining_ids = {node.id for node in change.next.nodes}
                 names = {node.name for node in change.next.nodes} - {change.replaces}
-                found = (
-                    self._of_removal(node.name) if node.id not in staying else self._of_change(node.name)
+                objections = (
+                    self._removal_objection(node.name)
+                    if node.id not in remaining_ids
+                    else self._replacement_objection(node.name)
                     for node in agreed.nodes
-                    if node.id not in staying or node.name not in names
+                    if node.id not in remaining_ids or node.name not in names
                 )
-                return next((each for each in found if each is not None), None)
+                return next((objection for objection in objections if objection is not None), None)
         return None
 
-    def _of_removal(self, name: str) -> Sentence | None:
+    def _removal_objection(self, name: str) -> Sentence | None:
         """Return the reason not to remove a node that is alive, or None.
 
         A node whose services may still run cannot be removed even by force.
         """
-        return self._said(
+        return self._message_if_alive(
             "refusals.alive-no-removal" if self._has_stopped(name) else "refusals.alive-fence-first", name
         )
 
-    def _of_change(self, name: str) -> Sentence | None:
+    def _replacement_objection(self, name: str) -> Sentence | None:
         """Return the reason not to replace or rename a node that is alive, or None.
 
         Whatever ran on the node would count as stopped, as after a removal.
         """
-        return self._said(
+        return self._message_if_alive(
             "answers.alive-unless-forced" if self._has_stopped(name) else "answers.alive-unless-fenced", name
         )
 
     def _has_stopped(self, name: str) -> bool:
         return settled_by(self._cluster.state.presence(name)) is not None
 
-    def _said(self, code: str, name: str) -> Sentence | None:
+    def _message_if_alive(self, code: str, name: str) -> Sentence | None:
         """Return the message `code`, filled in with the node's sign of life, or None if it shows none."""
-        sign = self._signs.of(name)
-        return None if sign is None else say(code, node=name, sign=sign.said, remedy=sign.remedy)
+        sign = self._signs.best_sign(name)
+        return None if sign is None else say(code, node=name, sign=sign.description, remedy=sign.remedy)

@@ -13,7 +13,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
-from quorate.core.fencing.due_requests import just_done, need_of, serves
+from quorate.core.fencing.due_requests import action_satisfies, need_of, recent_fencing
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.ids import MILLISECOND, SECOND
@@ -24,38 +24,40 @@ from ..cluster import KnownCluster
 from .answers import RC_ERROR, RC_NO_SUCH, RC_TIMEOUT, reply
 from .open_requests import TIMER, OpenRequest, OpenRequests
 
-CONFIRMED_MS = 20_000  # how long a manual confirmation waits for the log
+CONFIRM_TIMEOUT_MS = 20_000  # how long a manual confirmation waits for the log
 
 
 class FenceRequests:
     """Passes clients' fencing requests to the fencer, and replies when they succeed, fail or time out."""
 
-    def __init__(self, cluster: KnownCluster, fencer: Fencer, waiting: OpenRequests) -> None:
+    def __init__(self, cluster: KnownCluster, fencer: Fencer, open_requests: OpenRequests) -> None:
         self._cluster = cluster
         self._fencer = fencer
-        self._open = waiting
+        self._open = open_requests
 
-    def asked(self, event: ev.Asked, request: protocol.FenceAsked | protocol.FenceConfirmed, now: int) -> list[Output]:
+    def on_request(
+        self, event: ev.Asked, request: protocol.FenceAsked | protocol.FenceConfirmed, now: int
+    ) -> list[Output]:
         """Handle a request to fence a node or to confirm that it is off. Reply at once if the outcome is already known."""
-        if stranger := self._stranger(request):
-            return [reply(event, rc=RC_NO_SUCH, message=stranger)]
+        if refusal := self._unknown_target_refusal(request):
+            return [reply(event, rc=RC_NO_SUCH, message=refusal)]
         state, wall = self._cluster.state, self._cluster.wall
-        timeout_ms = request.timeout_ms if isinstance(request, protocol.FenceAsked) else CONFIRMED_MS
+        timeout_ms = request.timeout_ms if isinstance(request, protocol.FenceAsked) else CONFIRM_TIMEOUT_MS
         key = request.request or self._open.new_id()
-        known = state.fences.get(key)
-        if known is not None and known.result is not None and isinstance(request, protocol.FenceAsked):
-            if not known.result.void:  # the client retries after a lost reply
-                return [reply(event, rc=0 if known.result.confirmed else RC_ERROR, message=known.result.reason)]
+        fence = state.fences.get(key)
+        if fence is not None and fence.result is not None and isinstance(request, protocol.FenceAsked):
+            if not fence.result.void:  # the client retries after a lost reply
+                return [reply(event, rc=0 if fence.result.confirmed else RC_ERROR, message=fence.result.reason)]
             request = msgspec.structs.replace(request, request=self._open.new_id())
-        if isinstance(request, protocol.FenceAsked) and just_done(request, wall, state) is not None:
+        if isinstance(request, protocol.FenceAsked) and recent_fencing(request, wall, state) is not None:
             return [reply(event, message=say("refusals.just-fenced", node=request.target))]
-        asked = self._fencer.asked(request, event.user, now, state, wall)
-        out: list[Output] = [*asked, *self._open.take_over(key, event)]
+        fencer_outputs = self._fencer.on_operator_request(request, event.user, now, state, wall)
+        out: list[Output] = [*fencer_outputs, *self._open.redirect(key, event)]
         deadline, boot_id = now + timeout_ms * MILLISECOND, state.boot_ids.get(request.target, "")
         self._open.add(key, msgspec.structs.replace(event, request=request), None, deadline, boot_id)
         return [*out, fx.SetTimer(name=TIMER, at=now + SECOND)]
 
-    def _stranger(self, request: protocol.FenceAsked | protocol.FenceConfirmed) -> Said:
+    def _unknown_target_refusal(self, request: protocol.FenceAsked | protocol.FenceConfirmed) -> Said:
         """Return the reason to refuse an unknown target, or "" if the target is known or a device can fence it."""
         state, target = self._cluster.state, request.target
         # not all nodes are known before the sync
@@ -67,11 +69,11 @@ class FenceRequests:
             return ""
         return say("refusals.no-node-no-device", node=target)
 
-    def result(self, result: entries.FenceResult, applied: ev.Applied) -> list[Output]:
+    def on_result(self, result: entries.FenceResult, applied: ev.Applied) -> list[Output]:
         """Reply to the clients whose requests this fencing result concludes."""
         out: list[Output] = []
-        for key, waiting in self._open:
-            request = waiting.request
+        for key, pending in self._open:
+            request = pending.request
             if (
                 not isinstance(request, (protocol.FenceAsked, protocol.FenceConfirmed))
                 or request.target != result.target
@@ -79,7 +81,7 @@ class FenceRequests:
                 continue
             if isinstance(request, protocol.FenceConfirmed) and not result.by_hand:
                 continue
-            if isinstance(request, protocol.FenceAsked) and not serves(
+            if isinstance(request, protocol.FenceAsked) and not action_satisfies(
                 result.target, result.action, need_of(request.target, request.action, True)
             ):
                 continue  # for example, the result of a reboot that precedes the requested `off`
@@ -91,26 +93,26 @@ class FenceRequests:
                 out.append(self._open.close(key, rc=0 if result.confirmed else RC_ERROR, message=result.reason))
         return out
 
-    def settle(self, key: str, waiting: OpenRequest) -> list[Output]:
+    def close_if_dropped(self, key: str, pending: OpenRequest) -> list[Output]:
         """Reply to a fencing request that the fencer no longer pursues, usually because the target has rebooted since."""
-        request, state = waiting.request, self._cluster.state
+        request, state = pending.request, self._cluster.state
         if not isinstance(request, protocol.FenceAsked) or not self._cluster.situation.synced:
             return []
-        if self._fencer.pursues(request.target, request.action, state):
+        if self._fencer.is_in_progress(request.target, request.action, state):
             return []
-        if state.boot_ids.get(request.target, "") == waiting.boot_id:
+        if state.boot_ids.get(request.target, "") == pending.boot_id:
             return [self._open.close(key, rc=RC_ERROR, message=say("refusals.fencing-dropped", node=request.target))]
         if request.action == "reboot":
             return [self._open.close(key, message=say("refusals.booted-since", node=request.target))]
         return [self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))]
 
-    def expire(self, key: str, waiting: OpenRequest) -> Output:
+    def expire(self, key: str, pending: OpenRequest) -> Output:
         """Reply to a request that has timed out. Withdraw the fencing if it has not begun and no other client waits for
         it.
         """
-        request = waiting.request
+        request = pending.request
         if isinstance(request, protocol.FenceAsked) and request.action != "on":
-            if self._cluster.state.boot_ids.get(request.target, "") != waiting.boot_id:
+            if self._cluster.state.boot_ids.get(request.target, "") != pending.boot_id:
                 return self._open.close(key, rc=RC_ERROR, message=say("refusals.booted-unfenced", node=request.target))
         if (
             isinstance(request, protocol.FenceAsked)
@@ -120,15 +122,15 @@ class FenceRequests:
             return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-not-begun", node=request.target))
         return self._open.close(key, rc=RC_TIMEOUT, message=say("refusals.fencing-goes-on"))
 
-    def client_gone(self, client: int) -> None:
+    def on_client_gone(self, client: int) -> None:
         """Withdraw the fencings that only this client waited for. The user may have interrupted the command.
 
         A fencing that has already begun continues.
         """
-        for key, waiting in self._open:
-            request = waiting.request
+        for key, pending in self._open:
+            request = pending.request
             if (
-                waiting.client == client
+                pending.client == client
                 and isinstance(request, protocol.FenceAsked)
                 and not self._is_wanted_by_others(key, request)
             ):
@@ -137,7 +139,9 @@ class FenceRequests:
     def _is_wanted_by_others(self, key: str, request: protocol.FenceAsked) -> bool:
         """Return whether another open request on this node waits for the same fencing."""
         need = need_of(request.target, request.action, True)
-        others = (waiting.request for other, waiting in self._open if other != key)
+        others = (pending.request for other, pending in self._open if other != key)
         return any(
-            isinstance(each, protocol.FenceAsked) and need_of(each.target, each.action, True) == need for each in others
+            isinstance(other_request, protocol.FenceAsked)
+            and need_of(other_request.target, other_request.action, True) == need
+            for other_request in others
         )

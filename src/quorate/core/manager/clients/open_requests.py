@@ -52,7 +52,7 @@ class OpenRequest(msgspec.Struct):
     is_roots: bool = False  # the request comes from root; see `_is_from_root`
 
 
-def _is_roots(event: ev.Asked) -> bool:
+def _is_from_root(event: ev.Asked) -> bool:
     """Return whether an unrestricted user, such as root, sent the request from this node.
 
     Requests from remote nodes do not count, because root on a remote node can claim to be any user.
@@ -83,63 +83,63 @@ class OpenRequests:
 
         Root has one quota of `OPEN_MAX`, and all other users share another.
         """
-        is_roots = _is_roots(event)
+        is_from_root = _is_from_root(event)
         return (
             len(self._open) >= OPEN_MAX
-            and sum(waiting.is_roots == is_roots for waiting in self._open.values()) >= OPEN_MAX
+            and sum(pending.is_roots == is_from_root for pending in self._open.values()) >= OPEN_MAX
         )
 
-    def number(self) -> int:
+    def next_number(self) -> int:
         """Return a number that is unique within this run of the manager."""
         self._number += 1
         return self._number
 
     def new_id(self) -> str:
-        number = self.number()
+        number = self.next_number()
         return f"{self._cluster.node}-{self._cluster.situation.incarnation}-{number}"
 
     def add(
         self, key: str, event: ev.Asked, entry: entries.Entry | None, deadline: int, boot_id: str = ""
     ) -> OpenRequest:
-        waiting = self._open[key] = OpenRequest(
+        pending = self._open[key] = OpenRequest(
             client=event.client,
             serial=event.request.serial,
             request=event.request,
             entry=entry,
             deadline=deadline,
             boot_id=boot_id,
-            is_roots=_is_roots(event),
+            is_roots=_is_from_root(event),
         )
-        return waiting
+        return pending
 
     def get(self, key: str) -> OpenRequest | None:
         return self._open.get(key)
 
-    def find(self, fits: Callable[[OpenRequest], bool]) -> OpenRequest | None:
-        return next((waiting for waiting in self._open.values() if fits(waiting)), None)
+    def find(self, predicate: Callable[[OpenRequest], bool]) -> OpenRequest | None:
+        return next((pending for pending in self._open.values() if predicate(pending)), None)
 
-    def client_gone(self, client: int) -> None:
-        self._open = {key: waiting for key, waiting in self._open.items() if waiting.client != client}
+    def on_client_gone(self, client: int) -> None:
+        self._open = {key: pending for key, pending in self._open.items() if pending.client != client}
 
-    def take_over(self, key: str, event: ev.Asked) -> list[fx.Answer]:
+    def redirect(self, key: str, event: ev.Asked) -> list[fx.Answer]:
         """Redirect an open request to the client that has just repeated it, and return the reply to the previous
         client.
 
         The request is executed only once, and its result goes to the client that asked last. Return nothing if `key` is
         not open.
         """
-        waiting = self._open.get(key)
-        if waiting is None:
+        pending = self._open.get(key)
+        if pending is None:
             return []
         message = say("refusals.asked-again")
-        told = self.answer(waiting.client, waiting.serial, rc=RC_INDETERMINATE, message=message)
-        waiting.client, waiting.serial = event.client, event.request.serial
-        return [told]
+        superseded_reply = self.answer(pending.client, pending.serial, rc=RC_INDETERMINATE, message=message)
+        pending.client, pending.serial = event.client, event.request.serial
+        return [superseded_reply]
 
     def close(self, key: str, rc: int = 0, message: Said = "") -> fx.Answer:
         """Remove an open request and return its reply."""
-        waiting = self._open.pop(key)
-        return self.answer(waiting.client, waiting.serial, rc, message)
+        pending = self._open.pop(key)
+        return self.answer(pending.client, pending.serial, rc, message)
 
     def answer(self, client: int, serial: int, rc: int = 0, message: Said = "") -> fx.Answer:
         """Return a reply to a client that includes the current version of the CIB."""
@@ -159,12 +159,12 @@ class OpenRequests:
 REFUSED_RETRY_NS = 50 * MILLISECOND
 
 
-class Logged:
+class LoggedRequests:
     """Submits the log entries of client requests, resubmits lost ones, and replies when the outcome is final."""
 
-    def __init__(self, cluster: KnownCluster, waiting: OpenRequests) -> None:
+    def __init__(self, cluster: KnownCluster, open_requests: OpenRequests) -> None:
         self._cluster = cluster
-        self._open = waiting
+        self._open = open_requests
 
     def submit(self, event: ev.Asked, request_id: str, entry: entries.Entry, now: int) -> list[Output]:
         """Submit the entry to the log as soon as possible. The client gets its reply later, unless the outcome is
@@ -173,30 +173,30 @@ class Logged:
         request_id = request_id or self._open.new_id()
         if self._open.is_full(event):
             return [reply(event, rc=RC_TIMEOUT, message=say("refusals.too-many-open"))]
-        fate = self.fate(request_id, entry)
-        if fate is not None:  # the client retries after a lost reply
-            return [reply(event, rc=fate[0], message=fate[1])]
+        outcome = self.final_outcome(request_id, entry)
+        if outcome is not None:  # the client retries after a lost reply
+            return [reply(event, rc=outcome[0], message=outcome[1])]
         if request_id in self._open:
-            return [*self._open.take_over(request_id, event)]
-        waiting = self._open.add(request_id, event, entry, now + WAIT_NS)
+            return [*self._open.redirect(request_id, event)]
+        pending = self._open.add(request_id, event, entry, now + WAIT_NS)
         out: list[Output] = [fx.SetTimer(name=TIMER, at=now + SECOND)]
         if request_id not in self._cluster.state.fates and self._may_log(entry):
-            out.append(self._log(request_id, waiting, entry))
+            out.append(self._log(request_id, pending, entry))
         return out
 
-    def fate(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
+    def final_outcome(self, key: str, entry: entries.Entry | None = None) -> tuple[int, str] | None:
         """Return the exit code and message of a request once no view change can undo them, or else None.
 
         If `entry` is None, the kind of request is unknown, and it is treated like a configuration change.
         """
         replica = self._cluster.replica
-        fate = self._cluster.state.fates.get(key)
-        if fate is None or replica is None:
+        outcome = self._cluster.state.fates.get(key)
+        if outcome is None or replica is None:
             return None
         if entry is not None and not isinstance(entry, entries.Change):
-            return fate
+            return outcome
         forced = isinstance(entry, entries.Change) and entry.forced
-        return fate if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
+        return outcome if (replica.writable or (forced and replica.is_synced)) and replica.is_committed(key) else None
 
     def _may_log(self, entry: entries.Entry) -> bool:
         """Return whether the entry may be submitted now.
@@ -210,80 +210,82 @@ class Logged:
             entry.forced and not acl.is_restricted(state.cib, entry.user, wall)
         )
 
-    def _log(self, key: str, waiting: OpenRequest, entry: entries.Entry) -> Output:
+    def _log(self, key: str, pending: OpenRequest, entry: entries.Entry) -> Output:
         """Submit an entry in the form that fits the current state, or close the request if the change is refused."""
         if isinstance(entry, entries.Change):
-            settled = changes.settled(self._cluster.state.cib, entry)
-            if isinstance(settled, changes.ChangeRefusal):
-                return self._open.close(key, rc=settled.rc, message=settled.message)
-            waiting.entry = entry = settled
-        waiting.logged = True
+            resolved = changes.settled(self._cluster.state.cib, entry)
+            if isinstance(resolved, changes.ChangeRefusal):
+                return self._open.close(key, rc=resolved.rc, message=resolved.message)
+            pending.entry = entry = resolved
+        pending.logged = True
         return fx.Log(entry=entry)
 
     def find(self, entry: entries.Entry) -> OpenRequest | None:
         """Return the open request that this entry was created for, or None."""
         if request_id := getattr(entry, "request", ""):
             return self._open.get(request_id)
-        return self._open.find(lambda waiting: waiting.entry is entry or waiting.entry == entry)
+        return self._open.find(lambda pending: pending.entry is entry or pending.entry == entry)
 
-    def inner(self, waiting: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+    def on_log_event(
+        self, pending: OpenRequest, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
+    ) -> list[Output]:
         """Record that the request's entry was applied, committed or lost."""
         match event:
             case ev.Applied():
                 if event.mine:
-                    waiting.applied, waiting.index, waiting.view = True, event.view_index, self._view()
-                    waiting.rc, waiting.message = event.rc, event.message
+                    pending.applied, pending.index, pending.view = True, event.view_index, self._view()
+                    pending.rc, pending.message = event.rc, event.message
             case ev.Committed():
-                waiting.committed = True
+                pending.committed = True
             case ev.EntryLost():
-                waiting.logged = waiting.applied = waiting.committed = False
+                pending.logged = pending.applied = pending.committed = False
                 if event.cause in NO_ROOM:
-                    waiting.not_before = now + REFUSED_RETRY_NS
-                    return [fx.SetTimer(name=TIMER, at=waiting.not_before)]
+                    pending.not_before = now + REFUSED_RETRY_NS
+                    return [fx.SetTimer(name=TIMER, at=pending.not_before)]
         return []
 
     def _view(self) -> ViewId | None:
         replica = self._cluster.replica
         return None if replica is None or replica.view is None else replica.view.id
 
-    def settle(
-        self, key: str, waiting: OpenRequest, entry: entries.Entry, replica: Replication, now: int
+    def advance(
+        self, key: str, pending: OpenRequest, entry: entries.Entry, replica: Replication, now: int
     ) -> list[Output]:
         """Reply to the request if its outcome is final, or submit its entry if that is still needed."""
-        if waiting.applied and waiting.view != self._view():  # its index belongs to a view that has ended
-            waiting.logged = waiting.applied = waiting.committed = False
-        if not waiting.logged and replica.is_synced:
-            fate = self.fate(key, entry)
-            if fate is not None:  # it was applied before the view changed, and survived
-                return [self._open.close(key, rc=fate[0], message=fate[1])]
-            if key not in self._cluster.state.fates and now >= waiting.not_before and self._may_log(entry):
-                return [self._log(key, waiting, entry)]
+        if pending.applied and pending.view != self._view():  # its index belongs to a view that has ended
+            pending.logged = pending.applied = pending.committed = False
+        if not pending.logged and replica.is_synced:
+            outcome = self.final_outcome(key, entry)
+            if outcome is not None:  # it was applied before the view changed, and survived
+                return [self._open.close(key, rc=outcome[0], message=outcome[1])]
+            if key not in self._cluster.state.fates and now >= pending.not_before and self._may_log(entry):
+                return [self._log(key, pending, entry)]
             return []
-        return [self._open.close(key, rc=waiting.rc, message=waiting.message)] if self._is_due(waiting, replica) else []
+        return [self._open.close(key, rc=pending.rc, message=pending.message)] if self._is_due(pending, replica) else []
 
-    def _is_due(self, waiting: OpenRequest, replica: Replication) -> bool:
+    def _is_due(self, pending: OpenRequest, replica: Replication) -> bool:
         """Return whether the request can be answered now."""
-        if not waiting.applied:
+        if not pending.applied:
             return False
-        if waiting.rc != 0 or not isinstance(waiting.entry, entries.Change):
+        if pending.rc != 0 or not isinstance(pending.entry, entries.Change):
             return True
-        return waiting.committed and replica.is_everywhere(waiting.index) and not self._awaits_release(waiting)
+        return pending.committed and replica.is_everywhere(pending.index) and not self._awaits_release(pending)
 
-    def _awaits_release(self, waiting: OpenRequest) -> bool:
+    def _awaits_release(self, pending: OpenRequest) -> bool:
         """Return whether this change should release nodes from their promise to self-fence, and some are still bound by
         it.
         """
         return (
-            bool(self._cluster.still_bound) and waiting.committed and waiting.index == self._cluster.still_bound_since
+            bool(self._cluster.still_bound) and pending.committed and pending.index == self._cluster.still_bound_since
         )
 
-    def expire(self, key: str, waiting: OpenRequest) -> Output:
+    def expire(self, key: str, pending: OpenRequest) -> Output:
         """Close a request that has timed out, with the reason why it did not complete."""
-        if self._awaits_release(waiting):
+        if self._awaits_release(pending):
             return self._open.close(
                 key, rc=RC_INDETERMINATE, message=say("promise.not-released", nodes=self._cluster.still_bound)
             )
-        if waiting.logged or getattr(waiting.entry, "request", "") in self._cluster.state.fates:
+        if pending.logged or getattr(pending.entry, "request", "") in self._cluster.state.fates:
             return self._open.close(key, rc=RC_INDETERMINATE, message=say("refusals.not-confirmed"))
         if not self._cluster.situation.synced:
             return self._open.close(key, rc=RC_DISCONNECTED, message=say("refusals.not-joined"))

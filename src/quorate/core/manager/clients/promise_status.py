@@ -19,7 +19,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
 
 from ..cluster import KnownCluster
-from ..upkeep import rests_on_fencing
+from ..upkeep import relies_on_fencing
 
 OPTION = "failover-time"
 
@@ -48,7 +48,7 @@ def fencing_off_banner(cluster: KnownCluster) -> Sentence:
     The conditions are the same as in `WatchdogWaits.unproven_nodes`.
     """
     configuration, options = cluster.configuration, cluster.options
-    is_accepted = options.two_nodes_without_defence == ACCEPTED and rests_on_fencing(configuration, options.policy)
+    is_accepted = options.two_nodes_without_defence == ACCEPTED and relies_on_fencing(configuration, options.policy)
     waits_for_promises = configuration.self_fences and not cluster.electorate.shares_quorum and not is_accepted
     return say("promise.fencing-off" if waits_for_promises else "manager.fencing-off")
 
@@ -71,13 +71,13 @@ def promise_banners(cluster: KnownCluster) -> Iterator[Sentence]:
             yield say("promise.no-device", node=entry.node)
     if promises and cluster.options.failover_time_ms != COMPATIBLE:
         records = cluster.promises.records
-        unmet = tuple(
+        possibly_older = tuple(
             name for name in cluster.electorate.votes if name not in records or records[name].is_older_release
         )
-        if older := cluster.log.older_than(PROMISES):
+        if older := cluster.log.members_older_than(PROMISES):
             yield say("promise.older-release", nodes=older)
-        elif unmet and any(entry.is_assumed for entry in promises):
-            yield say("promise.not-met", nodes=unmet)
+        elif possibly_older and any(entry.is_assumed for entry in promises):
+            yield say("promise.not-met", nodes=possibly_older)
 
 
 def failover_time_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:

@@ -21,7 +21,7 @@ from quorate.model.cib.private import known_attribute
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 from quorate.model.sentences import Said, say
-from quorate.model.words import in_words, said_by
+from quorate.model.words import error_message, in_words
 
 from ..cluster import KnownCluster
 from . import restricted
@@ -29,7 +29,7 @@ from .answers import RC_NO_SUCH, RC_PERMISSION, RC_USAGE, reply
 from .open_requests import OPEN_MAX, TIMER
 from .status_page import StatusPage, fence_records
 
-LOOK_NS = SECOND
+STATUS_WAIT_NS = SECOND
 
 
 class Queries:
@@ -43,47 +43,50 @@ class Queries:
         # The deferred status requests, as (event, request, deadline in ns).
         self._looks: list[tuple[ev.Asked, protocol.StatusQuery, int]] = []
 
-    def cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
+    def query_cib(self, event: ev.Asked, request: protocol.CibQuery) -> Output:
         """Answer a CIB query."""
         if request.xpath is not None and not paths.is_quick(request.xpath):
-            refused = changes.not_quick(request.xpath)
+            refused = changes.slow_search_refusal(request.xpath)
             return reply(event, rc=refused.rc, message=refused.message)
         try:
-            with restricted.readable(self._cluster, event) as readable:
+            with restricted.readable_cib(self._cluster, event) as readable:
                 if readable is None:
                     return reply(event, rc=RC_PERMISSION, message=say("refusals.reads-nothing", user=event.user))
                 data = query(readable, section=request.section, xpath=request.xpath, no_children=request.no_children)
         except (CibError, ValueError) as error:
-            return reply(event, rc=RC_USAGE, message=said_by(error))
+            return reply(event, rc=RC_USAGE, message=error_message(error))
         if data is None:
             return reply(event, rc=RC_NO_SUCH, message=say("refusals.no-section"))
         return reply(event, data=data)
 
-    def attributes(self, event: ev.Asked, request: protocol.AttributeQuery) -> Output:
+    def query_attribute(self, event: ev.Asked, request: protocol.AttributeQuery) -> Output:
         """Answer a query for a node attribute, on one node or on all nodes."""
         cluster = self._cluster
         node = cluster.node if request.node is None else request.node
         names = [node] if node else status.node_names(cluster.state.cib)
-        known = {name: value for name in names if (value := self.attribute(name, request.name)) is not None}
-        seen = restricted.attributes(cluster, event, request.name, known)
-        values = [protocol.AttributeValue(node=name, name=request.name, value=value) for name, value in seen.items()]
-        told: Said = ""
+        all_values = {name: value for name in names if (value := self.attribute_value(name, request.name)) is not None}
+        readable_values = restricted.readable_attributes(cluster, event, request.name, all_values)
+        values = [
+            protocol.AttributeValue(node=name, name=request.name, value=value)
+            for name, value in readable_values.items()
+        ]
+        message: Said = ""
         if not values:
-            told = (
+            message = (
                 say("refusals.unset-on", name=request.name, node=node)
                 if node
                 else say("refusals.unset", name=request.name)
             )
             if restricted.is_restricted(cluster, event):
-                told = say("refusals.or-not-readable", problem=told, user=event.user)
+                message = say("refusals.or-not-readable", problem=message, user=event.user)
         answer = protocol.AttributeReply(
-            serial=request.serial, rc=0 if values else RC_NO_SUCH, message=in_words(told), values=tuple(values)
+            serial=request.serial, rc=0 if values else RC_NO_SUCH, message=in_words(message), values=tuple(values)
         )
         return fx.Answer(client=event.client, answer=answer)
 
-    def attribute(self, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
+    def attribute_value(self, node: str, name: str, set_type: str = "instance_attributes") -> str | None:
         """Return the value of a node attribute, including an update that this node has accepted but not logged yet."""
-        update = self._attributes.expected(node, name, set_type)
+        update = self._attributes.pending_update(node, name, set_type)
         current = known_attribute(self._cluster.state.cib, node, name, set_type)
         if update is None:
             return current
@@ -91,29 +94,29 @@ class Queries:
 
     def fence_history(self, event: ev.Asked, request: protocol.FenceHistory) -> Output:
         records = [record for record in fence_records(self._cluster.state) if request.target in (None, record.target)]
-        return reply(event, data=[_plain(record) for record in records])
+        return reply(event, data=[_as_dict(record) for record in records])
 
     @property
     def defers_status(self) -> bool:
         """Whether the node is between two views, so that status requests must wait."""
         return self.was_synced and not self._cluster.situation.synced
 
-    def status(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> Output:
+    def query_status(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> Output:
         """Answer a status request, or defer it while the node is between two views."""
         if self.defers_status and len(self._looks) < OPEN_MAX:
-            self._looks.append((event, request, now + LOOK_NS))
-            return fx.SetTimer(name=TIMER, at=now + LOOK_NS)
+            self._looks.append((event, request, now + STATUS_WAIT_NS))
+            return fx.SetTimer(name=TIMER, at=now + STATUS_WAIT_NS)
         return self.status_now(event, request, now)
 
     def status_now(self, event: ev.Asked, request: protocol.StatusQuery, now: int) -> fx.Answer:
-        answer = restricted.answer(self._cluster, self._page, event, request, now)
+        answer = restricted.status_reply(self._cluster, self._page, event, request, now)
         return fx.Answer(client=event.client, answer=answer)
 
     @property
     def has_waiting(self) -> bool:
         return bool(self._looks)
 
-    def settle(self, now: int) -> list[Output]:
+    def answer_deferred(self, now: int) -> list[Output]:
         """Answer the deferred status requests: all of them once the node is synced again, otherwise those that have
         timed out.
         """
@@ -121,13 +124,13 @@ class Queries:
         self.was_synced |= synced
         if not self._looks:
             return []
-        due = [look for look in self._looks if synced or look[2] <= now]
-        self._looks = [look for look in self._looks if look not in due]
-        return [self.status_now(who, question, now) for who, question, _ in due]
+        due = [deferred for deferred in self._looks if synced or deferred[2] <= now]
+        self._looks = [deferred for deferred in self._looks if deferred not in due]
+        return [self.status_now(event, request, now) for event, request, _ in due]
 
-    def client_gone(self, client: int) -> None:
-        self._looks = [look for look in self._looks if look[0].client != client]
+    def on_client_gone(self, client: int) -> None:
+        self._looks = [deferred for deferred in self._looks if deferred[0].client != client]
 
 
-def _plain(record: protocol.FenceRecord) -> dict[str, Any]:
+def _as_dict(record: protocol.FenceRecord) -> dict[str, Any]:
     return {name: getattr(record, name) for name in record.__struct_fields__}

@@ -25,8 +25,7 @@ from quorate.model.words import in_words
 
 from ..cluster import KnownCluster
 from ..signs import Signs
-from ..waiting_for import CONFIRM, WaitingFor, lacks_votes
-
+from ..waiting_for import CONFIRM_COMMAND, WaitingFor, lacks_votes
 
 KEPT_MAX = 256  # the number of conversions that `WallTimes` caches
 
@@ -61,20 +60,20 @@ def open_questions(
     """Yield the questions that an operator can answer now."""
     if lacks_votes(cluster.situation):
         return
-    postponed = arbitration.postponed(now) if cluster.situation.synced else ()
+    postponed = arbitration.postponed_nodes(now) if cluster.situation.synced else ()
     for lost in arbitration.facts.lost:
         if lost.name in postponed:
             until = arbitration.postponed_until(lost)
-            question = _of_takeover(lost, 0 if until >= NEVER else wall_times.wall_of(until, now, cluster.wall))
-            if signs.of(lost.name) is not None:  # a "now" would be refused, because the node is alive
+            question = _failover_question(lost, 0 if until >= NEVER else wall_times.wall_of(until, now, cluster.wall))
+            if signs.best_sign(lost.name) is not None:  # a "now" would be refused, because the node is alive
                 question = msgspec.structs.replace(
-                    question, words=tuple(word for word in question.words if word != "now")
+                    question, words=tuple(choice for choice in question.words if choice != "now")
                 )
             if question.words:
                 yield question
-    for waiting in waiting_for.lasting(now):
+    for waiting in waiting_for.reported_waits(now):
         command, _, name = waiting.command.rpartition(" ")
-        if command == CONFIRM and name not in postponed:
+        if command == CONFIRM_COMMAND and name not in postponed:
             record = cluster.state.record(name)
             yield OpenQuestion(
                 id=f"off:{name}:{record.boot_id}",
@@ -86,19 +85,19 @@ def open_questions(
             )
 
 
-def _of_takeover(lost: LostNode, until: int) -> OpenQuestion:
+def _failover_question(lost: LostNode, until: int) -> OpenQuestion:
     """Return the question whether a lost node's services may fail over. After a "no", the operator can still answer
     "now".
 
     `until` is the wall-clock time at which the postponement ends by itself, or 0 if it never does.
     """
     is_refused = lost.word == "no"
-    said = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost.name)
+    message = say("manager.takeover-denied" if is_refused else "manager.takeover-open", node=lost.name)
     return OpenQuestion(
         id=f"takeover:{lost.name}:{lost.boot_id}",
         node=lost.name,
         words=("now",) if is_refused else ("now", "no"),
-        text=in_words(said),
+        text=in_words(message),
         boot_id=lost.boot_id,
         loss=lost.loss,
         until=until,

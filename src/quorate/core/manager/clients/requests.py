@@ -35,13 +35,13 @@ from quorate.model.entries import MEMBERS_PRIVACY
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsReply
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.optional_parts import format_parts
 from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
-from ..arbiters_told import describe
+from ..arbiters_told import arbiters_report
 from ..cluster import KnownCluster
 from ..link_facts import LinkFacts
 from ..settings import AgreedSettings
@@ -50,17 +50,16 @@ from ..updating import Updating
 from ..waiting_for import WaitingFor
 from . import restricted
 from .answers import RC_DISCONNECTED, RC_ERROR, RC_NO_SUCH, RC_PERMISSION, RC_TIMEOUT, RC_UNSAFE, RC_USAGE, reply
-from .doubts import Doubts
+from .doubts import LivenessChecks
 from .fence_requests import FenceRequests
-from .open_requests import TIMER, Logged, OpenRequests
+from .open_requests import TIMER, LoggedRequests, OpenRequests
 from .queries import Queries
 from .status_page import StatusPage
 from .waits import Wait, Waits
 from .writes import Writes
 
-
 # log entries that change the status without necessarily changing the CIB version
-_TOLD = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
+_UNVERSIONED_ENTRIES = (entries.FenceRequest, entries.FenceResult, entries.TakeoverWord)
 
 
 class UnversionedState:
@@ -82,26 +81,26 @@ class UnversionedState:
         self._count = 0
         self._seen: tuple[object, ...] = ()
 
-    def inner(self, event: ev.Applied | ev.Committed | ev.EntryLost) -> None:
+    def on_log_event(self, event: ev.Applied | ev.Committed | ev.EntryLost) -> None:
         entry = event.entry
         if isinstance(event, ev.Applied) and (
-            isinstance(entry, _TOLD) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
+            isinstance(entry, _UNVERSIONED_ENTRIES) or (isinstance(entry, entries.HistoryCleared) and entry.fences)
         ):
             self._entries += 1
 
     def count(self) -> int:
         """Return a counter that has increased if anything has changed since the last call."""
         situation, arbitration = self._cluster.situation, self._arbitration
-        seen = (
+        snapshot = (
             self._entries,
             self._link_facts.turns,
             arbitration.version,
-            tuple(line.last and line.last.verdict for line in arbitration.lines),
-            tuple(self._waiting_for.told),
+            tuple(line.last and line.last.verdict for line in arbitration.states),
+            tuple(self._waiting_for.reported_keys),
             (situation.synced, situation.dc, situation.rights, situation.postponed),
         )
-        if seen != self._seen:
-            self._seen = seen
+        if snapshot != self._seen:
+            self._seen = snapshot
             self._count += 1
         return self._count
 
@@ -142,11 +141,11 @@ class Requests(ManagerPart):
         self._updating = updating
         self._open = OpenRequests(cluster)
         self._queries = Queries(cluster, attributes, page)
-        self._logged = Logged(cluster, self._open)
+        self._logged = LoggedRequests(cluster, self._open)
         self._writes = Writes(cluster, attributes, self._queries, self._logged, self._open)
         self._fencings = FenceRequests(cluster, fencer, self._open)
         self._waits = Waits(cluster, controller)
-        self._doubts = Doubts(cluster, signs, settings)
+        self._doubts = LivenessChecks(cluster, signs, settings)
         self._unversioned = UnversionedState(cluster, arbitration, waiting_for, link_facts)
         self._subscribers: dict[int, tuple[Any, ...]] = {}  # by client: the state that it was last notified of
         # by agent: the (client, serial) pairs that wait for it
@@ -157,15 +156,15 @@ class Requests(ManagerPart):
             case ev.AnswersDue():
                 return self._answer_due(moment.now)
             case ev.Applied() | ev.Committed() | ev.EntryLost():
-                return self._of_the_log(event, moment.now)
+                return self._on_log_event(event, moment.now)
             case ev.Asked():
-                return self._asked(event, moment.now)
+                return self._on_request(event, moment.now)
             case ev.ClientGone():
-                self._client_gone(event.client)
+                self._on_client_gone(event.client)
             case ev.MetadataLoaded():
-                return self._metadata_loaded(event)
+                return self._on_metadata_loaded(event)
             case ev.TimerFired():
-                return self._timer(moment.now)
+                return self._on_timer(moment.now)
         return ()
 
     @property
@@ -175,79 +174,83 @@ class Requests(ManagerPart):
         """
         return self._queries
 
-    def _as_meant(self, request: protocol.Request) -> protocol.Request:
+    def _normalize(self, request: protocol.Request) -> protocol.Request:
         """Return the request with node names spelled as the cluster knows them (NODE1 becomes node1), and times clamped
         to a timer's range.
         """
-        known = self._cluster.state.nodes
+        known_nodes = self._cluster.state.nodes
         names = {field: getattr(request, field, None) for field in ("node", "target")}
-        meant: dict[str, str | int] = {
-            field: as_known(name, known) for field, name in names.items() if isinstance(name, str) and name not in known
+        normalized: dict[str, str | int] = {
+            field: canonical_name(name, known_nodes)
+            for field, name in names.items()
+            if isinstance(name, str) and name not in known_nodes
         }
         for field in ("timeout_ms", "delay_ms"):
-            meant[field] = max(0, min(INTERVAL_MS_MAX, getattr(request, field, 0)))
-        changed = {field: value for field, value in meant.items() if getattr(request, field, value) != value}
+            normalized[field] = max(0, min(INTERVAL_MS_MAX, getattr(request, field, 0)))
+        changed = {field: value for field, value in normalized.items() if getattr(request, field, value) != value}
         return msgspec.structs.replace(request, **changed) if changed else request
 
-    def _confined(self, remote: str, request: protocol.Request) -> protocol.Request:
+    def _confine(self, remote: str, request: protocol.Request) -> protocol.Request:
         """Strip from an untrusted remote node's request whatever would affect other nodes. Return any other request
         unchanged.
         """
         if not remote:
             return request
         replica = self._cluster.replica
-        is_known = replica is not None and not replica.older_than(MEMBERS_PRIVACY)
-        return rights.confined(
+        is_known = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
+        return rights.confine_request(
             remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known
         )
 
-    def _asked(self, event: ev.Asked, now: int) -> list[Output]:
+    def _on_request(self, event: ev.Asked, now: int) -> list[Output]:
         """Validate and authorize a request, then execute it, unless it is held because its target shows signs of life."""
         request = event.request
         if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
             event = msgspec.structs.replace(event, remote="")
         for name in request.__struct_fields__:
             text = getattr(request, name)
-            if isinstance(text, str) and (found := _NOT_XML.search(text)):
-                message = say("refusals.character", field=name, character=f"{found[0]!a}")
+            if isinstance(text, str) and (bad_character := _NOT_XML.search(text)):
+                message = say("refusals.character", field=name, character=f"{bad_character[0]!a}")
                 return [reply(event, rc=RC_USAGE, message=message)]
         if (count := len(getattr(request, "request", ""))) > ID_CHARACTERS_MAX:
             return [reply(event, rc=RC_USAGE, message=say("refusals.long-id", most=ID_CHARACTERS_MAX, count=count))]
-        request = self._confined(event.remote, self._as_meant(request))
+        request = self._confine(event.remote, self._normalize(request))
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (
-            refused := rights.objection(self._cluster.state.cib, event.remote, request, self._attributes.waiting)
+            refused := rights.refusal_reason(
+                self._cluster.state.cib, event.remote, request, self._attributes.pending_characters
+            )
         ):
             return [reply(event, rc=RC_PERMISSION, message=refused)]
         if not restricted.is_allowed(self._cluster, event):
             return [reply(event, rc=RC_PERMISSION, message=say("refusals.restricted", user=event.user))]
         if not self._is_in_the_cluster() and not restricted.may_ask_before_joining(event):
             return [reply(event, rc=RC_DISCONNECTED, message=say("refusals.not-in-cluster"))]
-        if self._doubts.holds(event, now):
+        if self._doubts.hold_if_alive(event, now):
             return [fx.SetTimer(name=TIMER, at=now + SECOND)]
-        return self._carried_out(event, now)
+        return self._execute(event, now)
 
-    def _carried_out(self, event: ev.Asked, now: int) -> list[Output]:
+    def _execute(self, event: ev.Asked, now: int) -> list[Output]:
         """Pass an authorized request to its handler."""
         request = event.request
         match request:
             case protocol.CibQuery():
-                return [self._queries.cib(event, request)]
+                return [self._queries.query_cib(event, request)]
             case protocol.CibChange():
-                return self._writes.change(event, request, now)
+                return self._writes.change_cib(event, request, now)
             case protocol.AttributeSet():
-                return self._writes.attribute(event, request, now)
+                return self._writes.set_attribute(event, request, now)
             case protocol.AttributeQuery():
-                return [self._queries.attributes(event, request)]
+                return [self._queries.query_attribute(event, request)]
             case protocol.StatusQuery():
-                return [self._queries.status(event, request, now)]
+                return [self._queries.query_status(event, request, now)]
             case protocol.FenceAsked() | protocol.FenceConfirmed():
-                return self._fencings.asked(event, request, now)
+                return self._fencings.on_request(event, request, now)
             case protocol.FenceDevices():
                 names = self._fencer.devices(self._cluster.state, request.target)
                 return [reply(event, data=list(names), rc=0 if names or request.target is None else RC_NO_SUCH)]
             case protocol.NodeRemove():
-                return self._writes.remove(event, request, now)
+                return self._writes.remove_node(event, request, now)
             case protocol.FenceHistory(clear=True):
                 return self._writes.clear_fencings(event, request, now)
             case protocol.FenceHistory():
@@ -257,11 +260,11 @@ class Requests(ManagerPart):
             case protocol.Shutdown():
                 return self._writes.shut_down(event, request, now)
             case protocol.ResourceFail():
-                return self._writes.failure(event, request)
+                return self._writes.report_failure(event, request)
             case protocol.ArbitersQuery():
-                return [reply(event, data=describe(self._cluster, self._arbitration, now))]
+                return [reply(event, data=arbiters_report(self._cluster, self._arbitration, now))]
             case protocol.TakeoverAsked():
-                return self._writes.takeover_word(event, request, now)
+                return self._writes.decide_failover(event, request, now)
             # the manager's process has the list of problems, and adds it to the reply
             case protocol.TroublesQuery():
                 return [fx.Answer(client=event.client, answer=protocol.TroublesReply(serial=request.serial))]
@@ -270,8 +273,12 @@ class Requests(ManagerPart):
             case protocol.AlertRaised():
                 return self._raise_alert(event, request, now)
             case protocol.Fate():
-                fate = self._logged.fate(request.request)
-                data = {"known": fate is not None, "rc": fate[0] if fate else 0, "message": fate[1] if fate else ""}
+                outcome = self._logged.final_outcome(request.request)
+                data = {
+                    "known": outcome is not None,
+                    "rc": outcome[0] if outcome else 0,
+                    "message": outcome[1] if outcome else "",
+                }
                 return [reply(event, data=data)]
             case protocol.WaitIdle():
                 if not self._waits.add(self._open.new_id(), event.client, request, now):
@@ -281,9 +288,9 @@ class Requests(ManagerPart):
                 self._metadata.setdefault(request.agent, []).append((event.client, request.serial))
                 return [fx.LoadMetadata(agent=request.agent)]
             case protocol.SettingsQuery() | protocol.SettingsChange():
-                return self._settings.asked(event, now)
+                return self._settings.on_request(event, now)
             case protocol.UpdateChange():
-                return self._update(event, request, now)
+                return self._on_update_request(event, request, now)
             case protocol.Subscribe():
                 self._subscribers[event.client] = ()
                 return [reply(event)]
@@ -293,11 +300,13 @@ class Requests(ManagerPart):
         replica = self._cluster.replica
         return self._queries.was_synced and replica is not None and replica.view is not None
 
-    def _update(self, event: ev.Asked, request: protocol.UpdateChange, now: int) -> list[Output]:
+    def _on_update_request(self, event: ev.Asked, request: protocol.UpdateChange, now: int) -> list[Output]:
         """Handle a request that controls a rolling update (`quorate update`)."""
-        if (fate := self._logged.fate(request.request)) is not None:  # the client retries after a lost reply
-            return [reply(event, rc=fate[0], message=fate[1])]
-        entry = self._updating.wished(request, event.user)
+        if (
+            outcome := self._logged.final_outcome(request.request)
+        ) is not None:  # the client retries after a lost reply
+            return [reply(event, rc=outcome[0], message=outcome[1])]
+        entry = self._updating.on_request(request, event.user)
         if not isinstance(entry, entries.Change):
             return [reply(event, rc=RC_UNSAFE, message=entry)]
         return self._logged.submit(event, request.request, entry, now)
@@ -309,95 +318,97 @@ class Requests(ManagerPart):
             ]
         cluster = self._cluster
         raised = cluster.optional_parts.call(
-            "alerts", None, self._alerts.raised, request, now, cluster.wall, cluster.state
+            "alerts", None, self._alerts.on_alert_raised, request, now, cluster.wall, cluster.state
         )
         if raised is None:
             return [reply(event, rc=RC_ERROR, message=next(format_parts(cluster.node, ["alerts"])))]
-        number, sent = raised
-        return [*sent, reply(event, data={"recipients": number})]
+        recipient_count, effects = raised
+        return [*effects, reply(event, data={"recipients": recipient_count})]
 
-    def _client_gone(self, client: int) -> None:
-        self._fencings.client_gone(client)
-        self._open.client_gone(client)
-        self._waits.client_gone(client)
-        self._doubts.client_gone(client)
-        self._settings.client_gone(client)
-        self._queries.client_gone(client)
+    def _on_client_gone(self, client: int) -> None:
+        self._fencings.on_client_gone(client)
+        self._open.on_client_gone(client)
+        self._waits.on_client_gone(client)
+        self._doubts.on_client_gone(client)
+        self._settings.on_client_gone(client)
+        self._queries.on_client_gone(client)
         self._subscribers.pop(client, None)
 
-    def _metadata_loaded(self, event: ev.MetadataLoaded) -> list[Output]:
+    def _on_metadata_loaded(self, event: ev.MetadataLoaded) -> list[Output]:
         rc = 0 if event.xml is not None else RC_ERROR
         return [
             fx.Answer(client=client, answer=protocol.Reply(serial=serial, rc=rc, message=event.error, data=event.xml))
             for client, serial in self._metadata.pop(event.agent, ())
         ]
 
-    def _of_the_log(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
+    def _on_log_event(self, event: ev.Applied | ev.Committed | ev.EntryLost, now: int) -> list[Output]:
         """Pass an applied, committed or lost log entry to the request that waits for it."""
         entry = event.entry
-        self._unversioned.inner(event)
+        self._unversioned.on_log_event(event)
         if isinstance(entry, entries.FenceResult):
-            return self._fencings.result(entry, event) if isinstance(event, ev.Applied) else []
+            return self._fencings.on_result(entry, event) if isinstance(event, ev.Applied) else []
         if isinstance(entry, (entries.IdleAsked, entries.Noted)):
-            return self._told(self._waits.inner(entry, event, now))
-        waiting = self._logged.find(entry)
-        if waiting is not None:
-            return self._logged.inner(waiting, event, now)
-        return self._inner_attribute(entry, event, now) if isinstance(entry, entries.AttributeUpdate) else []
+            return self._answer_finished_waits(self._waits.on_log_event(entry, event, now))
+        pending = self._logged.find(entry)
+        if pending is not None:
+            return self._logged.on_log_event(pending, event, now)
+        return self._on_attribute_event(entry, event, now) if isinstance(entry, entries.AttributeUpdate) else []
 
-    def _inner_attribute(
+    def _on_attribute_event(
         self, entry: entries.AttributeUpdate, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
     ) -> list[Output]:
         """Handle an applied or lost attribute update that no client waits for."""
         if isinstance(event, ev.EntryLost):
-            return list(self._attributes.lost(entry, now, pauses=event.cause in NO_ROOM))
+            return list(self._attributes.on_lost(entry, now, is_queue_full=event.cause in NO_ROOM))
         if isinstance(event, ev.Applied) and event.mine:
-            self._attributes.applied(entry)
+            self._attributes.on_applied(entry)
         return []
 
-    def _told(self, words: list[Wait | Output]) -> list[Output]:
+    def _answer_finished_waits(self, results: list[Wait | Output]) -> list[Output]:
         """Replace each finished `Wait` by the reply to its client, and pass the other outputs through."""
         return [
-            self._open.answer(word.client, word.serial, word.rc, word.message) if isinstance(word, Wait) else word
-            for word in words
+            self._open.answer(result.client, result.serial, result.rc, result.message)
+            if isinstance(result, Wait)
+            else result
+            for result in results
         ]
 
     def _answer_due(self, now: int) -> list[Output]:
         """Advance all pending requests, reply to those that are finished, and notify the subscribers."""
-        out = self._queries.settle(now)
+        out = self._queries.answer_deferred(now)
         replica = self._cluster.replica
         if replica is None:
             return out
-        for event, objection in self._doubts.due(now) if self._doubts else ():
-            out += self._carried_out(event, now) if objection is None else [self._refused(event, objection)]
-        for key, waiting in self._open:
-            if waiting.entry is None:
-                out += self._fencings.settle(key, waiting)
+        for event, objection in self._doubts.take_due(now) if self._doubts else ():
+            out += self._execute(event, now) if objection is None else [self._refusal_reply(event, objection)]
+        for key, pending in self._open:
+            if pending.entry is None:
+                out += self._fencings.close_if_dropped(key, pending)
             else:
-                out += self._writes.overtaken(key, waiting) or self._logged.settle(
-                    key, waiting, waiting.entry, replica, now
+                out += self._writes.answer_if_quorum_lost(key, pending) or self._logged.advance(
+                    key, pending, pending.entry, replica, now
                 )
-        out += self._writes.tickets.settle(self._cluster.situation, replica.epoch)
-        if words := self._waits.settle(now):
-            out += self._told(words)
-        return out + self._changed()
+        out += self._writes.tickets.repeat_withdrawals(self._cluster.situation, replica.epoch)
+        if results := self._waits.advance(now):
+            out += self._answer_finished_waits(results)
+        return out + self._notify_subscribers()
 
-    def _refused(self, event: ev.Asked, objection: Sentence) -> Output:
+    def _refusal_reply(self, event: ev.Asked, objection: Sentence) -> Output:
         """Return the reply to a request that is refused because its target is alive."""
         if not isinstance(event.request, SettingsChange):
             return reply(event, rc=RC_UNSAFE, message=objection)
         message = in_words(objection)
-        told = SettingsReply(
+        settings_reply = SettingsReply(
             serial=event.request.serial, rc=RC_UNSAFE, message=message, agreed=self._settings.agreed, said=objection
         )
-        return fx.Answer(client=event.client, answer=told)
+        return fx.Answer(client=event.client, answer=settings_reply)
 
-    def _changed(self) -> list[Output]:
+    def _notify_subscribers(self) -> list[Output]:
         """Notify each subscriber for which the state has changed since its last notification."""
         if not self._subscribers:
             return []
         version, view = self._cluster.state.cib.version, self._cluster.situation.view
-        seen = (
+        current = (
             (version.admin_epoch, version.epoch, version.num_updates),
             (view.id.counter, view.id.coordinator, view.id.minor) if view is not None else (0, 0, 0),
             self._controller.is_idle,
@@ -405,22 +416,22 @@ class Requests(ManagerPart):
         )
         out: list[Output] = []
         for client, last in self._subscribers.items():
-            if last != seen:
-                self._subscribers[client] = seen
-                changed = protocol.Changed(version=seen[0], view=seen[1], idle=seen[2], beside=seen[3])
+            if last != current:
+                self._subscribers[client] = current
+                changed = protocol.Changed(version=current[0], view=current[1], idle=current[2], beside=current[3])
                 out.append(fx.Answer(client=client, answer=changed))
         return out
 
-    def _timer(self, now: int) -> list[Output]:
+    def _on_timer(self, now: int) -> list[Output]:
         """Expire the requests whose deadline has passed, and set the timer again while any are pending."""
         out: list[Output] = []
-        for key, waiting in self._open:
-            if waiting.deadline <= now:
+        for key, pending in self._open:
+            if pending.deadline <= now:
                 out.append(
-                    self._fencings.expire(key, waiting) if waiting.entry is None else self._logged.expire(key, waiting)
+                    self._fencings.expire(key, pending) if pending.entry is None else self._logged.expire(key, pending)
                 )
-        out += self._told(self._waits.expired(now))
-        out += self._queries.settle(now)
-        if self._open or self._doubts or self._waits.any_own or self._queries.has_waiting:
+        out += self._answer_finished_waits(self._waits.take_expired(now))
+        out += self._queries.answer_deferred(now)
+        if self._open or self._doubts or self._waits.has_local_waits or self._queries.has_waiting:
             out.append(fx.SetTimer(name=TIMER, at=now + SECOND))
         return out

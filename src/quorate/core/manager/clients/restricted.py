@@ -16,9 +16,9 @@ from contextlib import contextmanager, nullcontext
 import msgspec
 
 from quorate.core import events as ev
-from quorate.core.access.visible import reduced, resources_of
+from quorate.core.access.visible import filter_status, resources_of
 from quorate.core.remotes import rights
-from quorate.core.replication.guard import own_sets_aside
+from quorate.core.replication.guard import hide_internal_sets
 from quorate.model.access.rules import Role
 from quorate.model.access.table import MANAGER
 from quorate.model.cib import Cib, acl, status
@@ -60,23 +60,23 @@ def may_ask_before_joining(event: ev.Asked) -> bool:
 
 
 @contextmanager
-def readable(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]:
+def readable_cib(cluster: KnownCluster, event: ev.Asked) -> Iterator[Cib | None]:
     """Provide the CIB as the sender may see it, without the cluster's internal property sets, or None if the sender may
     read nothing.
 
     The manager's own CIB is reduced in place while the context is open. The manager handles no other request meanwhile.
     """
     user = event.user if is_restricted(cluster, event) else None
-    here = rights.shown(cluster.state.cib) if event.remote else nullcontext(cluster.state.cib)
-    with here as cib, acl.shown(cib, user, event.groups, cluster.wall) as seen:
-        if seen is None:
+    visible_part = rights.visible_cib(cluster.state.cib) if event.remote else nullcontext(cluster.state.cib)
+    with visible_part as cib, acl.readable_view(cib, user, event.groups, cluster.wall) as visible_cib:
+        if visible_cib is None:
             yield None
             return
-        with own_sets_aside(seen):
-            yield seen
+        with hide_internal_sets(visible_cib):
+            yield visible_cib
 
 
-def attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
+def readable_attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[str, str]) -> dict[str, str]:
     """Return those values of a transient attribute, by node, that the sender may read.
 
     A value that is not in the CIB yet is checked as if it were.
@@ -99,21 +99,21 @@ def attributes(cluster: KnownCluster, event: ev.Asked, name: str, values: dict[s
 def _pairs(cib: Cib, node: str, name: str) -> list[Element]:
     """Return the `nvpair` elements of a node's transient attribute."""
     state = status.find_node_state(cib, node)
-    found = () if state is None else state.iterfind("transient_attributes/instance_attributes/nvpair")
-    return [pair for pair in found if pair.get("name") == name]
+    pairs = () if state is None else state.iterfind("transient_attributes/instance_attributes/nvpair")
+    return [pair for pair in pairs if pair.get("name") == name]
 
 
-def answer(
+def status_reply(
     cluster: KnownCluster, page: StatusPage, event: ev.Asked, request: protocol.StatusQuery, now: int
 ) -> protocol.Answer:
     """Return the status reply, reduced to what the sender may see."""
     if not event.remote and not is_restricted(cluster, event):
         return page.reply(request, now)
-    whole = page.reply(msgspec.structs.replace(request, cib=False), now)
+    full_status = page.reply(msgspec.structs.replace(request, cib=False), now)
     if is_restricted(cluster, event):
-        whole = msgspec.structs.replace(whole, updates=None)  # it names programs, services and nodes
+        full_status = msgspec.structs.replace(full_status, updates=None)  # it names programs, services and nodes
     resources = resources_of(cluster.state.cib)
-    with readable(cluster, event) as seen:
-        if seen is not None:
-            return reduced(whole, seen, resources, with_document=request.cib)
+    with readable_cib(cluster, event) as visible_cib:
+        if visible_cib is not None:
+            return filter_status(full_status, visible_cib, resources, with_document=request.cib)
     return reply(event, rc=RC_PERMISSION, message=say("refusals.reads-nothing", user=event.user)).answer

@@ -58,11 +58,11 @@ class Waits:
         self._view: ViewId | None = None
 
     @property
-    def any_own(self) -> bool:
+    def has_local_waits(self) -> bool:
         return bool(self._own)
 
     @property
-    def any_open(self) -> bool:
+    def has_waits(self) -> bool:
         return bool(self._own or self._told)
 
     def add(self, key: str, client: int, request: protocol.WaitIdle, now: int) -> bool:
@@ -72,10 +72,10 @@ class Waits:
         self._own[key] = Wait(client, request.serial, now + request.timeout_ms * MILLISECOND)
         return True
 
-    def client_gone(self, client: int) -> None:
+    def on_client_gone(self, client: int) -> None:
         self._own = {key: wait for key, wait in self._own.items() if wait.client != client}
 
-    def inner(
+    def on_log_event(
         self, entry: entries.IdleAsked | entries.Noted, event: ev.Applied | ev.Committed | ev.EntryLost, now: int
     ) -> list[Wait | Output]:
         """Handle the announcement of a wait or the DC's answer. If the log has lost the entry, arrange to send it
@@ -103,14 +103,14 @@ class Waits:
                 pass
         return []
 
-    def settle(self, now: int) -> list[Wait | Output]:
+    def advance(self, now: int) -> list[Wait | Output]:
         """Finish all waits if this node is the DC and the cluster is idle. Otherwise announce those that this view does
         not know yet.
 
         This is called when the manager has nothing else left to do for an event.
         """
         replica = self._cluster.replica
-        if replica is None or not self.any_open:
+        if replica is None or not self.has_waits:
             return []
         self._forget_former_view()
         out: list[Wait | Output] = []
@@ -127,11 +127,11 @@ class Waits:
                 out.append(fx.Log(entry=entries.IdleAsked(request=key)))
         return out
 
-    def expired(self, now: int) -> list[Wait | Output]:
+    def take_expired(self, now: int) -> list[Wait | Output]:
         """Remove and return the waits that have timed out."""
-        over = [key for key, wait in self._own.items() if wait.deadline <= now]
+        expired_keys = [key for key, wait in self._own.items() if wait.deadline <= now]
         out: list[Wait | Output] = []
-        for key in over:
+        for key in expired_keys:
             wait = self._own.pop(key)
             wait.rc, wait.message = RC_TIMEOUT, say("refusals.not-idle")
             out.append(wait)

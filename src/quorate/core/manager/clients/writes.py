@@ -28,15 +28,15 @@ from quorate.model.cib.remotes import GUEST, connected_in, remote_names
 from quorate.model.entries import BUNDLES, REMOTE_NODES
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.sentences import Said, Sentence, say
-from quorate.model.values import is_true, whole
+from quorate.model.values import is_true, parse_digits
 
 from ..cluster import KnownCluster
-from ..upkeep import element_of, objection_to_removal
+from ..upkeep import node_element, removal_refusal
 from . import restricted
 from .answers import RC_CONFIGURATION, RC_NO_SUCH, RC_PERMISSION, RC_QUORUM, RC_UNSAFE, RC_USAGE, reply
-from .open_requests import Logged, OpenRequest, OpenRequests
+from .open_requests import LoggedRequests, OpenRequest, OpenRequests
 from .promise_status import failover_time_refusal
 from .queries import Queries
 
@@ -52,23 +52,27 @@ from .queries import Queries
 # is later. Manual commands have no number, so the clocks of two nodes are compared.
 
 
-def _orders(xml: bytes | None) -> dict[str, Element]:
+def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
     """Return the `ticket_state` elements of a change that set `granted` or `standby`, by ticket id."""
     if xml is None or b"ticket_state" not in xml:
         return {}
     try:
-        found = parse_fragment(xml).iter("ticket_state")
+        elements = parse_fragment(xml).iter("ticket_state")
     except CibError:
         return {}  # the change is refused with the proper reason when it is applied
-    return {each.get("id", ""): each for each in found if "granted" in each.attrib or "standby" in each.attrib}
+    return {
+        element.get("id", ""): element
+        for element in elements
+        if "granted" in element.attrib or "standby" in element.attrib
+    }
 
 
-def _is_taken(state: Element) -> bool:
+def _is_withdrawn(state: Element) -> bool:
     """Return whether a `ticket_state` element revokes the ticket or puts it on standby."""
     return not is_true(state.get("granted"), True) or is_true(state.get("standby"))
 
 
-class _Taken(NamedTuple):
+class _Withdrawal(NamedTuple):
     """A command that withdrew a ticket in a partition without quorum."""
 
     entry: entries.Change
@@ -76,67 +80,76 @@ class _Taken(NamedTuple):
     term: str  # booth's number for the command; "" for a manual command
 
 
-class TicketOrders:
+class TicketCommands:
     """Handles ticket commands without quorum, and repeats them once there is quorum. Call `repeat_withdrawals` after
     every change.
     """
 
     def __init__(self, cluster: KnownCluster) -> None:
         self._cluster = cluster
-        self._taken: dict[str, _Taken] = {}  # the unconfirmed withdrawals, by ticket id
+        self._taken: dict[str, _Withdrawal] = {}  # the unconfirmed withdrawals, by ticket id
         self._said_in = 0  # the log epoch in which they were last repeated
 
-    def without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
+    def handle_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
         """Handle a change in a partition without quorum, and return the outputs and the message for the client.
 
         Return None if the change is not a ticket command.
         """
-        orders = _orders(entry.xml)
-        if not orders:
+        commands = _ticket_commands(entry.xml)
+        if not commands:
             return None
-        if grants := [ticket for ticket, order in orders.items() if not _is_taken(order)]:
+        if grants := [ticket for ticket, command in commands.items() if not _is_withdrawn(command)]:
             return [], say("refusals.ticket-without-quorum", ticket=grants[0])
-        states = self._states()
+        states = self._ticket_states()
         self._taken |= {
-            ticket: _Taken(entry, _granted(states.get(ticket)), order.get("term", ""))
-            for ticket, order in orders.items()
+            ticket: _Withdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
+            for ticket, command in commands.items()
         }
-        return [fx.Log(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(orders)))
+        return [fx.Log(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
 
-    def settle(self, situation: ev.Situation, epoch: int) -> list[Output]:
+    def repeat_withdrawals(self, situation: ev.Situation, epoch: int) -> list[Output]:
         """Log the withdrawals again that are not in effect, once per epoch, if the partition has quorum."""
         if not self._taken or not (situation.synced and situation.rights.quorate) or epoch == self._said_in:
             return []
         self._said_in = epoch
-        states = self._states()
-        owed = [taken.entry for ticket, taken in self._taken.items() if _is_owed(states.get(ticket), taken)]
-        if not owed:
+        states = self._ticket_states()
+        outstanding = [
+            withdrawal.entry
+            for ticket, withdrawal in self._taken.items()
+            if _must_repeat(states.get(ticket), withdrawal)
+        ]
+        if not outstanding:
             self._taken.clear()
-        again = {entry.request: entry for entry in owed}.values()
-        return [fx.Log(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}")) for entry in again]
+        unique_entries = {entry.request: entry for entry in outstanding}.values()
+        return [
+            fx.Log(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}")) for entry in unique_entries
+        ]
 
-    def _states(self) -> dict[str, Element]:
-        return {each.get("id", ""): each for each in self._cluster.state.cib.status.iterfind("tickets/ticket_state")}
+    def _ticket_states(self) -> dict[str, Element]:
+        return {
+            element.get("id", ""): element
+            for element in self._cluster.state.cib.status.iterfind("tickets/ticket_state")
+        }
 
 
-def _granted(state: Element | None) -> str:
+def _last_granted(state: Element | None) -> str:
     return "" if state is None else state.get("last-granted", "")
 
 
-def _is_owed(state: Element | None, taken: _Taken) -> bool:
+def _must_repeat(state: Element | None, withdrawal: _Withdrawal) -> bool:
     """Return whether the withdrawal must be repeated, because the ticket is still held and no later grant has
     superseded the command.
 
     The clocks of two nodes are compared only if the other partition has granted the ticket since the split and no
     `term` decides.
     """
-    if state is None or _is_taken(state):
+    if state is None or _is_withdrawn(state):
         return False
     term = state.get("term", "")
-    if term.isdecimal() and taken.term.isdecimal() and whole(term) != whole(taken.term):
-        return whole(term) < whole(taken.term)
-    granted = _granted(state)
-    return granted == taken.granted or not granted.isdecimal() or whole(granted) <= taken.entry.at
+    if term.isdecimal() and withdrawal.term.isdecimal() and parse_digits(term) != parse_digits(withdrawal.term):
+        return parse_digits(term) < parse_digits(withdrawal.term)
+    granted = _last_granted(state)
+    return granted == withdrawal.granted or not granted.isdecimal() or parse_digits(granted) <= withdrawal.entry.at
 
 
 # A change must not add a remote or guest node if a member has the same name, or if a member runs a release that does
@@ -145,77 +158,86 @@ def _is_owed(state: Element | None, taken: _Taken) -> bool:
 # stopped, and it may be the DC.
 
 
-_MARKS = (b"remote", b"bundle")  # a change that contains none of these adds no such node
+_KEYWORDS = (b"remote", b"bundle")  # a change that contains none of these adds no such node
 _IN_BUNDLE = lazy_pattern(r"/bundle(?:\[[^/]*\])?$")
 
 
-def objection_to_newcomers(cluster: KnownCluster, xml: bytes | None) -> Said:
+def new_remote_node_refusal(cluster: KnownCluster, xml: bytes | None) -> Said:
     """Return the reason to refuse a change that adds a remote or guest node, or "" if there is none.
 
     The message says what to do. Nodes that are already configured are ignored.
     """
-    if xml is None or not any(mark in xml for mark in _MARKS):
+    if xml is None or not any(mark in xml for mark in _KEYWORDS):
         return ""
     try:
-        top = parse_fragment(xml)
+        root = parse_fragment(xml)
     except (CibError, etree.XMLSyntaxError, ValueError):
         return ""  # the change is refused with a better message when it is applied
-    guests = [pair.get("value", "") for pair in top.iter("nvpair") if pair.get("name") == GUEST]
-    named = (*connected_in(top), *guests, *bundles.nodes_in(top))
-    coming = [name for name in named if name and name not in remote_names(cluster.state.cib)]
+    guests = [pair.get("value", "") for pair in root.iter("nvpair") if pair.get("name") == GUEST]
+    node_names = (*connected_in(root), *guests, *bundles.nodes_in(root))
+    new_nodes = [name for name in node_names if name and name not in remote_names(cluster.state.cib)]
     members = {name for name, _, _ in cluster.configuration.nodes}
-    if taken := next((name for name in coming if name in members), ""):
-        return say("refusals.name-taken", node=taken)
-    old = cluster.replica.older_than(BUNDLES) if cluster.replica is not None else ()
-    if old and (inside := _new_inside(cluster.state.cib, top)):
-        return say("refusals.knows-no-bundles", resource=inside, nodes=old)
-    old = cluster.replica.older_than(REMOTE_NODES) if coming and cluster.replica is not None else ()
-    if not old:
+    if duplicate := next((name for name in new_nodes if name in members), ""):
+        return say("refusals.name-taken", node=duplicate)
+    older_members = cluster.replica.members_older_than(BUNDLES) if cluster.replica is not None else ()
+    if older_members and (primitive := _new_bundled_primitive(cluster.state.cib, root)):
+        return say("refusals.knows-no-bundles", resource=primitive, nodes=older_members)
+    older_members = (
+        cluster.replica.members_older_than(REMOTE_NODES) if new_nodes and cluster.replica is not None else ()
+    )
+    if not older_members:
         return ""
-    return say("refusals.knows-no-remote", node=coming[0], nodes=tuple(old))
+    return say("refusals.knows-no-remote", node=new_nodes[0], nodes=tuple(older_members))
 
 
-def _new_inside(cib: Cib, top: Element) -> str:
+def _new_bundled_primitive(cib: Cib, root: Element) -> str:
     """Return the id of a primitive that the change adds to a bundle, or "".
 
     The primitive either comes with the bundle, or a patch set creates it there.
     """
-    created = (each for each in top.iter("change") if _IN_BUNDLE.search(each.get("path", "")))
-    there = {each.get("id") for each in cib.configuration.iterfind("resources/bundle/primitive")}
-    coming = (
-        each.get("id", "") for holder in (*bundles.filled(top), *created) for each in holder.iterchildren("primitive")
+    created = (change for change in root.iter("change") if _IN_BUNDLE.search(change.get("path", "")))
+    existing_ids = {primitive.get("id") for primitive in cib.configuration.iterfind("resources/bundle/primitive")}
+    incoming_ids = (
+        primitive.get("id", "")
+        for parent in (*bundles.with_primitive(root), *created)
+        for primitive in parent.iterchildren("primitive")
     )
-    return next((id for id in coming if id not in there), "")
+    return next((id for id in incoming_ids if id not in existing_ids), "")
 
 
 COMMAND_MAX = 1_000  # how many characters of a client's command line the history keeps
 _PROGRAM = lazy_pattern(r"[\w./+-]{1,64}(?: [\w-]{1,64})?", re.ASCII)
 
 
-def program(client: str) -> str:
+def client_name(client: str) -> str:
     """Return the sanitized name of a client program, such as `cibadmin` or `quorate doctor`, or "".
 
     The status shows this name beside the user who made the last change, so it must not contain text that names another
     user. No client may use the name of the cluster itself.
     """
-    found = _PROGRAM.match(client)
-    return "" if found is None or found[0] == CLIENT else found[0]
+    match = _PROGRAM.match(client)
+    return "" if match is None or match[0] == CLIENT else match[0]
 
 
 class Writes:
     """Checks clients' change requests, and submits the log entries for them."""
 
     def __init__(
-        self, cluster: KnownCluster, attributes: Attributes, queries: Queries, logged: Logged, waiting: OpenRequests
+        self,
+        cluster: KnownCluster,
+        attributes: Attributes,
+        queries: Queries,
+        logged: LoggedRequests,
+        open_requests: OpenRequests,
     ) -> None:
         self._cluster = cluster
         self._attributes = attributes
         self._queries = queries
         self._logged = logged
-        self._open = waiting
-        self.tickets = TicketOrders(cluster)
+        self._open = open_requests
+        self.tickets = TicketCommands(cluster)
 
-    def change(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[Output]:
+    def change_cib(self, event: ev.Asked, request: protocol.CibChange, now: int) -> list[Output]:
         """Check a CIB change and submit it to the log, or refuse it."""
         cluster = self._cluster
         state, situation = cluster.state, cluster.situation
@@ -231,23 +253,25 @@ class Writes:
             and not (request.forced and may_force)
             and request.request not in state.fates
         ):
-            why = dict(situation.rights.why).get("write", "")
+            reason = dict(situation.rights.why).get("write", "")
             remedy = say("refusals.force-forks") if may_force else say("refusals.force-is-no-help", user=event.user)
             rc = RC_PERMISSION if request.forced else RC_QUORUM
-            return [reply(event, rc=rc, message=say("refusals.no-right", why=why, remedy=remedy))]
-        if request.request not in state.fates and (objection := objection_to_newcomers(cluster, request.xml)):
+            return [reply(event, rc=rc, message=say("refusals.no-right", why=reason, remedy=remedy))]
+        if request.request not in state.fates and (objection := new_remote_node_refusal(cluster, request.xml)):
             return [reply(event, rc=RC_CONFIGURATION, message=objection)]
         if not request.forced and request.request not in state.fates:
             if too_short := failover_time_refusal(cluster, request.xml):
                 return [reply(event, rc=RC_CONFIGURATION, message=too_short)]
-            if (found := unsupported.objection(state.cib, request.xml)) is not None:
-                problem, rests = found
-                told = say("refusals.rests-by-force" if rests else "refusals.stored-by-force", problem=problem)
-                return [reply(event, rc=RC_CONFIGURATION, message=told)]
+            if (refusal := unsupported.objection(state.cib, request.xml)) is not None:
+                problem, would_be_inactive = refusal
+                message = say(
+                    "refusals.rests-by-force" if would_be_inactive else "refusals.stored-by-force", problem=problem
+                )
+                return [reply(event, rc=RC_CONFIGURATION, message=message)]
         entry = entries.Change(
             request=request.request,
             origin=cluster.node,
-            client=program(request.client),
+            client=client_name(request.client),
             user=event.user,
             kind=request.kind,
             section=request.section,
@@ -259,37 +283,40 @@ class Writes:
             command=request.command[:COMMAND_MAX],
             groups=event.groups,
         )
-        if (outcome := self._unconfirmed(entry)) is not None:
+        if (outcome := self._handle_ticket_without_quorum(entry)) is not None:
             return [*outcome[0], reply(event, rc=RC_QUORUM, message=outcome[1])]
         return self._logged.submit(event, request.request, entry, now)
 
-    def overtaken(self, key: str, waiting: OpenRequest) -> list[Output]:
+    def answer_if_quorum_lost(self, key: str, pending: OpenRequest) -> list[Output]:
         """Answer a ticket command that was in flight when this partition lost quorum. Return nothing for any other
         request.
         """
-        if not isinstance(waiting.entry, entries.Change) or (outcome := self._unconfirmed(waiting.entry)) is None:
+        if (
+            not isinstance(pending.entry, entries.Change)
+            or (outcome := self._handle_ticket_without_quorum(pending.entry)) is None
+        ):
             return []
-        done, message = outcome
+        outputs, message = outcome
         # the other nodes may have received this grant
-        if not done and (waiting.logged or key in self._cluster.state.fates):
-            return [self._logged.expire(key, waiting)]
-        return [*done, self._open.close(key, rc=RC_QUORUM, message=message)]
+        if not outputs and (pending.logged or key in self._cluster.state.fates):
+            return [self._logged.expire(key, pending)]
+        return [*outputs, self._open.close(key, rc=RC_QUORUM, message=message)]
 
-    def _unconfirmed(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
+    def _handle_ticket_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
         """Return the outputs and the client's message if this is a ticket command in a partition without quorum, or
         else None.
         """
         situation = self._cluster.situation
-        is_apart = situation.synced and not situation.rights.quorate and not situation.rights.write
-        return self.tickets.without_quorum(entry) if is_apart and entry.is_of_status else None
+        lacks_quorum = situation.synced and not situation.rights.quorate and not situation.rights.write
+        return self.tickets.handle_without_quorum(entry) if lacks_quorum and entry.is_of_status else None
 
-    def remove(self, event: ev.Asked, request: protocol.NodeRemove, now: int) -> list[Output]:
+    def remove_node(self, event: ev.Asked, request: protocol.NodeRemove, now: int) -> list[Output]:
         """Remove a node's element from the configuration, as an ordinary CIB change."""
         state = self._cluster.state
-        fate = state.fates.get(request.request)
-        if fate is not None:  # the client retries after a lost reply
-            return [reply(event, rc=fate[0], message=fate[1])]
-        xml, objection = element_of(state, request.node), objection_to_removal(state, request.node)
+        recorded_outcome = state.fates.get(request.request)
+        if recorded_outcome is not None:  # the client retries after a lost reply
+            return [reply(event, rc=recorded_outcome[0], message=recorded_outcome[1])]
+        xml, objection = node_element(state, request.node), removal_refusal(state, request.node)
         if objection:
             return [reply(event, rc=RC_UNSAFE, message=objection)]
         if xml is None:
@@ -303,9 +330,9 @@ class Writes:
             section="nodes",
             xml=xml,
         )
-        return self.change(event, change, now)
+        return self.change_cib(event, change, now)
 
-    def attribute(self, event: ev.Asked, request: protocol.AttributeSet, now: int) -> list[Output]:
+    def set_attribute(self, event: ev.Asked, request: protocol.AttributeSet, now: int) -> list[Output]:
         """Set or delete a transient node attribute.
 
         The client gets its reply when the update is applied on this node. If the update is delayed, or the client does
@@ -313,7 +340,7 @@ class Writes:
         """
         if request.pattern:
             try:
-                compiled(request.name)
+                compile_pattern(request.name)
             except PatternError as error:
                 return [
                     reply(
@@ -342,15 +369,15 @@ class Writes:
         lost. Only one that is delayed, or that follows a pending update, is computed here from the last value set on
         this node.
         """
-        before = self._attributes.expected(update.node, update.name, update.set_type)
-        if before is not None and before.request == update.request:
+        pending_update = self._attributes.pending_update(update.node, update.name, update.set_type)
+        if pending_update is not None and pending_update.request == update.request:
             return []
-        if update.value is not None and (delay_ms > 0 or before is not None):
-            current = self._queries.attribute(update.node, update.name, update.set_type)
+        if update.value is not None and (delay_ms > 0 or pending_update is not None):
+            current = self._queries.attribute_value(update.node, update.name, update.set_type)
             update = msgspec.structs.replace(update, value=next_value(current, update.name, update.value))
         return self._attributes.set(update, delay_ms, now)
 
-    def takeover_word(self, event: ev.Asked, request: protocol.TakeoverAsked, now: int) -> list[Output]:
+    def decide_failover(self, event: ev.Asked, request: protocol.TakeoverAsked, now: int) -> list[Output]:
         """Log an operator's decision ("now" or "no") about the failover of a lost node's services.
 
         Whether the decision is still valid is checked when the entry is applied.
@@ -360,13 +387,13 @@ class Writes:
             return [reply(event, rc=RC_USAGE, message=say("refusals.no-word", word=request.word))]
         if request.node not in state.nodes:
             return [reply(event, rc=RC_NO_SUCH, message=say("refusals.no-node", node=request.node))]
-        fate = state.fates.get(request.request) if request.once else None
-        if fate is not None or (request.once and request.request in self._open):
-            told = say("refusals.answer-used", node=request.node)
-            if fate is not None and fate[1]:
-                told = say("refusals.answer-used-so", node=request.node, outcome=fate[1])
-            return [reply(event, rc=RC_UNSAFE, message=told, data={"code": "used"})]
-        word = entries.TakeoverWord(
+        recorded_outcome = state.fates.get(request.request) if request.once else None
+        if recorded_outcome is not None or (request.once and request.request in self._open):
+            message = say("refusals.answer-used", node=request.node)
+            if recorded_outcome is not None and recorded_outcome[1]:
+                message = say("refusals.answer-used-so", node=request.node, outcome=recorded_outcome[1])
+            return [reply(event, rc=RC_UNSAFE, message=message, data={"code": "used"})]
+        decision = entries.TakeoverWord(
             request=request.request or self._open.new_id(),
             node=request.node,
             boot_id=request.boot_id or state.boot_ids.get(request.node, ""),
@@ -376,9 +403,9 @@ class Writes:
             once=request.once,
             loss=request.loss,
         )
-        return self._logged.submit(event, word.request, word, now)
+        return self._logged.submit(event, decision.request, decision, now)
 
-    def failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[Output]:
+    def report_failure(self, event: ev.Asked, request: protocol.ResourceFail) -> list[Output]:
         """Log a resource failure that an operator has reported.
 
         As in Pacemaker, it is recorded as the result of an `asyncmon` operation that never ran.
@@ -398,7 +425,7 @@ class Writes:
                     message=say("refusals.no-history", resource=request.resource, node=request.node),
                 )
             ]
-        number = self._open.number()
+        number = self._open.next_number()
         result = entries.ActionResult(
             key=f"0:{number}:0:by-hand-{cluster.node}-{cluster.situation.incarnation}",
             node=request.node,
@@ -433,7 +460,7 @@ class Writes:
             failures_only=request.failures_only,
         )
         cluster = self._cluster
-        if refused := changes.clearing_refused(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
+        if refused := changes.cleanup_refusal(cluster.state.cib, entry, event.user, event.groups, cluster.wall):
             return [reply(event, rc=refused.rc, message=refused.message)]
         return self._logged.submit(event, request.request, entry, now)
 

@@ -16,7 +16,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.quorum import agreement
-from quorate.core.quorum.conditions import Presence, is_present, writes_no_more
+from quorate.core.quorum.conditions import Presence, has_stopped_writing, is_present
 from quorate.core.replication import membership
 from quorate.core.replication.guard import CLIENT
 from quorate.model import entries
@@ -25,13 +25,13 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.settings.agreed import Agreed
-from quorate.model.shared_settings import SHARED_KEYS, not_at_default
+from quorate.model.shared_settings import SHARED_KEYS, non_default_values
 from quorate.model.words import in_words
 
 from ..cluster import KnownCluster
 from .files import SettingsFiles
-from .steps import costs_quorum, still_in_ring, to_ending
-from .switching import WORD, Switching
+from .steps import costs_quorum, finish_obstacle, ring_obstacle
+from .switching import ENGINE_CHANGE_PREFIX, Switching
 
 WAIT_NS = 20 * SECOND
 OPEN_MAX = 100
@@ -39,7 +39,7 @@ CLIENTS_TIMER = "settings-clients"
 OK, CONFIGURATION, DISCONNECTED, QUORUM, UNSAFE, INDETERMINATE = 0, 78, 102, 106, 107, 112
 
 
-class _Open(msgspec.Struct):
+class _PendingChange(msgspec.Struct):
     """A client's change of the settings that has no reply yet."""
 
     client: int
@@ -61,59 +61,59 @@ class SettingsRequests:
         self._arbitration = arbitration
         self._files = files
         self._switching = switching
-        self._open: dict[str, _Open] = {}
+        self._open: dict[str, _PendingChange] = {}
 
-    def asked(self, event: ev.Asked, agreed: Agreed | None, now: int) -> list[Output]:
+    def on_request(self, event: ev.Asked, agreed: Agreed | None, now: int) -> list[Output]:
         """Answer a query, or accept or refuse a change."""
         request = event.request
         if isinstance(request, SettingsQuery):
             return [self._reply(event.client, request.serial, agreed)]
         assert isinstance(request, SettingsChange)
-        waiting = _Open(event.client, request.serial, request, event.user, now + WAIT_NS)
-        fate = self._cluster.state.fates.get(request.request)
-        if fate is None:
+        pending = _PendingChange(event.client, request.serial, request, event.user, now + WAIT_NS)
+        recorded_outcome = self._cluster.state.fates.get(request.request)
+        if recorded_outcome is None:
             if len(self._open) >= OPEN_MAX:
                 return [self._reply(event.client, request.serial, agreed, UNSAFE, say("refusals.too-many-changes"))]
             rc, message = self._refusal(request, agreed, now)
             if rc not in (OK, DISCONNECTED):  # DISCONNECTED may pass: a view change takes a moment
                 return [self._reply(event.client, request.serial, agreed, rc, message)]
-            if not rc and agreed is not None and request.next.says_the_same(agreed):
+            if not rc and agreed is not None and request.next.is_equivalent(agreed):
                 return [self._reply(event.client, request.serial, agreed)]
-        known = self._open.get(request.request)
-        self._open[request.request] = waiting
+        duplicate = self._open.get(request.request)
+        self._open[request.request] = pending
         out: list[Output] = [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)]
-        if known is not None:
-            told = say("refusals.asked-again")
-            return [*out, self._reply(known.client, known.serial, agreed, INDETERMINATE, told)]
+        if duplicate is not None:
+            superseded_message = say("refusals.asked-again")
+            return [*out, self._reply(duplicate.client, duplicate.serial, agreed, INDETERMINATE, superseded_message)]
         return out  # `advance` submits the change to the log
 
-    def client_gone(self, client: int) -> None:
-        self._open = {key: waiting for key, waiting in self._open.items() if waiting.client != client}
+    def on_client_gone(self, client: int) -> None:
+        self._open = {key: pending for key, pending in self._open.items() if pending.client != client}
 
-    def lost(self, entry: entries.Entry) -> None:
+    def on_entry_lost(self, entry: entries.Entry) -> None:
         """Mark a change whose entry the log has lost, so that it is submitted again if it is still allowed."""
-        if (waiting := self._open.get(getattr(entry, "request", "").removeprefix(WORD))) is not None:
-            waiting.logged = False
+        if (pending := self._open.get(getattr(entry, "request", "").removeprefix(ENGINE_CHANGE_PREFIX))) is not None:
+            pending.logged = False
 
-    def timer(self, now: int) -> list[Output]:
+    def on_timer(self, now: int) -> list[Output]:
         """Set the timer again while any change is pending."""
         return [fx.SetTimer(name=CLIENTS_TIMER, at=now + SECOND)] if self._open else []
 
-    def settle(self, agreed: Agreed | None, now: int) -> list[Output]:
+    def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
         """Reply to the changes that have finished or timed out, and submit those that can be logged now."""
         out: list[Output] = []
-        for key, waiting in list(self._open.items()):
-            rc, message, is_over = self._outcome(waiting, agreed, now)
-            if not is_over and now >= waiting.deadline:
+        for key, pending in list(self._open.items()):
+            rc, message, is_over = self._outcome(pending, agreed, now)
+            if not is_over and now >= pending.deadline:
                 is_over = True
                 if not rc:
-                    rc, message = INDETERMINATE, self._unfinished(agreed, key in self._cluster.state.fates)
+                    rc, message = INDETERMINATE, self._timeout_message(agreed, key in self._cluster.state.fates)
             if is_over:
                 del self._open[key]
-                out.append(self._reply(waiting.client, waiting.serial, agreed, rc, message))
-            elif not rc and not waiting.logged and key not in self._cluster.state.fates:
+                out.append(self._reply(pending.client, pending.serial, agreed, rc, message))
+            elif not rc and not pending.logged and key not in self._cluster.state.fates:
                 assert agreed is not None
-                out.append(self._entry(waiting, agreed))
+                out.append(self._submit(pending, agreed))
         return out
 
     def _refusal(self, request: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
@@ -125,32 +125,32 @@ class SettingsRequests:
         if not situation.synced:
             return DISCONNECTED, say("refusals.not-joined-wait")
         if agreed is None:
-            return CONFIGURATION, self._why_none()
+            return CONFIGURATION, self._no_agreement_reason()
         if not (situation.rights.quorate and situation.rights.write):
             # The obstacle is temporary if an arbiter or a disk has just not answered yet.
-            is_passing = situation.rights.quorate or situation.rights.deliberating
-            return (DISCONNECTED if is_passing else QUORUM), say("refusals.settings-no-quorum")
+            is_temporary = situation.rights.quorate or situation.rights.deliberating
+            return (DISCONNECTED if is_temporary else QUORUM), say("refusals.settings-no-quorum")
         if request.next.epoch != agreed.epoch:
             return UNSAFE, say("refusals.settings-old", epoch=agreed.epoch)
         if request.replaces:
-            problem = self._may_act(request.replaces)
-            if problem or request.next.says_the_same(agreed):
+            problem = self._replacement_refusal(request.replaces)
+            if problem or request.next.is_equivalent(agreed):
                 return (UNSAFE if problem else OK), problem
         if request.next.cluster != agreed.cluster:
             return CONFIGURATION, say("refusals.name-for-life", name=agreed.cluster)
         if request.next.engine != agreed.engine:
-            return self._refused_engine(agreed, request.next)
-        if problem := self._unknown_to_some(request.next):
+            return self._engine_change_refusal(agreed, request.next)
+        if problem := self._compatibility_refusal(request.next):
             return CONFIGURATION, problem
-        step = agreement.begun(agreed, request.next)
-        if problem := agreement.objection(agreed, step) or membership.objection(state, step):
+        step = agreement.begin_change(agreed, request.next)
+        if problem := agreement.change_refusal(agreed, step) or membership.objection(state, step):
             return UNSAFE, problem
-        if problem := still_in_ring(situation.view, agreed, step):
+        if problem := ring_obstacle(situation.view, agreed, step):
             return DISCONNECTED, problem  # the removed node's Corosync may be about to exit
-        costs = "" if request.force else costs_quorum(state, self._arbitration, step, now)
-        return (QUORUM, costs) if costs else (OK, "")
+        quorum_problem = "" if request.force else costs_quorum(state, self._arbitration, step, now)
+        return (QUORUM, quorum_problem) if quorum_problem else (OK, "")
 
-    def _may_act(self, node: str) -> Said:
+    def _replacement_refusal(self, node: str) -> Said:
         """Return why another machine cannot replace this node yet, or "" if it can.
 
         The first boot of the new machine would count as proof that the old one has stopped, and cancel any fencing that
@@ -161,80 +161,89 @@ class SettingsRequests:
             return say("refusals.node-runs", node=node)
         if presence is Presence.HOLDING:
             return say("refusals.node-left-serving", node=node)
-        return "" if writes_no_more(presence) else say("refusals.node-may-act", node=node)
+        return "" if has_stopped_writing(presence) else say("refusals.node-may-act", node=node)
 
-    def _unknown_to_some(self, following: Agreed) -> Said:
+    def _compatibility_refusal(self, proposed: Agreed) -> Said:
         """Return why some members cannot use these settings, or "": a remote node has a node's name, or a member's
         release is too old.
         """
         state, replica = self._cluster.state, self._cluster.replica
-        if taken := next((node.name for node in following.nodes if node.name in remote_names(state.cib)), ""):
-            return say("refusals.remote-has-name", node=taken)
-        rules = max((SHARED_KEYS[name].rules for name in not_at_default(following)), default=0)
-        old = replica.older_than(rules) if replica is not None else ()
-        return say("refusals.old-release", nodes=old) if old else ""
+        if duplicate := next((node.name for node in proposed.nodes if node.name in remote_names(state.cib)), ""):
+            return say("refusals.remote-has-name", node=duplicate)
+        rules = max((SHARED_KEYS[name].rules for name in non_default_values(proposed)), default=0)
+        older_members = replica.members_older_than(rules) if replica is not None else ()
+        return say("refusals.old-release", nodes=older_members) if older_members else ""
 
-    def _refused_engine(self, agreed: Agreed, following: Agreed) -> tuple[int, Said]:
+    def _engine_change_refusal(self, agreed: Agreed, proposed: Agreed) -> tuple[int, Said]:
         """Return the exit code and the reason if the engine (the membership layer) cannot be changed now, or else `(OK,
         "")`.
         """
-        if not msgspec.structs.replace(following, engine=agreed.engine).says_the_same(agreed):
-            return CONFIGURATION, say("refusals.engine-alone", engine=following.engine)
+        if not msgspec.structs.replace(proposed, engine=agreed.engine).is_equivalent(agreed):
+            return CONFIGURATION, say("refusals.engine-alone", engine=proposed.engine)
         if agreed.former is not None:
             return UNSAFE, say("refusals.settings-under-way")
         problem = self._switching.objection()
         return (UNSAFE, problem) if problem else (OK, "")
 
-    def _why_none(self) -> Said:
+    def _no_agreement_reason(self) -> Said:
         """Return why the nodes have not agreed on any settings yet."""
         replica, digest = self._cluster.replica, self._cluster.configuration.settings_digest
         hellos = dict(sorted(replica.hellos.items())) if replica is not None else {}
-        if old := [name for name, hello in hellos.items() if hello.settings_epoch < 0]:
-            return say("refusals.old-release", nodes=tuple(old))
-        if other := [name for name, hello in hellos.items() if hello.settings_digest != digest]:
-            return say("refusals.files-differ", nodes=tuple(other))
+        if older_members := [name for name, hello in hellos.items() if hello.settings_epoch < 0]:
+            return say("refusals.old-release", nodes=tuple(older_members))
+        if differing_members := [name for name, hello in hellos.items() if hello.settings_digest != digest]:
+            return say("refusals.files-differ", nodes=tuple(differing_members))
         return say("refusals.settings-none")
 
-    def _entry(self, waiting: _Open, agreed: Agreed) -> fx.Log:
+    def _submit(self, pending: _PendingChange, agreed: Agreed) -> fx.Log:
         """Mark the change as submitted, and return the effect that logs its first step."""
         cluster = self._cluster
-        if waiting.change.next.engine != agreed.engine:
-            waiting.logged, waiting.engine = True, waiting.change.next.engine
-            return self._switching.asked(waiting.change.request, waiting.engine)
-        step = agreement.begun(agreed, waiting.change.next)
-        change = agreement.change(
-            step, request=waiting.change.request, node=cluster.node, at=cluster.wall, client=CLIENT, user=waiting.user
+        if pending.change.next.engine != agreed.engine:
+            pending.logged, pending.engine = True, pending.change.next.engine
+            return self._switching.announce(pending.change.request, pending.engine)
+        step = agreement.begin_change(agreed, pending.change.next)
+        change = agreement.settings_change(
+            step, request=pending.change.request, node=cluster.node, at=cluster.wall, client=CLIENT, user=pending.user
         )
-        waiting.logged = True
+        pending.logged = True
         return fx.Log(entry=change)
 
-    def _outcome(self, waiting: _Open, agreed: Agreed | None, now: int) -> tuple[int, Said, bool]:
+    def _outcome(self, pending: _PendingChange, agreed: Agreed | None, now: int) -> tuple[int, Said, bool]:
         """Return the exit code and message for a change, and whether they are final."""
-        replica, fate = self._cluster.replica, self._cluster.state.fates.get(waiting.change.request)
-        if fate is not None:
-            is_over = bool(fate[0]) or (self._is_active(agreed) and replica is not None and replica.settings_everywhere)
-            if is_over and not fate[0] and agreed is not None and not agreed.says_the_same(waiting.change.next):
+        replica, recorded_outcome = self._cluster.replica, self._cluster.state.fates.get(pending.change.request)
+        if recorded_outcome is not None:
+            is_over = bool(recorded_outcome[0]) or (
+                self._is_active(agreed) and replica is not None and replica.settings_everywhere
+            )
+            if (
+                is_over
+                and not recorded_outcome[0]
+                and agreed is not None
+                and not agreed.is_equivalent(pending.change.next)
+            ):
                 return UNSAFE, say("refusals.settings-undone"), True
-            return (UNSAFE if fate[0] else OK), fate[1], is_over
-        if waiting.logged and waiting.engine:
+            return (UNSAFE if recorded_outcome[0] else OK), recorded_outcome[1], is_over
+        if pending.logged and pending.engine:
             problem = self._switching.problem
-            is_agreed = agreed is not None and agreed.engine == waiting.engine
+            is_agreed = agreed is not None and agreed.engine == pending.engine
             return (UNSAFE, problem, True) if problem else (OK, "", is_agreed and self._is_active(agreed))
-        if waiting.logged:
+        if pending.logged:
             return OK, "", False
-        rc, message = self._refusal(waiting.change, agreed, now)
+        rc, message = self._refusal(pending.change, agreed, now)
         return rc, message, rc not in (OK, DISCONNECTED)
 
     def _is_active(self, agreed: Agreed | None) -> bool:
         """Return whether the settings are committed and no change is in progress."""
         replica = self._cluster.replica
-        return agreed is not None and agreed.former is None and replica is not None and replica.settings_stand
+        return agreed is not None and agreed.former is None and replica is not None and replica.are_settings_committed
 
-    def _unfinished(self, agreed: Agreed | None, applied: bool) -> Said:
+    def _timeout_message(self, agreed: Agreed | None, applied: bool) -> Said:
         """Return the message for a change that has timed out."""
         if not applied:
             return say("refusals.not-confirmed")
-        problem = to_ending(self._cluster.state, self._cluster.situation.view, agreed) if agreed is not None else ""
+        problem = (
+            finish_obstacle(self._cluster.state, self._cluster.situation.view, agreed) if agreed is not None else ""
+        )
         return say("refusals.settings-unfinished", problem=say("refusals.because", problem=problem) if problem else "")
 
     def _reply(self, client: int, serial: int, agreed: Agreed | None, rc: int = 0, message: Said = "") -> Output:
@@ -243,7 +252,7 @@ class SettingsRequests:
             rc=rc,
             message=in_words(message),
             agreed=agreed,
-            nodes=self._files.of_nodes(agreed),
+            nodes=self._files.node_settings(agreed),
             said=message if isinstance(message, Sentence) else None,
         )
         return fx.Answer(client=client, answer=answer)

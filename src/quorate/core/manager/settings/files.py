@@ -16,7 +16,7 @@ from quorate.model.settings.agreed import Agreed, AgreedError
 
 from ..cluster import KnownCluster
 
-_FILE = "settings-file:"  # the prefix of the request id of a log entry that announces a member's file
+_REQUEST_PREFIX = "settings-file:"  # the prefix of the request id of a log entry that announces a member's file
 
 
 class SettingsFiles:
@@ -41,22 +41,24 @@ class SettingsFiles:
         """
         configuration = self._cluster.configuration
         if agreed is not None and not configuration.is_file_written:
-            self._look_at(configuration.file, agreed)
+            self._check_for_edit(configuration.file, agreed)
         self._before = agreed
         self.passed = self._edited if self._edited == configuration.passed else None
 
-    def _look_at(self, file: Agreed | None, agreed: Agreed | None) -> None:
+    def _check_for_edit(self, file: Agreed | None, agreed: Agreed | None) -> None:
         """Record the file as edited if it matches neither the agreed settings nor, during a change, the former ones."""
-        known = () if agreed is None else (agreed,) if agreed.former is None else (agreed, agreed.former)
-        is_edited = file is not None and bool(known) and not any(file.says_the_same(each) for each in known)
+        versions = () if agreed is None else (agreed,) if agreed.former is None else (agreed, agreed.former)
+        is_edited = (
+            file is not None and bool(versions) and not any(file.is_equivalent(settings) for settings in versions)
+        )
         self._edited = file if is_edited else None
 
-    def read(self, file: Agreed, agreed: Agreed | None) -> list[Output]:
+    def on_file_changed(self, file: Agreed, agreed: Agreed | None) -> list[Output]:
         """Handle a change of this node's file while the manager runs. Announce it to the members if the file's proposal
         has changed.
         """
         cluster, before = self._cluster, self.proposal(agreed)
-        self._look_at(file, agreed)
+        self._check_for_edit(file, agreed)
         proposal = self.proposal(agreed)
         if proposal == before:
             return []
@@ -64,7 +66,7 @@ class SettingsFiles:
         if not cluster.situation.synced:
             return []
         self._number += 1
-        request = f"{_FILE}{cluster.node}:{cluster.situation.incarnation}:{self._number}"
+        request = f"{_REQUEST_PREFIX}{cluster.node}:{cluster.situation.incarnation}:{self._number}"
         return [
             fx.Log(entry=entries.Noted(request=request, rc=0, message=proposal.text if proposal is not None else ""))
         ]
@@ -72,24 +74,24 @@ class SettingsFiles:
     def proposal(self, agreed: Agreed | None) -> Agreed | None:
         """Return the content of this node's file if it was edited and differs from the agreed settings, or else None."""
         file = self._edited
-        return file if agreed is not None and file is not None and not file.says_the_same(agreed) else None
+        return file if agreed is not None and file is not None and not file.is_equivalent(agreed) else None
 
-    def follow(self, agreed: Agreed) -> None:
+    def on_committed(self, agreed: Agreed) -> None:
         """Record settings that can no longer be undone. An edited file that matches them no longer counts as edited."""
-        if self._edited is not None and self._edited.says_the_same(agreed):
+        if self._edited is not None and self._edited.is_equivalent(agreed):
             self._edited = None
         if self._edited is None:
             self.passed = None
-        elif self._before is not None and not self._before.says_the_same(agreed):
+        elif self._before is not None and not self._before.is_equivalent(agreed):
             self.passed = self._edited
         self._before = agreed
 
-    def told(self, entry: entries.Noted) -> None:
+    def on_note(self, entry: entries.Noted) -> None:
         """Record a member's announcement that its file has changed. Other notes are ignored."""
-        if entry.request.startswith(_FILE):
-            self._told[entry.request.removeprefix(_FILE).partition(":")[0]] = _parsed(entry.message)
+        if entry.request.startswith(_REQUEST_PREFIX):
+            self._told[entry.request.removeprefix(_REQUEST_PREFIX).partition(":")[0]] = _parse_or_none(entry.message)
 
-    def view_changed(self) -> None:
+    def on_view_changed(self) -> None:
         """Forget the announcements. In a new view (membership), each member reports its file again in its hello
         message.
         """
@@ -99,16 +101,16 @@ class SettingsFiles:
         """Return the content of each member's file that differs from the agreed settings, by node."""
         replica = self._cluster.replica
         hellos = replica.hellos if replica is not None else {}
-        found = {name: _parsed(hello.file.decode(errors="replace")) for name, hello in hellos.items()}
-        found |= {name: file for name, file in self._told.items() if name in hellos}
-        found[self._cluster.node] = self.proposal(agreed)
+        files = {name: _parse_or_none(hello.file.decode(errors="replace")) for name, hello in hellos.items()}
+        files |= {name: file for name, file in self._told.items() if name in hellos}
+        files[self._cluster.node] = self.proposal(agreed)
         return {
             name: file
-            for name, file in found.items()
-            if file is not None and agreed is not None and not file.says_the_same(agreed)
+            for name, file in files.items()
+            if file is not None and agreed is not None and not file.is_equivalent(agreed)
         }
 
-    def of_nodes(self, agreed: Agreed | None) -> tuple[NodeSettings, ...]:
+    def node_settings(self, agreed: Agreed | None) -> tuple[NodeSettings, ...]:
         """Return for each configured node whether it is a member, and its file if that differs."""
         replica = self._cluster.replica
         hellos = replica.hellos if replica is not None else {}
@@ -119,7 +121,7 @@ class SettingsFiles:
         )
 
 
-def _parsed(text: str) -> Agreed | None:
+def _parse_or_none(text: str) -> Agreed | None:
     """Return the settings in `text`, or None if it is empty or invalid."""
     try:
         return Agreed.parse(text) if text else None

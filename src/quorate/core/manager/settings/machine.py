@@ -25,16 +25,16 @@ from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.sentences import Sentence, say
-from quorate.model.settings.agreed import Agreed, agreed_in, differences
+from quorate.model.settings.agreed import Agreed, agreed_settings, differences
 
 from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
 from ..promise_records import PromiseRecords
 from ..signs import Signs
-from ..waiting_for import row
+from ..waiting_for import format_with_commas
 from .clients import SettingsRequests
 from .files import SettingsFiles
-from .steps import Steps, to_ending
+from .steps import Steps, finish_obstacle
 from .switching import Search, Switching
 
 SHOWN_MAX = 4  # the most differences that a status banner lists
@@ -79,7 +79,7 @@ class AgreedSettings(ManagerPart):
 
     def start(self) -> None:
         """Load the agreed settings from the stored configuration, and compare this node's file with them."""
-        self.follow()
+        self.refresh()
         self._files.start(self.agreed)
 
     @property
@@ -104,33 +104,40 @@ class AgreedSettings(ManagerPart):
         """Whether the other nodes may be running on the other engine, so that this node must check there before it has
         quorum alone.
         """
-        return self._search.waits
+        return self._search.withholds_quorum
 
     @property
     def awaits_engine(self) -> bool:
         """Whether all nodes are changing their engine, and this node's former engine has not exited yet."""
         return self._switching.is_awaited
 
-    def follow(self) -> bool:
+    def refresh(self) -> bool:
         """Read the agreed settings from the CIB, and return whether they have changed. If so, update
         `KnownCluster.configuration`.
         """
-        agreed = agreed_in(self._cluster.state.cib)
+        agreed = agreed_settings(self._cluster.state.cib)
         if agreed is self.agreed or agreed == self.agreed:
             return False
         self.agreed = agreed
-        self._cluster.configuration = self._local if agreed is None else self._local.under(agreed)
+        self._cluster.configuration = self._local if agreed is None else self._local.with_agreed(agreed)
         return True
 
-    def _settle(self, now: int) -> list[Output]:
+    def _advance(self, now: int) -> list[Output]:
         """Advance the engine change, the DC's steps and the clients' requests."""
-        engines = self._switching.settle(self.agreed, self.proposal is not None, now) if self.agreed is not None else []
+        engine_effects = (
+            self._switching.advance(self.agreed, self.proposal is not None, now) if self.agreed is not None else []
+        )
         # These effects come first: the record of an open engine change may be deleted only after the agreed settings
         # are on disk.
-        told = self._tell()
-        return [*told, *engines, *self._steps.lead(self.agreed, now), *self._clients.settle(self.agreed, now)]
+        published = self._publish()
+        return [
+            *published,
+            *engine_effects,
+            *self._steps.advance(self.agreed, now),
+            *self._clients.advance(self.agreed, now),
+        ]
 
-    def _tell(self) -> list[Output]:
+    def _publish(self) -> list[Output]:
         """Pass the agreed settings to the engine and the driver, once they can no longer be undone."""
         replica, agreed = self._cluster.replica, self.agreed
         if (
@@ -138,47 +145,47 @@ class AgreedSettings(ManagerPart):
             or agreed.former is not None
             or agreed == self._told
             or replica is None
-            or not replica.settings_stand
+            or not replica.are_settings_committed
         ):
             return []
         self._told = agreed
-        self._files.follow(agreed)
-        wanted = self.proposal  # the links of an edited file apply, as they do at the start
-        told = fx.Report(severity="notice", code="settings-agreed", fields={"epoch": str(agreed.epoch)})
-        for_engine = agreed if wanted is None else agreed.with_links_of(wanted)
-        out: list[Output] = [told, fx.SaveSettings(agreed=agreed, passed=self._files.passed)]
-        is_as_begun = agreed.epoch == 1 and wanted is None  # the first agreed settings are those of the file
-        return out if is_as_begun else [*out, fx.ToEngine(request=group.Reconfigure(agreed=for_engine))]
+        self._files.on_committed(agreed)
+        edited_file = self.proposal  # the links of an edited file apply, as they do at the start
+        report = fx.Report(severity="notice", code="settings-agreed", fields={"epoch": str(agreed.epoch)})
+        for_engine = agreed if edited_file is None else agreed.with_links_of(edited_file)
+        out: list[Output] = [report, fx.SaveSettings(agreed=agreed, passed=self._files.passed)]
+        is_unchanged = agreed.epoch == 1 and edited_file is None  # the first agreed settings are those of the file
+        return out if is_unchanged else [*out, fx.ToEngine(request=group.Reconfigure(agreed=for_engine))]
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
         now = moment.now
         match event:
             case ev.Drained():
-                return self._settle(now)
+                return self._advance(now)
             case ev.TimerFired():
-                return [*self._clients.timer(now), *self._settle(now)]
+                return [*self._clients.on_timer(now), *self._advance(now)]
             case ev.FileRead():
-                return self._files.read(event.file, self.agreed)
+                return self._files.on_file_changed(event.file, self.agreed)
             # a member's file has changed, or an engine change is announced
             case ev.Applied(entry=entries.Noted() as note):
-                self._files.told(note)
-                self._switching.told(note)
+                self._files.on_note(note)
+                self._switching.on_note(note)
             case ev.EntryLost():
-                self._clients.lost(event.entry)
+                self._clients.on_entry_lost(event.entry)
             case group.SettingsHeard():
-                return self._heard(event.agreed)
+                return self._on_peer_settings(event.agreed)
             case group.Reconfigured():
-                return self._reconfigured(event)
+                return self._on_reconfigured(event)
             case group.ViewChanged():
-                self._files.view_changed()
-                self._search.view_changed(event.view, now)
+                self._files.on_view_changed()
+                self._search.on_view_changed(event.view, now)
             case group.EngineGone():
                 self._told = None  # the next engine must get the settings again
-                self._switching.engine_left()
-                self._search.engine_left()
+                self._switching.on_engine_gone()
+                self._search.on_engine_gone()
         return ()
 
-    def _heard(self, agreed: Agreed) -> list[Output]:
+    def _on_peer_settings(self, agreed: Agreed) -> list[Output]:
         """Pass newer settings from peers to the engine, while this node shares no view with those peers.
 
         The engine may need them to know which nodes to contact. The manager itself gets the settings only with the
@@ -187,27 +194,27 @@ class AgreedSettings(ManagerPart):
         Both steps of a change have the same epoch, so a node that has only the first step is behind. A node that has
         the last step may have lost the other nodes before it informed its engine.
         """
-        own, rights = self.agreed, self._cluster.situation.rights
-        is_ours = agreed.cluster == self._cluster.configuration.cluster and (
-            own is None or own.identity == agreed.identity
+        current, rights = self.agreed, self._cluster.situation.rights
+        is_same_cluster = agreed.cluster == self._cluster.configuration.cluster and (
+            current is None or current.identity == agreed.identity
         )
-        known = -1 if own is None else own.epoch - (own.former is not None)
-        if not is_ours or rights.write or known > agreed.epoch:
+        finished_epoch = -1 if current is None else current.epoch - (current.former is not None)
+        if not is_same_cluster or rights.write or finished_epoch > agreed.epoch:
             return []
         return [fx.ToEngine(request=group.Reconfigure(agreed=agreed))]
 
-    def _reconfigured(self, event: group.Reconfigured) -> list[Output]:
+    def _on_reconfigured(self, event: group.Reconfigured) -> list[Output]:
         """Record the engine's answer to new settings, and warn once if it could not apply them."""
-        known, self.engine = self.engine, event
-        if event.problem and (known is None or known.problem != event.problem):
+        previous, self.engine = self.engine, event
+        if event.problem and (previous is None or previous.problem != event.problem):
             return [fx.Report(severity="warning", code="settings-not-active", fields={"problem": event.problem})]
         return []
 
-    def asked(self, event: ev.Asked, now: int) -> list[Output]:
-        return self._clients.asked(event, self.agreed, now)
+    def on_request(self, event: ev.Asked, now: int) -> list[Output]:
+        return self._clients.on_request(event, self.agreed, now)
 
-    def client_gone(self, client: int) -> None:
-        self._clients.client_gone(client)
+    def on_client_gone(self, client: int) -> None:
+        self._clients.on_client_gone(client)
 
     def banners(self) -> list[Sentence]:
         """Return a status banner for each node whose file differs from the agreed settings, and one if a change cannot
@@ -216,12 +223,12 @@ class AgreedSettings(ManagerPart):
         agreed = self.agreed
         if agreed is None:
             return []
-        found = []
-        for each in self._files.of_nodes(agreed):
-            if each.file is not None:
-                told = row(differences(agreed, each.file), SHOWN_MAX)
-                found.append(say("manager.file-differs", node=each.node, differences=told))
+        messages = []
+        for node_settings in self._files.node_settings(agreed):
+            if node_settings.file is not None:
+                summary = format_with_commas(differences(agreed, node_settings.file), SHOWN_MAX)
+                messages.append(say("manager.file-differs", node=node_settings.node, differences=summary))
         if agreed.former is not None:
-            why = to_ending(self._cluster.state, self._cluster.situation.view, agreed)
-            found += [say("manager.settings-open", why=why)] if why else []
-        return found
+            obstacle = finish_obstacle(self._cluster.state, self._cluster.situation.view, agreed)
+            messages += [say("manager.settings-open", why=obstacle)] if obstacle else []
+        return messages

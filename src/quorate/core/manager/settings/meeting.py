@@ -14,7 +14,7 @@ from collections.abc import Collection
 
 from quorate.model.engine import group
 
-_OF_VIEWS = (group.ViewChanged, group.Delivered, group.SubmissionLost)
+_VIEW_EVENTS = (group.ViewChanged, group.Delivered, group.SubmissionLost)
 
 
 class Meeting:
@@ -30,26 +30,26 @@ class Meeting:
         """Expect an engine change after which the nodes with these ids should meet by `until`."""
         self._nodes, self.until = frozenset(nodes), until
 
-    def hear(self, event: group.EngineEvent, now: int) -> list[group.EngineEvent]:
+    def on_event(self, event: group.EngineEvent, now: int) -> list[group.EngineEvent]:
         """Take one engine event, and return the events that the manager should receive now."""
         if isinstance(event, group.EngineGone):
             self._has_left = now < self.until
             self._held.clear()  # its views have ended, and nothing was submitted in them
             return [event]
         if now >= self.until:
-            return [*self.over(), event]
-        if not self._has_left or not isinstance(event, _OF_VIEWS):
+            return [*self.finish(), event]
+        if not self._has_left or not isinstance(event, _VIEW_EVENTS):
             return [event]
         self._held.append(event)
         if isinstance(event, group.ViewChanged) and self._nodes <= set(event.view.members):
-            return self._told()
+            return self._release_held()
         return []
 
-    def over(self) -> list[group.EngineEvent]:
+    def finish(self) -> list[group.EngineEvent]:
         """End the wait, and return the events that were held back."""
         self.until = 0
-        return self._told()
+        return self._release_held()
 
-    def _told(self) -> list[group.EngineEvent]:
+    def _release_held(self) -> list[group.EngineEvent]:
         held, self._held, self._has_left = self._held, [], False
         return held

@@ -40,25 +40,25 @@ from .switching import Switching
 # themselves.
 
 
-def still_in_ring(view: group.View | None, known: Agreed | None, step: Agreed) -> Said:
+def ring_obstacle(view: group.View | None, current: Agreed | None, step: Agreed) -> Said:
     """Return a refusal that names the removed nodes whose Corosync is still in the ring, or "".
 
     If the remaining nodes remove such a neighbour from their files, the ring breaks for all nodes for minutes.
     """
-    if view is None or known is None:
+    if view is None or current is None:
         return ""
-    former = known if known.former is None else known.former
+    former = current if current.former is None else current.former
     if former.engine != "corosync":
         return ""
     staying = {node.id for node in step.nodes}
-    ringing = tuple(node.name for node in former.nodes if node.id not in staying and node.id in view.nodes)
-    return say("refusals.still-in-ring", nodes=ringing) if ringing else ""
+    in_ring = tuple(node.name for node in former.nodes if node.id not in staying and node.id in view.nodes)
+    return say("refusals.still-in-ring", nodes=in_ring) if in_ring else ""
 
 
-def to_ending(state: ReplicatedState, view: group.View | None, agreed: Agreed) -> Said:
+def finish_obstacle(state: ReplicatedState, view: group.View | None, agreed: Agreed) -> Said:
     """Return why the change in progress cannot be finished yet, or ""."""
-    step = agreement.ended(agreed)
-    return membership.objection(state, step) or still_in_ring(view, agreed, step)
+    step = agreement.complete_change(agreed)
+    return membership.objection(state, step) or ring_obstacle(view, agreed, step)
 
 
 def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed, now: int) -> Said:
@@ -66,15 +66,17 @@ def costs_quorum(state: ReplicatedState, arbitration: Arbitration, step: Agreed,
 
     An arbiter (a tie-breaker that is not a node) that is new or changed has not granted its vote yet.
     """
-    standing = arbitration.standing(now, agreement.leaving_arbiters(step))
-    staying = msgspec.structs.replace(standing, granted=standing.granted - standing.leaving, leaving=0)
-    for settings, heard in ((step, standing), (agreement.ended(step), staying)):
+    verdicts_during = arbitration.status(now, agreement.leaving_arbiters(step))
+    verdicts_after = msgspec.structs.replace(
+        verdicts_during, granted=verdicts_during.granted - verdicts_during.leaving, leaving=0
+    )
+    for settings, verdicts in ((step, verdicts_during), (agreement.complete_change(step), verdicts_after)):
         electorate = agreement.electorate_of(settings)
-        known = QuorumFacts(
-            presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=heard
+        facts = QuorumFacts(
+            presences=state.presences, seen_all=True, synced=True, writable=True, policy="stop", standing=verdicts
         )
-        if not is_quorate(electorate, known)[0]:
-            votes = present_votes(electorate, state.presences) + staying.granted
+        if not is_quorate(electorate, facts)[0]:
+            votes = present_votes(electorate, state.presences) + verdicts_after.granted
             total = electorate.expected + electorate.arbiter_votes
             return say("refusals.costs-quorum", votes=votes, total=total, needed=electorate.needed)
     return ""
@@ -103,7 +105,7 @@ class Steps:
         self._last: tuple[str, int] = ("", 0)  # the text of the last submitted step, and its time
         self._number = 0
 
-    def lead(self, agreed: Agreed | None, now: int) -> list[Output]:
+    def advance(self, agreed: Agreed | None, now: int) -> list[Output]:
         """Submit the next step, if one is due and this node is the DC of a quorate partition that may change the
         configuration.
         """
@@ -111,9 +113,9 @@ class Steps:
         situation, rights = cluster.situation, cluster.situation.rights
         if replica is None or cluster.configuration.file is None or situation.dc != cluster.node:
             return []
-        if not (rights.quorate and rights.write) or rights.deliberating or not replica.settings_stand:
+        if not (rights.quorate and rights.write) or rights.deliberating or not replica.are_settings_committed:
             return []
-        step = self._first(replica) if agreed is None else self._next(replica, agreed, now)
+        step = self._first_settings(replica) if agreed is None else self._next_step(replica, agreed, now)
         if step is None:
             is_unrecorded = agreed is not None and agreed.former is not None and replica.settings_everywhere
             return self._records.open_lineage(situation.online, now) if is_unrecorded else []
@@ -123,10 +125,10 @@ class Steps:
         self._last = (text, now)
         self._number += 1
         request = f"settings:{cluster.node}:{situation.incarnation}:{self._number}"
-        entry = agreement.change(step, request=request, node=cluster.node, at=cluster.wall, client=CLIENT)
+        entry = agreement.settings_change(step, request=request, node=cluster.node, at=cluster.wall, client=CLIENT)
         return [fx.Log(entry=entry), fx.SetTimer(name=STEP_TIMER, at=now + RETRY_NS)]
 
-    def _first(self, replica: Replication) -> Agreed | None:
+    def _first_settings(self, replica: Replication) -> Agreed | None:
         """Return the settings of the files as the first agreed settings, once all members of the view have the same
         file.
 
@@ -143,25 +145,29 @@ class Steps:
         identity = hashlib.sha256(seed.encode()).hexdigest()[:32]
         return msgspec.structs.replace(file, epoch=1, identity=identity)
 
-    def _next(self, replica: Replication, agreed: Agreed, now: int) -> Agreed | None:
+    def _next_step(self, replica: Replication, agreed: Agreed, now: int) -> Agreed | None:
         """Return the next step after `agreed`, or None if none is due."""
         cluster = self._cluster
         if agreed.former is not None:
             if not replica.settings_everywhere:
                 return None
-            if self._is_void(agreed):
-                return agreement.undone(agreed)
+            if self._must_undo(agreed):
+                return agreement.revert_change(agreed)
             if not self._is_recorded(now):
                 return None
-            return None if to_ending(cluster.state, cluster.situation.view, agreed) else agreement.ended(agreed)
-        if come := set(agreed.awaited) & set(cluster.situation.online):
-            return agreement.arrival(agreed, come)
+            return (
+                None
+                if finish_obstacle(cluster.state, cluster.situation.view, agreed)
+                else agreement.complete_change(agreed)
+            )
+        if arrived := set(agreed.awaited) & set(cluster.situation.online):
+            return agreement.begin_arrival(agreed, arrived)
         if engine := self._switching.met_on:
-            return agreement.begun(agreed, msgspec.structs.replace(agreed, engine=engine))
+            return agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
         if (engine := self._switching.found_on(agreed)) and self._files.proposal(agreed) is None:
-            step = agreement.begun(agreed, msgspec.structs.replace(agreed, engine=engine))
+            step = agreement.begin_change(agreed, msgspec.structs.replace(agreed, engine=engine))
             return None if membership.objection(cluster.state, step) else step
-        return self._of_all_files(agreed, now)
+        return self._step_from_files(agreed, now)
 
     def _is_recorded(self, now: int) -> bool:
         """Return whether a node that missed the first step can no longer get quorum under the former settings. This
@@ -172,38 +178,40 @@ class Steps:
         """
         cluster = self._cluster
         former = cluster.electorate.former
-        if former is None or not former.arbiter_votes or cluster.log.older_than(PROMISES):
+        if former is None or not former.arbiter_votes or cluster.log.members_older_than(PROMISES):
             return True
         return self._records.is_known_to_majority(cluster.situation.online, now)
 
-    def _is_void(self, step: Agreed) -> bool:
+    def _must_undo(self, step: Agreed) -> bool:
         """Return whether a node that is being removed has come back meanwhile, so that the change must be undone."""
         staying = {node.name for node in step.nodes}
-        gone = [node.name for node in step.former.nodes if node.name not in staying] if step.former is not None else []
-        return any(name in self._cluster.situation.online for name in gone)
+        removed = (
+            [node.name for node in step.former.nodes if node.name not in staying] if step.former is not None else []
+        )
+        return any(name in self._cluster.situation.online for name in removed)
 
-    def _of_all_files(self, agreed: Agreed, now: int) -> Agreed | None:
+    def _step_from_files(self, agreed: Agreed, now: int) -> Agreed | None:
         """Return the step that adopts the nodes' files if all were edited in the same way, or else None.
 
         This supports the traditional way to change settings: edit all files and restart all nodes. The removal of a
         node must appear in at least two files, because a single file may be a mistake made while that node is stopped.
         A file that was edited before the last change is not adopted, because it would revert that change.
         """
-        state, wanted = self._cluster.state, self._files.proposal(agreed)
-        if wanted is None or self._files.passed is not None:
+        state, proposal = self._cluster.state, self._files.proposal(agreed)
+        if proposal is None or self._files.passed is not None:
             return None
-        if (wanted.cluster, wanted.engine) != (agreed.cluster, self._switching.engine):
+        if (proposal.cluster, proposal.engine) != (agreed.cluster, self._switching.engine):
             return None
-        staying = {node.name for node in wanted.nodes}
+        staying = {node.name for node in proposal.nodes}
         files = self._files.proposals(agreed)
         if len(staying) < 2 <= len(agreed.nodes):
             return None
         for node in agreed.nodes:
-            if node.name in staying and files.get(node.name) != wanted:
+            if node.name in staying and files.get(node.name) != proposal:
                 return None
             if node.name not in staying and settled_by(state.presence(node.name)) is None:
                 return None
-        step = agreement.begun(agreed, wanted)
-        if membership.objection(state, step) or still_in_ring(self._cluster.situation.view, agreed, step):
+        step = agreement.begin_change(agreed, proposal)
+        if membership.objection(state, step) or ring_obstacle(self._cluster.situation.view, agreed, step):
             return None
         return None if costs_quorum(state, self._arbitration, step, now) else step

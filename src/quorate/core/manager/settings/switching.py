@@ -11,16 +11,16 @@ switch at the same moment, and keep the new engine if they all meet on it:
 - A node that fails during the change may come back with the wrong engine. It then searches for the others (`Search`).
 
 Managers and services keep running. On a busy machine an engine is slow to start, so a node may be without a membership
-for longer than after an engine crash: for `CHANGE_AWAY_NS` from the switch, which covers the way there and back. No
+for longer than after an engine crash: for `CHANGE_GRACE_NS` from the switch, which covers the way there and back. No
 other node takes over its services meanwhile:
 
 - With fencing, nothing starts elsewhere before the node is fenced, however long anybody waits. The others wait only so
   that they do not fence a healthy node.
-- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_AWAY_NS` after its switch. The
+- Without fencing, safety depends on timing. The node begins to stop its services `CHANGE_GRACE_NS` after its switch. The
   others count from their own switch, and the node's may be later by `CHANGE_LEAD_NS` plus a token timeout. (A node that
   hears of the change even later sees that the others are gone, and does not switch.) So they wait for that margin too,
   and then for all of the node's stops (`arbitration/lost_node_waits`).
-- A node that has promised to self-fence extends its promise by `CHANGE_AWAY_NS` before its engine exits
+- A node that has promised to self-fence extends its promise by `CHANGE_GRACE_NS` before its engine exits
   (`own_promise`).
 """
 
@@ -29,7 +29,7 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lost_node_waits import CHANGE_AWAY_NS, CHANGE_LEAD_NS, engine_change_until
+from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.core.executor import Executor
 from quorate.core.quorum.conditions import all_stops_ms
 from quorate.model import entries
@@ -67,7 +67,7 @@ VISIT_NS = 8 * SECOND  # the length of a visit to the other engine
 NO_VIEW_NS = 30 * SECOND  # after this long without a view, the next engine has failed to start
 # The interval at which the request for an engine that is not the agreed one is repeated. The supervisor reverts such an
 # engine if it hears nothing more about it.
-SAY_NS = 20 * SECOND
+REPEAT_REQUEST_NS = 20 * SECOND
 
 
 class Search:
@@ -91,27 +91,27 @@ class Search:
         self._look_at = 0  # the time for which the timer is set
 
     @property
-    def waits(self) -> bool:
+    def withholds_quorum(self) -> bool:
         """Whether this node has been alone since its start and has not tried both engines yet. Until it has, it has no
         quorum.
         """
         return self._waits and bool(self.between)
 
-    def begin(self, former: str, following: str) -> None:
+    def begin(self, former: str, next_engine: str) -> None:
         """Record that all nodes begin to change their engine."""
-        self.between, self.is_alone, self._waits, self._changes = (former, following), True, False, 0
+        self.between, self.is_alone, self._waits, self._changes = (former, next_engine), True, False, 0
 
-    def view_changed(self, view: group.View, now: int) -> None:
+    def on_view_changed(self, view: group.View, now: int) -> None:
         if self.is_new:
             self.is_new, self._waits = False, not self._executor.services()
         self._viewed_at = now
         self.is_alone = self.is_alone and len(view.members) < 2
         self._waits = self._waits and self.is_alone and self._changes < 2
 
-    def engine_left(self) -> None:
+    def on_engine_gone(self) -> None:
         self._viewed_at = None
 
-    def settle(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> tuple[str, list[fx.Effect]]:
+    def advance(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> tuple[str, list[fx.Effect]]:
         """Take the next step of the search. Return the engine that this node should run, which may still be `engine`,
         and the effects.
 
@@ -122,28 +122,28 @@ class Search:
         if self._is_over(agreed, engine):
             self.between = ()
             return engine, [fx.SwitchEngine(engine=engine, at=now)]
-        look_at = self._leaves_at(agreed, engine, is_edited, now)
-        if look_at is not None and now >= look_at:
+        switch_at = self._next_switch_at(agreed, engine, is_edited, now)
+        if switch_at is not None and now >= switch_at:
             other = self.between[engine == self.between[0]]
             self._visits = self._cluster.situation.rights.fence and engine == agreed.engine
             self.is_alone, self._viewed_at, self._changes = True, None, self._changes + 1
-            told = fx.Report(severity="notice", code="engine-sought", fields={"engine": other, "former": engine})
-            return other, [told, *self._say(other, now)]
+            report = fx.Report(severity="notice", code="engine-sought", fields={"engine": other, "former": engine})
+            return other, [report, *self._request_engine(other, now)]
         if engine == agreed.engine:
-            return engine, self._look_again(look_at)
-        if now >= self._said_at + SAY_NS:
-            return engine, self._say(engine, now)
-        say_at = self._said_at + SAY_NS
-        return engine, self._look_again(say_at if look_at is None else min(say_at, look_at))
+            return engine, self._set_timer(switch_at)
+        if now >= self._said_at + REPEAT_REQUEST_NS:
+            return engine, self._request_engine(engine, now)
+        repeat_at = self._said_at + REPEAT_REQUEST_NS
+        return engine, self._set_timer(repeat_at if switch_at is None else min(repeat_at, switch_at))
 
     def _is_over(self, agreed: Agreed, engine: str) -> bool:
         """Return whether all nodes are together on the agreed engine, and each has that setting on disk."""
         replica, online = self._cluster.replica, self._cluster.situation.online
-        is_whole = all(name in online or name in agreed.awaited for name in agreed.names)
+        all_present = all(name in online or name in agreed.awaited for name in agreed.names)
         is_agreed = agreed.former is None and agreed.engine == engine
-        return is_whole and is_agreed and replica is not None and replica.settings_everywhere
+        return all_present and is_agreed and replica is not None and replica.settings_everywhere
 
-    def _leaves_at(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> int | None:
+    def _next_switch_at(self, agreed: Agreed, engine: str, is_edited: bool, now: int) -> int | None:
         """Return when this node switches to the other engine if nothing else happens, or None if it stays."""
         situation, former = self._cluster.situation, self.between[0]
         if self._viewed_at is None:
@@ -155,42 +155,42 @@ class Search:
             return self._viewed_at + VISIT_NS if self._visits else now
         if situation.rights.deliberating:
             return None
-        keeps = situation.rights.fence or bool(self._executor.services())
-        if keeps and not (
+        is_active = situation.rights.fence or bool(self._executor.services())
+        if is_active and not (
             self._sees_others() and (not situation.rights.fence or engine != former and len(situation.online) == 1)
         ):
             return None
-        if engine == former or keeps or not self._changes:
+        if engine == former or is_active or not self._changes:
             return self._viewed_at + min(STAY_MAX_NS, STAY_NS << min(self._changes // 2, DOUBLED_MAX))
         return self._viewed_at + VISIT_NS
 
     def _sees_others(self) -> bool:
         """Return whether a missing node shows signs of life."""
-        return any(self._signs.is_seen(name) for name, _, _ in self._cluster.configuration.nodes)
+        return any(self._signs.has_sign(name) for name, _, _ in self._cluster.configuration.nodes)
 
-    def _say(self, engine: str, now: int) -> list[fx.Effect]:
+    def _request_engine(self, engine: str, now: int) -> list[fx.Effect]:
         """Ask the supervisor to run this engine, and set the timer to repeat the request."""
         self._said_at = now
-        return [fx.SwitchEngine(engine=engine, at=now, between=self.between), *self._look_again(now + SAY_NS)]
+        return [fx.SwitchEngine(engine=engine, at=now, between=self.between), *self._set_timer(now + REPEAT_REQUEST_NS)]
 
-    def _look_again(self, at: int | None) -> list[fx.Effect]:
+    def _set_timer(self, at: int | None) -> list[fx.Effect]:
         if at is None or at == self._look_at:
             return []
         self._look_at = at
         return [fx.SetTimer(name="settings-search", at=at)]
 
 
-WORD = "settings-engine:"  # the prefix of the request id of the log entry that announces the change
+ENGINE_CHANGE_PREFIX = "settings-engine:"  # the prefix of the request id of the log entry that announces the change
 # A node that goes missing within this time before the switch does not abort the change: it may just have switched
 # slightly earlier.
-SURE_NS = 500 * MILLISECOND
+EARLY_SWITCH_NS = 500 * MILLISECOND
 MEET_NS = 8 * SECOND  # how long after the switch all nodes have to meet on the new engine
 # After this time the manager gets the new view even if nodes are missing. That is before it would stop its services.
-TOLD_NS = CHANGE_AWAY_NS - SECOND
+HOLD_VIEWS_NS = CHANGE_GRACE_NS - SECOND
 # The minimum time to meet again on the former engine. It matters if all nodes had met, and lose one before they have
 # agreed.
 RETURN_NS = 4 * SECOND
-LOOK_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
+CHECK_NS = 100 * MILLISECOND  # the minimum interval between checks of a change in progress
 
 
 class _Trial(msgspec.Struct):
@@ -222,31 +222,31 @@ class Switching:
         """Return why the engine cannot be changed now, or "" if it can."""
         if self._trial is not None:
             return say("refusals.engine-under-way")
-        if away := self._away():
-            return say("refusals.engine-needs-all", nodes=tuple(away), first=away[0])
+        if offline := self._offline_nodes():
+            return say("refusals.engine-needs-all", nodes=tuple(offline), first=offline[0])
         return ""
 
-    def _away(self) -> list[str]:
+    def _offline_nodes(self) -> list[str]:
         online = self._cluster.situation.online
         return [name for name, _, _ in self._cluster.configuration.nodes if name not in online]
 
-    def _missing(self) -> list[str]:
+    def _missing_nodes(self) -> list[str]:
         """Return the nodes that are not in the engine's view. That view exists before the managers have synchronized."""
         replica = self._cluster.replica
         members = replica.view.members if replica is not None and replica.view is not None else ()
         return [name for name, node_id, _ in self._cluster.configuration.nodes if node_id not in members]
 
-    def asked(self, request: str, engine: str) -> fx.Log:
+    def announce(self, request: str, engine: str) -> fx.Log:
         """Return the effect that announces a change to this engine through the log."""
         self.problem = ""
-        return fx.Log(entry=entries.Noted(request=WORD + request, rc=0, message=engine))
+        return fx.Log(entry=entries.Noted(request=ENGINE_CHANGE_PREFIX + request, rc=0, message=engine))
 
-    def told(self, entry: entries.Noted) -> None:
+    def on_note(self, entry: entries.Noted) -> None:
         """Record the announcement of an engine change. Other notes are ignored."""
-        if entry.request.startswith(WORD):
+        if entry.request.startswith(ENGINE_CHANGE_PREFIX):
             self._word = entry.message
 
-    def engine_left(self) -> None:
+    def on_engine_gone(self) -> None:
         if self._trial is not None:
             self._trial.has_left, self.engine = True, self._trial.engine
 
@@ -261,7 +261,11 @@ class Switching:
     def met_on(self) -> str:
         """The new engine if all nodes have met on it and it is not agreed yet, or else ""."""
         trial = self._trial
-        return trial.engine if trial is not None and trial.has_left and not self._missing() and not self._away() else ""
+        return (
+            trial.engine
+            if trial is not None and trial.has_left and not self._missing_nodes() and not self._offline_nodes()
+            else ""
+        )
 
     def found_on(self, agreed: Agreed) -> str:
         """Return the engine on which the search has found other nodes, if that is not the agreed one, or else ""."""
@@ -269,7 +273,7 @@ class Switching:
         is_found = self._trial is None and bool(search.between) and not search.is_alone
         return self.engine if is_found and self.engine != agreed.engine else ""
 
-    def settle(self, agreed: Agreed, is_edited: bool, now: int) -> list[fx.Effect]:
+    def advance(self, agreed: Agreed, is_edited: bool, now: int) -> list[fx.Effect]:
         """Take the next step of an engine change: begin it, finish it, go back, or search for the other nodes.
 
         `is_edited` says that this node's settings file differs from the agreed settings.
@@ -277,9 +281,9 @@ class Switching:
         out: list[fx.Effect] = []
         engine = agreed.engine
         if self._word:
-            wanted, self._word = self._word, ""
-            if self._trial is None and wanted != engine:
-                out += self._begin(wanted, engine, now)
+            announced, self._word = self._word, ""
+            if self._trial is None and announced != engine:
+                out += self._begin(announced, engine, now)
         trial = self._trial
         if trial is None:
             # This happens if the node stopped after all had agreed, and before its file was written.
@@ -287,32 +291,32 @@ class Switching:
             if is_behind and (self._search.is_new or not self._search.between):
                 self.engine = engine
                 out.append(fx.SwitchEngine(engine=engine, at=now, between=self._search.between))
-            known = self.engine
-            self.engine, sought = self._search.settle(agreed, known, is_edited, now)
-            if self.engine != known:
-                self.away_until = now + CHANGE_AWAY_NS
-            return [*out, *sought]
+            previous = self.engine
+            self.engine, search_effects = self._search.advance(agreed, previous, is_edited, now)
+            if self.engine != previous:
+                self.away_until = now + CHANGE_GRACE_NS
+            return [*out, *search_effects]
         if engine == trial.engine:
             self._trial, self.away_until = None, 0
             return out
-        missing = self._missing()
+        missing = self._missing_nodes()
         is_late = now >= trial.at + MEET_NS
-        if missing and (now < trial.at - SURE_NS or is_late) or is_late and not trial.has_left:
-            return [*out, *self._back(trial, missing, now)]
+        if missing and (now < trial.at - EARLY_SWITCH_NS or is_late) or is_late and not trial.has_left:
+            return [*out, *self._revert(trial, missing, now)]
         if now >= trial.look_at:
-            trial.look_at = max(trial.at + MEET_NS, now + LOOK_NS)
+            trial.look_at = max(trial.at + MEET_NS, now + CHECK_NS)
             out.append(fx.SetTimer(name="settings-engine", at=trial.look_at))
         return out
 
     def _begin(self, engine: str, former: str, now: int) -> list[fx.Effect]:
         self.problem = ""
         at = now + CHANGE_LEAD_NS
-        self._trial, self.away_until = _Trial(engine, former, at), at + CHANGE_AWAY_NS
-        for name in self._others():
-            self._engine_restarts.changes(name, self._awaited_until(name, now))
+        self._trial, self.away_until = _Trial(engine, former, at), at + CHANGE_GRACE_NS
+        for name in self._other_nodes():
+            self._engine_restarts.expect_engine_change(name, self._awaited_until(name, now))
         self._search.begin(former, engine)
-        told = fx.Report(severity="notice", code="engine-changes", fields={"engine": engine, "former": former})
-        return [told, fx.SwitchEngine(engine=engine, at=at, meet_by=at + TOLD_NS, between=self._search.between)]
+        report = fx.Report(severity="notice", code="engine-changes", fields={"engine": engine, "former": former})
+        return [report, fx.SwitchEngine(engine=engine, at=at, meet_by=at + HOLD_VIEWS_NS, between=self._search.between)]
 
     def _awaited_until(self, node: str, now: int) -> int:
         """Return the time until which another node may keep its services, if the change is announced now."""
@@ -320,13 +324,13 @@ class Switching:
         stops_ms = 0 if cluster.options.stonith_enabled else all_stops_ms(cluster.state.cib, node)
         return engine_change_until(now, cluster.configuration.token_ms, stops_ms)
 
-    def _back(self, trial: _Trial, missing: list[str], now: int) -> list[fx.Effect]:
+    def _revert(self, trial: _Trial, missing: list[str], now: int) -> list[fx.Effect]:
         """Abort the change, record why, and return to the former engine."""
         self._trial, self.engine = None, trial.former
         names, meet_ms = tuple(missing), MEET_NS // MILLISECOND
-        told_at = max(trial.at + TOLD_NS, now + RETURN_NS)
+        meet_by = max(trial.at + HOLD_VIEWS_NS, now + RETURN_NS)
         if now < trial.at:
-            self.away_until, told_at = 0, now
+            self.away_until, meet_by = 0, now
             self.problem = say("refusals.engine-not-begun", nodes=names, former=trial.former)
         else:
             # Either the former engine has not exited, or there has been no view since it did.
@@ -339,12 +343,12 @@ class Switching:
                 self.problem = say(
                     "refusals.engine-missed", nodes=names, engine=trial.engine, meet_ms=meet_ms, former=trial.former
                 )
-        told = fx.Report(severity="error", code="engine-back", fields={"problem": in_words(self.problem)})
-        return [told, fx.SwitchEngine(engine=trial.former, at=now, meet_by=told_at, between=self._search.between)]
+        report = fx.Report(severity="error", code="engine-back", fields={"problem": in_words(self.problem)})
+        return [report, fx.SwitchEngine(engine=trial.former, at=now, meet_by=meet_by, between=self._search.between)]
 
-    def _others(self) -> list[str]:
+    def _other_nodes(self) -> list[str]:
         """Return the names of the other nodes. Their engines exit just as this one does, which counts as a sign that
         their machines are alive.
         """
-        known = self._cluster.configuration
-        return [name for name, _, _ in known.nodes if name != known.node]
+        configuration = self._cluster.configuration
+        return [name for name, _, _ in configuration.nodes if name != configuration.node]

@@ -12,10 +12,10 @@ from quorate.model.values import INFINITY
 
 from ..constraints.new_actions import new_action, pseudo_action
 from ..placement import assignment
-from ..placement.instances import find_compatible_instance, place_all
+from ..placement.instances import assign_all_to_no_node, find_compatible_instance
 from ..working_set import Action, Node, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import find_action, op_key, order, split_key
-from ..working_set.parts import METHODS, containers_of, inside, instances_of, is_interleaved
+from ..working_set.parts import METHODS, containers_of, instances_of, is_interleaved, resource_in_container
 from ..working_set.terms import (
     DONE_TASK,
     FIRST_IMPLIES_THEN,
@@ -55,11 +55,11 @@ def _original_task(action: Action) -> str:
     """Return the members' task that a collective's action stands for. A notification stands for the task that it
     announces.
     """
-    task = _announced(action)
+    task = _announced_task(action)
     return _STARTED_TASK.get(task, task)
 
 
-def _announced(action: Action) -> str:
+def _announced_task(action: Action) -> str:
     """Return the task that a notification announces, or the task of any other action."""
     if action.task not in ("notify", "notified"):
         return action.task
@@ -73,10 +73,12 @@ def group_flags(group_rsc: Resource, action: Action, node: Node | None) -> int:
     flags = OPTIONAL | RUNNABLE | PSEUDO
     task = _original_task(action)
     for member in group_rsc.children:
-        found = find_action(member, None, task, node)
-        if found is not None:
+        member_action = find_action(member, None, task, node)
+        if member_action is not None:
             member_flags = (
-                found.flags if member.kind is ResourceVariant.PRIMITIVE else action_flags(member, found, node)
+                member_action.flags
+                if member.kind is ResourceVariant.PRIMITIVE
+                else action_flags(member, member_action, node)
             )
             if flags & OPTIONAL and not member_flags & OPTIONAL:
                 flags &= ~OPTIONAL
@@ -98,15 +100,19 @@ def _collective_flags(instances: list[Resource], action: Action, node: Node | No
     task = (
         _original_task(action)
         if not instances or instances[0].kind is ResourceVariant.PRIMITIVE
-        else _announced(action)
+        else _announced_task(action)
     )
     any_runnable = False
     for instance in instances:
-        found = find_action(instance, None, task, node if instance.kind is ResourceVariant.PRIMITIVE else None)
-        if found is None:
+        instance_action = find_action(
+            instance, None, task, node if instance.kind is ResourceVariant.PRIMITIVE else None
+        )
+        if instance_action is None:
             continue
         instance_flags = (
-            found.flags if instance.kind is ResourceVariant.PRIMITIVE else action_flags(instance, found, node)
+            instance_action.flags
+            if instance.kind is ResourceVariant.PRIMITIVE
+            else action_flags(instance, instance_action, node)
         )
         if flags & OPTIONAL and not instance_flags & OPTIONAL:
             flags &= ~OPTIONAL
@@ -147,7 +153,7 @@ def _create_instance_actions(
     for instance in instances:
         if not created:
             create_actions(ws, instance)
-        state |= _state(instance)
+        state |= _instance_state(instance)
     start = pseudo_action(ws, collective, "start", not state & STARTING, True)
     started = pseudo_action(ws, collective, "running", not state & STARTING, False)
     if state & (ACTIVE | STARTING):
@@ -162,12 +168,12 @@ def _create_instance_actions(
         create_pseudo_operations(ws, collective, start, started, stop, stopped)
 
 
-def _state(rsc: Resource) -> int:
+def _instance_state(rsc: Resource) -> int:
     """Return the bits `STARTING`, `STOPPING`, `ACTIVE` and `RESTARTING` that apply to the resource or its members."""
     if rsc.children:
         state = 0
         for child in rsc.children:
-            state |= _state(child)
+            state |= _instance_state(child)
         return state
     state = ACTIVE if rsc.running_on else 0
     for action in rsc.actions:
@@ -182,23 +188,23 @@ def _state(rsc: Resource) -> int:
     return state
 
 
-def _changes(rsc: Resource, task: str, flags: int) -> bool:
+def _has_required_action(rsc: Resource, task: str, flags: int) -> bool:
     """Return whether anything in `rsc` has a required action for `task` (promote or demote) with one of `flags`."""
     return any(
         action.task == task and action.flags & flags and not action.flags & OPTIONAL for action in rsc.actions
-    ) or any(_changes(child, task, flags) for child in rsc.children)
+    ) or any(_has_required_action(child, task, flags) for child in rsc.children)
 
 
 def _create_promotions(ws: WorkingSet, clone: Resource) -> None:
     for instance in clone.children:
         create_actions(ws, instance)
-    gates = []
+    pseudo_actions = []
     for task, done, flags in (("promote", "promoted", RUNNABLE), ("demote", "demoted", RUNNABLE | PSEUDO)):
-        idle = not any(_changes(instance, task, flags) for instance in clone.children)
+        idle = not any(_has_required_action(instance, task, flags) for instance in clone.children)
         begin, end = (pseudo_action(ws, clone, name, idle, True) for name in (task, done))
         end.synapse_priority = INFINITY
-        gates += [begin, end]
-    create_promotion_operations(ws, clone, *gates)
+        pseudo_actions += [begin, end]
+    create_promotion_operations(ws, clone, *pseudo_actions)
     for instance in clone.children:
         # The instance's own priority only served to choose which ones to promote.
         instance.priority = clone.priority
@@ -304,14 +310,14 @@ def _instance_action(action: Action, instance: Resource, node: Node | None, is_f
     task = _original_task(action)
     rsc = instance
     if instance.parent is not None and instance.parent.kind is ResourceVariant.BUNDLE:
-        inner = inside(instance)
+        inner = resource_in_container(instance)
         if inner is not None and (task != "stop" if is_first else task in ("promote", "demote")):
             rsc, node = inner, None
     if rsc.children and is_first:
         done = DONE_TASK.get(task, task)
-        found = find_action(rsc, None, done, None)
-        if found is not None:
-            return found
+        done_action = find_action(rsc, None, done, None)
+        if done_action is not None:
+            return done_action
     return find_action(rsc, None, task, node)
 
 
@@ -322,18 +328,18 @@ def _unassign_if_mandatory(updater: UpdatesRelations, instance: Resource, kind: 
     if current or not kind & (UNRUNNABLE_FIRST_BLOCKS | FIRST_IMPLIES_THEN):
         return False
     ws = updater.ws
-    before = _assigned_anywhere(instance)
+    was_assigned = _assigned_anywhere(instance)
     if instance.kind is ResourceVariant.PRIMITIVE:
         if instance.assigned is None and not instance.provisional:
             return False
-        assignment.place(ws, instance, None, True, True)
+        assignment.set_assignment(ws, instance, None, True, True)
     else:
-        if not before:
+        if not was_assigned:
             return False
-        place_all(ws, instance)
+        assign_all_to_no_node(ws, instance)
     for action in _all_actions(instance):
         updater.push(action)
-    return before
+    return was_assigned
 
 
 def _assigned_anywhere(rsc: Resource) -> bool:
@@ -341,7 +347,7 @@ def _assigned_anywhere(rsc: Resource) -> bool:
 
 
 def _all_actions(rsc: Resource) -> list[Action]:
-    found = list(rsc.actions)
+    actions = list(rsc.actions)
     for child in rsc.children:
-        found += _all_actions(child)
-    return found
+        actions += _all_actions(child)
+    return actions

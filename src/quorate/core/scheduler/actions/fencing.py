@@ -5,12 +5,12 @@ from __future__ import annotations
 from quorate.model.cib.holdings import may_run
 from quorate.model.sentences import say
 
-from ..constraints.new_actions import required_rights
+from ..constraints.new_actions import action_requires
 from ..constraints.orders import add_ordering
-from ..facts.activity import who_left_with
+from ..facts.activity import holding_node
 from ..facts.failcounts import parse_score_integer, strip_instance
 from ..facts.fencing import can_fence, fence_action
-from ..facts.nodes import is_ours
+from ..facts.nodes import is_quorate_cib
 from ..placement.doubts import is_kept_by_doubt
 from ..working_set import Action, Node, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, find_actions, op_key, order
@@ -78,7 +78,7 @@ def _any_managed(ws: WorkingSet, rsc: Resource) -> bool:
     """Return whether anything in `rsc` is managed. A resource that is only left alone because its node is offline
     counts too.
     """
-    is_spared = rsc.blocked and who_left_with(ws, rsc) is not None
+    is_spared = rsc.blocked and holding_node(ws, rsc) is not None
     return rsc.managed or is_spared or any(_any_managed(ws, child) for child in rsc.children)
 
 
@@ -103,13 +103,13 @@ def _order_stops_before_shutdown(ws: WorkingSet, node: Node, shutdown: Action) -
 
 def _order_vs_fence(ws: WorkingSet, fencing: Action) -> None:
     for rsc in ws.resources:
-        _order_resource(ws, rsc, fencing)
+        _order_resource_vs_fence(ws, rsc, fencing)
 
 
-def _order_resource(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
+def _order_resource_vs_fence(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
     if rsc.children:
         for child in rsc.children:
-            _order_resource(ws, child, fencing)
+            _order_resource_vs_fence(ws, child, fencing)
         return
     if rsc.kind is not ResourceVariant.PRIMITIVE or not rsc.managed:
         return
@@ -117,14 +117,14 @@ def _order_resource(ws: WorkingSet, rsc: Resource, fencing: Action) -> None:
     assert target is not None
     for action in rsc.actions:
         # A migration counts as a start on another node.
-        needs = rsc.requires if action.task in ("migrate_to", "migrate_from") else required_rights(rsc, action.task)
+        needs = rsc.requires if action.task in ("migrate_to", "migrate_from") else action_requires(rsc, action.task)
         if needs >= Requires.FENCING:
             if not is_free_of_fencing(ws, rsc, action.task, action.node):
                 order(fencing, action, ORDERED)
         elif needs is Requires.QUORUM and action.task == "start":
             if target.index in rsc.allowed and not _is_known(rsc, target):
                 order(fencing, action, ORDERED)
-    _stops(ws, rsc, fencing, target)
+    _imply_stops_by_fencing(ws, rsc, fencing, target)
 
 
 def _is_known(rsc: Resource, node: Node) -> bool:
@@ -139,7 +139,7 @@ def _is_known(rsc: Resource, node: Node) -> bool:
     )
 
 
-def _stops(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
+def _imply_stops_by_fencing(ws: WorkingSet, rsc: Resource, fencing: Action, target: Node) -> None:
     """Turn the resource's stops and demotions on the fencing target into pseudo-actions, which the fencing implies."""
     top = rsc.top
     implicit = rsc.requires >= Requires.FENCING or target.is_guest
@@ -224,22 +224,22 @@ def _fence_guest(ws: WorkingSet, node: Node) -> None:
 # transitions, every start waits for every fencing.
 
 # The role that the resource must already have, by task.
-_BEFORE = {"start": Role.STARTED, "promote": Role.PROMOTED}
+_MINIMUM_CURRENT_ROLE = {"start": Role.STARTED, "promote": Role.PROMOTED}
 
 
 def is_free_of_fencing(ws: WorkingSet, rsc: Resource, task: str, node: Node | None) -> bool:
     """Return whether this action need not wait for the fencing of any other node. `rsc` is a primitive or an instance
     of one.
     """
-    least = _BEFORE.get(task)
-    if least is None or node is None or rsc.requires is not Requires.FENCING or not is_ours(ws):
+    minimum_role = _MINIMUM_CURRENT_ROLE.get(task)
+    if minimum_role is None or node is None or rsc.requires is not Requires.FENCING or not is_quorate_cib(ws):
         return False
     if not node.online or node.unclean or node.pending or rsc.running_on != [node] or rsc.assigned is not node:
         return False
-    return rsc.role >= least and not any(_may_have(ws, rsc, other) for other in ws.nodes if other.unclean)
+    return rsc.role >= minimum_role and not any(_may_run_on(ws, rsc, other) for other in ws.nodes if other.unclean)
 
 
-def _may_have(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def _may_run_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the node's history leaves any doubt that the resource is stopped there.
 
     A history name with an instance number may date from an earlier configuration, so the number only distinguishes
@@ -247,7 +247,7 @@ def _may_have(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """
     known = False
     for element, name, operations in ws.extra.get("history_elements", {}).get(node.name, ()):
-        if not _is_of(rsc, name):
+        if not _matches_history_name(rsc, name):
             continue
         if may_run(element):
             return True
@@ -255,7 +255,7 @@ def _may_have(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     return not known
 
 
-def _is_of(rsc: Resource, name: str) -> bool:
+def _matches_history_name(rsc: Resource, name: str) -> bool:
     base = strip_instance(rsc.id)
     return name in (rsc.id, base) if _is_unique_instance(rsc) else strip_instance(name) == base
 

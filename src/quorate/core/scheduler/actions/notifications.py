@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.model.values import INFINITY, whole
+from quorate.model.values import INFINITY, parse_digits
 
 from ..constraints.new_actions import new_action
 from ..working_set import Action, Node, Resource, Role, WorkingSet
@@ -31,15 +31,15 @@ class Notifier(msgspec.Struct, eq=False):
     allowed: dict[int, int] | None = None  # The clone's allowed nodes.
 
 
-def _pseudo(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str) -> Action:
-    made = new_action(ws, rsc, notify_key(rsc.id, kind, action.task), task, None, bool(action.flags & OPTIONAL))
-    made.flags |= PSEUDO
-    made.meta["notify_key_type"] = kind
-    made.meta["notify_key_operation"] = action.task
-    return made
+def _create_notify_pseudo_action(ws: WorkingSet, rsc: Resource, action: Action, task: str, kind: str) -> Action:
+    pseudo = new_action(ws, rsc, notify_key(rsc.id, kind, action.task), task, None, bool(action.flags & OPTIONAL))
+    pseudo.flags |= PSEUDO
+    pseudo.meta["notify_key_type"] = kind
+    pseudo.meta["notify_key_operation"] = action.task
+    return pseudo
 
 
-def _notifier(
+def _create_notifier(
     ws: WorkingSet, rsc: Resource, task: str, action: Action | None, complete: Action | None
 ) -> Notifier | None:
     """Create and order the pseudo-actions for the notifications before `action` and after `complete`. Return None
@@ -47,32 +47,32 @@ def _notifier(
     """
     if not rsc.notify:
         return None
-    found = Notifier(task)
+    notifier = Notifier(task)
     if action is not None:
-        found.pre = _pseudo(ws, rsc, action, "notify", "pre")
-        found.pre_done = _pseudo(ws, rsc, action, "notified", "confirmed-pre")
-        for made in (found.pre, found.pre_done):
-            made.flags |= RUNNABLE
-            made.meta["notify_type"] = "pre"
-            made.meta["notify_operation"] = task
-        order(found.pre, found.pre_done, ORDERED)
-        order(found.pre_done, action, ORDERED)
+        notifier.pre = _create_notify_pseudo_action(ws, rsc, action, "notify", "pre")
+        notifier.pre_done = _create_notify_pseudo_action(ws, rsc, action, "notified", "confirmed-pre")
+        for pseudo in (notifier.pre, notifier.pre_done):
+            pseudo.flags |= RUNNABLE
+            pseudo.meta["notify_type"] = "pre"
+            pseudo.meta["notify_operation"] = task
+        order(notifier.pre, notifier.pre_done, ORDERED)
+        order(notifier.pre_done, action, ORDERED)
     if complete is not None:
-        found.post = _pseudo(ws, rsc, complete, "notify", "post")
-        found.post_done = _pseudo(ws, rsc, complete, "notified", "confirmed-post")
-        for made in (found.post, found.post_done):
-            made.synapse_priority = INFINITY
+        notifier.post = _create_notify_pseudo_action(ws, rsc, complete, "notify", "post")
+        notifier.post_done = _create_notify_pseudo_action(ws, rsc, complete, "notified", "confirmed-post")
+        for pseudo in (notifier.post, notifier.post_done):
+            pseudo.synapse_priority = INFINITY
             if complete.flags & RUNNABLE:
-                made.flags |= RUNNABLE
+                pseudo.flags |= RUNNABLE
             else:
-                made.flags &= ~RUNNABLE
-            made.meta["notify_type"] = "post"
-            made.meta["notify_operation"] = task
-        order(complete, found.post, FIRST_IMPLIES_THEN)
-        order(found.post, found.post_done, FIRST_IMPLIES_THEN)
+                pseudo.flags &= ~RUNNABLE
+            pseudo.meta["notify_type"] = "post"
+            pseudo.meta["notify_operation"] = task
+        order(complete, notifier.post, FIRST_IMPLIES_THEN)
+        order(notifier.post, notifier.post_done, FIRST_IMPLIES_THEN)
     if action is not None and complete is not None:
-        order(found.pre_done, found.post, ORDERED)
-    return found
+        order(notifier.pre_done, notifier.post, ORDERED)
+    return notifier
 
 
 def create_pseudo_operations(
@@ -87,9 +87,9 @@ def create_pseudo_operations(
     info = clone.clone
     assert info is not None
     if info.start_notifier is None:
-        info.start_notifier = _notifier(ws, clone, "start", start, started)
+        info.start_notifier = _create_notifier(ws, clone, "start", start, started)
     if info.stop_notifier is None:
-        info.stop_notifier = _notifier(ws, clone, "stop", stop, stopped)
+        info.stop_notifier = _create_notifier(ws, clone, "stop", stop, stopped)
         _order_notifiers(info.stop_notifier, info.start_notifier)
 
 
@@ -105,11 +105,11 @@ def create_promotion_operations(
     info = clone.clone
     assert info is not None
     if info.promote_notifier is None:
-        info.promote_notifier = _notifier(ws, clone, "promote", promote, promoted)
+        info.promote_notifier = _create_notifier(ws, clone, "promote", promote, promoted)
         for earlier in (info.start_notifier, info.stop_notifier):
             _order_notifiers(earlier, info.promote_notifier)
     if info.demote_notifier is None:
-        info.demote_notifier = _notifier(ws, clone, "demote", demote, demoted)
+        info.demote_notifier = _create_notifier(ws, clone, "demote", demote, demoted)
         for later in (info.stop_notifier, info.start_notifier, info.promote_notifier):
             _order_notifiers(info.demote_notifier, later)
 
@@ -128,22 +128,22 @@ def create_notifications(ws: WorkingSet, clone: Resource) -> None:
         if notifier is not None:
             if under_way.has_begun(ws, clone, notifier.task):
                 notifier.pre = None
-            _collect(ws, clone, True, notifier)
-            _make_keys(ws, clone, notifier)
-            _make_actions(ws, clone, notifier)
+            _collect_entries(ws, clone, True, notifier)
+            _set_notify_keys(ws, clone, notifier)
+            _create_notify_actions(ws, clone, notifier)
 
 
 _STATE = {Role.STOPPED: "inactive", Role.STARTED: "active", Role.UNPROMOTED: "unpromoted", Role.PROMOTED: "promoted"}
 _TASKS = ("start", "stop", "promote", "demote")
 
 
-def _collect(ws: WorkingSet, rsc: Resource, activity: bool, notifier: Notifier) -> None:
+def _collect_entries(ws: WorkingSet, rsc: Resource, include_actions: bool, notifier: Notifier) -> None:
     """Add the state of each instance to `notifier.entries`, and optionally its scheduled actions."""
     if notifier.allowed is None:
         notifier.allowed = rsc.allowed
     if rsc.children:
         for child in rsc.children:
-            _collect(ws, child, activity, notifier)
+            _collect_entries(ws, child, include_actions, notifier)
         return
     entries = notifier.entries
     node = rsc.running_on[0].name if rsc.running_on else ""
@@ -152,7 +152,7 @@ def _collect(ws: WorkingSet, rsc: Resource, activity: bool, notifier: Notifier) 
         entries.setdefault(state, []).append((rsc.id, node))
         if state in ("promoted", "unpromoted"):
             entries.setdefault("active", []).append((rsc.id, node))
-    if not activity:
+    if not include_actions:
         return
     for action in rsc.actions:
         if action.flags & OPTIONAL or action.node is None or action.task not in _TASKS:
@@ -162,30 +162,30 @@ def _collect(ws: WorkingSet, rsc: Resource, activity: bool, notifier: Notifier) 
         entries.setdefault(action.task, []).append((rsc.id, action.node.name))
 
 
-def _number(entry: tuple[str, str]) -> tuple[str, int, str]:
+def _instance_sort_key(entry: tuple[str, str]) -> tuple[str, int, str]:
     name, _, number = entry[0].rpartition(":")
-    return (name or entry[0], whole(number) if number.isdecimal() else -1, entry[1])
+    return (name or entry[0], parse_digits(number) if number.isdecimal() else -1, entry[1])
 
 
-def _texts(entries: list[tuple[str, str]]) -> tuple[str, str]:
+def _format_entries(entries: list[tuple[str, str]]) -> tuple[str, str]:
     """Return the resource names and the node names as two space-separated lists. An empty list is a single space."""
-    ordered = sorted(entries, key=_number)
+    ordered = sorted(entries, key=_instance_sort_key)
     return (" ".join(name for name, _ in ordered) or " ", " ".join(node for _, node in ordered if node) or " ")
 
 
-def _make_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
+def _set_notify_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
     keys, entries = notifier.keys, notifier.entries
     required = bool(entries.get(notifier.task))
     for task in _TASKS:
-        keys[f"notify_{task}_resource"], keys[f"notify_{task}_uname"] = _texts(entries.get(task, []))
-    keys["notify_active_resource"], keys["notify_active_uname"] = _texts(entries.get("active", []))
-    promoted = _texts(entries.get("promoted", []))
+        keys[f"notify_{task}_resource"], keys[f"notify_{task}_uname"] = _format_entries(entries.get(task, []))
+    keys["notify_active_resource"], keys["notify_active_uname"] = _format_entries(entries.get("active", []))
+    promoted = _format_entries(entries.get("promoted", []))
     for name in ("promoted", "master"):
         keys[f"notify_{name}_resource"], keys[f"notify_{name}_uname"] = promoted
-    unpromoted = _texts(entries.get("unpromoted", []))
+    unpromoted = _format_entries(entries.get("unpromoted", []))
     for name in ("unpromoted", "slave"):
         keys[f"notify_{name}_resource"], keys[f"notify_{name}_uname"] = unpromoted
-    keys["notify_inactive_resource"] = _texts(entries.get("inactive", []))[0]
+    keys["notify_inactive_resource"] = _format_entries(entries.get("inactive", []))[0]
     nodes = sorted(ws.nodes[index].name for index in notifier.allowed or {})
     keys["notify_available_uname"] = " ".join(nodes) or " "
     keys["notify_all_uname"] = " ".join(sorted(node.name for node in ws.nodes)) or " "
@@ -194,20 +194,20 @@ def _make_keys(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
         for node in sorted(ws.nodes, key=lambda entry: entry.name):
             host = node.name
             if node.is_guest and node.remote_resource is not None and node.remote_resource.container is not None:
-                places = node.remote_resource.container.running_on
-                host = places[0].name if places else host
+                host_nodes = node.remote_resource.container.running_on
+                host = host_nodes[0].name if host_nodes else host
             hosts.append(host)
         keys["notify_all_hosts"] = " ".join(hosts)
     if required:
-        for made in (notifier.pre, notifier.pre_done, notifier.post, notifier.post_done):
-            if made is not None:
-                made.flags &= ~OPTIONAL
+        for pseudo in (notifier.pre, notifier.pre_done, notifier.post, notifier.post_done):
+            if pseudo is not None:
+                pseudo.flags &= ~OPTIONAL
 
 
-def _make_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
+def _create_notify_actions(ws: WorkingSet, rsc: Resource, notifier: Notifier) -> None:
     if rsc.children:
         for child in rsc.children:
-            _make_actions(ws, child, notifier)
+            _create_notify_actions(ws, child, notifier)
         return
     for action in list(rsc.actions):
         if not action.flags & OPTIONAL and action.node is not None and action.task in _TASKS:
@@ -266,11 +266,11 @@ def _notify_post(ws: WorkingSet, rsc: Resource, node: Node, notifier: Notifier) 
 
 def order_after_fencing(ws: WorkingSet, stop: Action, rsc: Resource, fencing: Action) -> None:
     """Notify the other instances, after the fencing, of a stop that the fencing implies."""
-    notifier = _notifier(ws, rsc, "stop", None, fencing)
+    notifier = _create_notifier(ws, rsc, "stop", None, fencing)
     if notifier is None:
         return
-    _collect(ws, rsc, False, notifier)
+    _collect_entries(ws, rsc, False, notifier)
     assert stop.node is not None
     notifier.keys["notify_stop_resource"] = rsc.id
     notifier.keys["notify_stop_uname"] = stop.node.name
-    _make_actions(ws, rsc.top, notifier)
+    _create_notify_actions(ws, rsc.top, notifier)

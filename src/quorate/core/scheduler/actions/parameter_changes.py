@@ -11,7 +11,7 @@ from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
 from ..facts.failcounts import Count, fail_count
 from ..facts.history_entries import active_span, in_order
-from ..facts.operations import DigestMatch, compare, find_config, needs_host_name
+from ..facts.operations import DigestMatch, compare_digests, find_config, needs_host_name
 from ..placement.colocations import node_available
 from ..placement.criteria import clear_fail_count
 from ..working_set import Node, Operation, Resource, ResourceVariant, WorkingSet
@@ -62,7 +62,7 @@ def _check_resource(
             schedule_cleanup(ws, rsc, node, False)
         return
     active = node in rsc.running_on
-    if _agent_changed(ws, rsc, node, agent, active):
+    if _check_agent_change(ws, rsc, node, agent, active):
         schedule_cleanup(ws, rsc, node, False)
     if not active:
         return
@@ -76,29 +76,35 @@ def _check_resource(
             break
         if position < start:
             continue
-        anew = id(op) in expired and (op.task, op.interval_ms) not in healthy
-        if not anew:
+        must_repeat = id(op) in expired and (op.task, op.interval_ms) not in healthy
+        if not must_repeat:
             healthy.add((op.task, op.interval_ms))
         if op.interval_ms and (rsc.maintenance or node.maintenance):
             _cancel(ws, rsc, node, op, "maintenance mode")
         elif op.interval_ms or op.task in ("monitor", "start", "promote", "demote", "migrate_from"):
             if needs_host_name(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
-            elif _changed(ws, rsc, node, op, anew) and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
+            elif (
+                _check_operation_change(ws, rsc, node, op, must_repeat)
+                and fail_count(ws, node, rsc, Count.EFFECTIVE).count
+            ):
                 clear_fail_count(ws, rsc, node, "action definition changed")
 
 
-def deferred_checks(ws: WorkingSet) -> None:
+def run_deferred_checks(ws: WorkingSet) -> None:
     """Run the parameter comparisons that had to wait until the containers were assigned to nodes."""
     for rsc, node, op in ws.deferred_checks:
         if op.id.endswith("_last_failure_0"):
-            if compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (DigestMatch.RESTART, DigestMatch.ALL):
+            if compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms) in (
+                DigestMatch.RESTART,
+                DigestMatch.ALL,
+            ):
                 clear_fail_count(ws, rsc, node, "resource parameters have changed")
-        elif _changed(ws, rsc, node, op, False) and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
+        elif _check_operation_change(ws, rsc, node, op, False) and fail_count(ws, node, rsc, Count.EFFECTIVE).count:
             clear_fail_count(ws, rsc, node, "action definition changed")
 
 
-def _agent_changed(
+def _check_agent_change(
     ws: WorkingSet,
     rsc: Resource,
     node: Node,
@@ -126,7 +132,7 @@ def _cancel(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, reason: st
     add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, rsc, None, action, ORDERED)
 
 
-def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: bool) -> bool:
+def _check_operation_change(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: bool) -> bool:
     """Return whether an operation's definition has changed, and if so schedule its cancellation, a repeat, a reload or
     a restart.
     """
@@ -135,11 +141,11 @@ def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: 
             if ws.cancel_removed_actions:
                 _cancel(ws, rsc, node, op, "orphan")
             return True
-    change = DigestMatch.RESTART if expired else compare(ws, rsc, node, op.xml, op.task, op.interval_ms)
+    change = DigestMatch.RESTART if expired else compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms)
     if change in (DigestMatch.MATCH, DigestMatch.UNKNOWN):
         return False  # Without a digest, no change can be detected.
     if change is DigestMatch.RESTART:
-        _force(ws, rsc, node, op)
+        _force_restart(ws, rsc, node, op)
         return True
     if op.interval_ms:
         trigger_unfencing(ws, rsc, node, "Device parameters changed (reschedule)")
@@ -148,11 +154,11 @@ def _changed(ws: WorkingSet, rsc: Resource, node: Node, op: Operation, expired: 
     elif op.xml.get("op-restart-digest") is not None:
         _reload(ws, rsc, node)
     else:
-        _force(ws, rsc, node, op)
+        _force_restart(ws, rsc, node, op)
     return True
 
 
-def _force(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> None:
+def _force_restart(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> None:
     """Restart a recurring operation. For any other operation, require a start of the resource, which implies a stop
     before it.
     """

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from ..constraints.new_actions import demote_action, new_action, promote_action, start_action, stop_action
 from ..constraints.orders import order_tasks
-from ..facts.activity import runs_on, set_next_role, who_left_with
+from ..facts.activity import holding_node, is_left_running, set_next_role
 from ..facts.fencing import fence_action
 from ..working_set import Action, MultipleActive, Node, Requires, Resource, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
@@ -38,20 +38,22 @@ NEXT = (
 )
 
 
-def _step(ws: WorkingSet, rsc: Resource, role: Role, following: Role, node: Node | None, optional: bool) -> None:
+def _schedule_role_step(
+    ws: WorkingSet, rsc: Resource, role: Role, next_role: Role, node: Node | None, optional: bool
+) -> None:
     """Schedule the action that leads from `role` to the adjacent role `next_role`."""
-    if role is following:
+    if role is next_role:
         return
-    if following is Role.STOPPED:
+    if next_role is Role.STOPPED:
         if role is not Role.PROMOTED:
             _stop(ws, rsc, optional)
     elif role is Role.STOPPED:
         _start(ws, rsc, node, optional)
-    elif following is Role.PROMOTED:
+    elif next_role is Role.PROMOTED:
         _promote(ws, rsc, node, optional)
     elif role is Role.PROMOTED:
         _demote(ws, rsc, optional)
-    elif role is Role.UNPROMOTED and following is Role.STARTED:
+    elif role is Role.UNPROMOTED and next_role is Role.STARTED:
         _stop(ws, rsc, optional)
 
 
@@ -72,7 +74,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         moving = True
         migrates = _can_migrate(ws, rsc, current)
         need_stop = True
-    multiply = False
+    is_multiply_active = False
     if (
         rsc.partial_source is not None
         and rsc.partial_target is not None
@@ -87,10 +89,10 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         need_stop = True
         migrates = False
     elif rsc.requires >= Requires.FENCING:
-        multiply = active > 1
+        is_multiply_active = active > 1
     else:
-        multiply = clean > 1
-    if multiply:
+        is_multiply_active = clean > 1
+    if is_multiply_active:
         if rsc.multiple_active in (MultipleActive.STOP_START, MultipleActive.STOP_UNEXPECTED):
             need_stop = True
         if rsc.multiple_active is MultipleActive.STOP_UNEXPECTED:
@@ -109,7 +111,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
         elif rsc.next_role is Role.PROMOTED:
             need_promote = True
     elif rsc.blocked:
-        need_stop = who_left_with(ws, rsc) is None
+        need_stop = holding_node(ws, rsc) is None
     elif rsc.role > Role.STARTED and current is not None and rsc.assigned is not None:
         if not start_action(ws, rsc, rsc.assigned, True).optional:
             need_stop = True
@@ -117,9 +119,9 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     _restart(ws, rsc, current, need_stop, need_promote)
     role = rsc.role
     while role is not rsc.next_role:
-        following = NEXT[role][rsc.next_role]
-        _step(ws, rsc, role, following, rsc.assigned, False)
-        role = following
+        next_role = NEXT[role][rsc.next_role]
+        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, False)
+        role = next_role
     recurring.create_recurring(ws, rsc)
     if migrates:
         assert current is not None
@@ -133,19 +135,19 @@ def _restart(ws: WorkingSet, rsc: Resource, current: Node | None, need_stop: boo
     role = rsc.role
     rsc.restarting = True
     while role is not Role.STOPPED:
-        following = NEXT[role][Role.STOPPED]
-        _step(ws, rsc, role, following, current, not need_stop)
-        role = following
-    is_stuck = rsc.blocked and who_left_with(ws, rsc) is None
+        next_role = NEXT[role][Role.STOPPED]
+        _schedule_role_step(ws, rsc, role, next_role, current, not need_stop)
+        role = next_role
+    is_stuck = rsc.blocked and holding_node(ws, rsc) is None
     while rsc.role <= rsc.next_role and role is not rsc.role and not is_stuck:
-        following = NEXT[role][rsc.role]
-        required = need_stop or following is Role.PROMOTED and need_promote
-        _step(ws, rsc, role, following, rsc.assigned, not required)
-        role = following
+        next_role = NEXT[role][rsc.role]
+        required = need_stop or next_role is Role.PROMOTED and need_promote
+        _schedule_role_step(ws, rsc, role, next_role, rsc.assigned, not required)
+        role = next_role
     rsc.restarting = False
 
 
-def _expected_here(rsc: Resource, node: Node | None) -> bool:
+def _is_expected_node(rsc: Resource, node: Node | None) -> bool:
     """Return whether multiple-active=stop_unexpected leaves the instance on this node alone, because it is the assigned
     node.
     """
@@ -160,7 +162,7 @@ def _expected_here(rsc: Resource, node: Node | None) -> bool:
 
 def _stop(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
     for current in list(rsc.running_on):
-        if _expected_here(rsc, current):
+        if _is_expected_node(rsc, current):
             continue
         if rsc.partial_target is not None:
             if current is rsc.partial_target and current is rsc.assigned:
@@ -186,27 +188,27 @@ def _start(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> 
         fencing.order_vs_unfence(ws, rsc, node, start, FIRST_IMPLIES_THEN)
     if start.runnable and not optional:
         start.flags &= ~OPTIONAL
-    if _expected_here(rsc, node):
+    if _is_expected_node(rsc, node):
         start.flags |= PSEUDO
-    _runs_on(ws, rsc, node, start)
+    _skip_if_left_running(ws, rsc, node, start)
 
 
-def _runs_on(ws: WorkingSet, rsc: Resource, node: Node | None, action: Action) -> None:
+def _skip_if_left_running(ws: WorkingSet, rsc: Resource, node: Node | None, action: Action) -> None:
     """Make the action a pseudo-action if the node is offline and the service keeps running there.
 
     Dependent resources then do not wait for a start that cannot be executed.
     """
-    if node is not None and runs_on(ws, rsc, node):
+    if node is not None and is_left_running(ws, rsc, node):
         action.flags |= PSEUDO | RUNNABLE
 
 
 def _promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -> None:
     if all(start.runnable for start in find_actions(rsc, op_key(rsc.id, "start"), node)):
         promote = promote_action(ws, rsc, node, optional)
-        if _expected_here(rsc, node):
+        if _is_expected_node(rsc, node):
             promote.flags |= PSEUDO
         if rsc.role is Role.PROMOTED:
-            _runs_on(ws, rsc, node, promote)
+            _skip_if_left_running(ws, rsc, node, promote)
         return
     for promote in find_actions(rsc, op_key(rsc.id, "promote"), node):
         promote.flags &= ~RUNNABLE
@@ -214,7 +216,7 @@ def _promote(ws: WorkingSet, rsc: Resource, node: Node | None, optional: bool) -
 
 def _demote(ws: WorkingSet, rsc: Resource, optional: bool) -> None:
     for current in list(rsc.running_on):
-        if not _expected_here(rsc, current):
+        if not _is_expected_node(rsc, current):
             demote_action(ws, rsc, current, optional)
 
 
@@ -235,7 +237,7 @@ def _abort_dangling(ws: WorkingSet, rsc: Resource, node: Node) -> None:
         schedule_cleanup(ws, rsc, node, False)
 
 
-def _describe(action: Action, source: Node, target: Node) -> None:
+def _set_migration_meta(action: Action, source: Node, target: Node) -> None:
     action.meta["migrate_source"] = source.name
     action.meta["migrate_target"] = target.name
 
@@ -262,7 +264,7 @@ def _create_migration(ws: WorkingSet, rsc: Resource, current: Node) -> None:
     order_tasks(ws, rsc, "migrate_from", rsc, "stop", gated)
     order_tasks(ws, rsc, "migrate_from", rsc, "start", gated | IF_FIRST_UNMIGRATABLE)
     if migrate_to is not None:
-        _describe(migrate_to, current, target)
+        _set_migration_meta(migrate_to, current, target)
         if not rsc.is_remote_connection:
             migrate_to.meta["record-pending"] = "true"
-    _describe(migrate_from, current, target)
+    _set_migration_meta(migrate_from, current, target)

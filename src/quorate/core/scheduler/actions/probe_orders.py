@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ..facts.nodes import is_ours
+from ..facts.nodes import is_quorate_cib
 from ..placement.instances import find_compatible_instance
 from ..working_set import Action, Resource, ResourceVariant, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
@@ -28,13 +28,13 @@ _UNDOES = {"start": "stop", "promote": "demote"}
 
 def order_probes(ws: WorkingSet) -> None:
     for rsc in ws.resources:
-        _restart_orderings(ws, rsc)
-    _probes_before_what_stops_imply(ws)
-    if is_ours(ws) and "doubted" in ws.extra:
-        _doubt_stops_nobody(ws, ws.extra["doubted"])
+        _order_probes_before_restarts(ws, rsc)
+    _order_probes_like_stops(ws)
+    if is_quorate_cib(ws) and "doubted" in ws.extra:
+        _order_refresh_probes(ws, ws.extra["doubted"])
 
 
-def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
+def _order_refresh_probes(ws: WorkingSet, refreshed: set[tuple[int, str]]) -> None:
     """Order the probe of a refreshed resource before the stops of its dependents, whether the probe has begun or not.
 
     After a refresh the resource's state is unknown, although it is running. `refreshed` holds (node index, history
@@ -47,15 +47,15 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
         and action.node is not None
         and action.rsc is not None
         and not action.flags & OPTIONAL
-        and (action.node.index, _name_in_histories(action.rsc)) in doubted
+        and (action.node.index, _name_in_histories(action.rsc)) in refreshed
     ]
     if not probes:
         return
     # By the index of the resource they need. The flag says whether they need it from other nodes too.
-    needing: dict[int, list[tuple[Resource, bool]]] = {}
+    dependents: dict[int, list[tuple[Resource, bool]]] = {}
     for colocation in ws.colocations:
         if colocation.score > 0:
-            needing.setdefault(colocation.primary.index, []).append((colocation.dependent, False))
+            dependents.setdefault(colocation.primary.index, []).append((colocation.dependent, False))
     for ordering in ws.orderings:
         first, then, key = ordering.first_rsc, ordering.then_rsc, ordering.then_key
         if (
@@ -66,50 +66,52 @@ def _doubt_stops_nobody(ws: WorkingSet, doubted: set[tuple[int, str]]) -> None:
             and key.endswith(("_start_0", "_promote_0"))
         ):
             is_anywhere = first.top.kind is not ResourceVariant.CLONE
-            needing.setdefault(first.index, []).append((then, is_anywhere))
+            dependents.setdefault(first.index, []).append((then, is_anywhere))
     for probe_action in probes:
         assert probe_action.rsc is not None
-        for rsc, is_anywhere in _all_needing(needing, probe_action.rsc):
+        for rsc, is_anywhere in _all_dependents(dependents, probe_action.rsc):
             node = None if is_anywhere else probe_action.node
-            _before_stops(ws, probe_action, find_actions(rsc, op_key(rsc.id, "stop"), node))
+            _order_before_stops(ws, probe_action, find_actions(rsc, op_key(rsc.id, "stop"), node))
 
 
-def _all_needing(needing: dict[int, list[tuple[Resource, bool]]], rsc: Resource) -> Iterator[tuple[Resource, bool]]:
+def _all_dependents(
+    dependents: dict[int, list[tuple[Resource, bool]]], rsc: Resource
+) -> Iterator[tuple[Resource, bool]]:
     """Yield the primitives that depend on `rsc`, directly or transitively, and the other members of their groups, each
     once.
     """
     seen: set[int] = set()
-    told: set[tuple[int, bool]] = set()
+    visited_groups: set[tuple[int, bool]] = set()
     work = [rsc]
     while work:
         holder: Resource | None = work.pop()
         while holder is not None and holder.index not in seen:
             seen.add(holder.index)
-            for dependent, is_anywhere in needing.get(holder.index, ()):
+            for dependent, is_anywhere in dependents.get(holder.index, ()):
                 group = (
                     dependent.parent
                     if dependent.parent is not None and dependent.parent.kind is ResourceVariant.GROUP
                     else dependent
                 )
-                if (group.index, is_anywhere) in told:
+                if (group.index, is_anywhere) in visited_groups:
                     continue
-                told.add((group.index, is_anywhere))
-                for one in primitives_below(group):
-                    if one is not rsc:
-                        yield one, is_anywhere
-                        work.append(one)
+                visited_groups.add((group.index, is_anywhere))
+                for primitive in primitives_below(group):
+                    if primitive is not rsc:
+                        yield primitive, is_anywhere
+                        work.append(primitive)
             holder = holder.parent
 
 
-def _before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> None:
+def _order_before_stops(ws: WorkingSet, probe_action: Action, stops: list[Action]) -> None:
     """Order a probe before the given stops, except those that it has to wait for.
 
     A probe may wait for a new connection to its node, and the old connection only ends after the stops, so ordering
     them would deadlock. For a CIB from Pacemaker the ordering is kept, as Pacemaker does.
     """
-    if is_ours(ws):
-        awaited = _awaited(probe_action)
-        stops = [one for stop in stops for one in (stop, *_demotions_before(stop)) if one.id not in awaited]
+    if is_quorate_cib(ws):
+        awaited = _actions_before_reconnect(probe_action)
+        stops = [action for stop in stops for action in (stop, *_demotions_before(stop)) if action.id not in awaited]
     for stop in stops:
         order(probe_action, stop, ORDERED)
 
@@ -122,19 +124,28 @@ def _demotions_before(stop: Action) -> list[Action]:
     """
     if stop.rsc is None or stop.task != "stop" or not stop.rsc.top.promotable:
         return []
-    return [one for one in find_actions(stop.rsc, op_key(stop.rsc.id, "demote"), stop.node) if not one.flags & PSEUDO]
+    return [
+        demote
+        for demote in find_actions(stop.rsc, op_key(stop.rsc.id, "demote"), stop.node)
+        if not demote.flags & PSEUDO
+    ]
 
 
-def _awaited(probe_action: Action) -> set[int]:
+def _actions_before_reconnect(probe_action: Action) -> set[int]:
     """Return the ids of the actions that must complete before the connection to the probe's node is restarted, if it
     is.
     """
     connection = probe_action.node.remote_resource if probe_action.node is not None else None
     holders = [
-        each for each in (connection, connection.container if connection is not None else None) if each is not None
+        holder
+        for holder in (connection, connection.container if connection is not None else None)
+        if holder is not None
     ]
     work = [
-        stop for each in holders for stop in find_actions(each, op_key(each.id, "stop")) if not stop.flags & OPTIONAL
+        stop
+        for holder in holders
+        for stop in find_actions(holder, op_key(holder.id, "stop"))
+        if not stop.flags & OPTIONAL
     ]
     seen: set[int] = set()
     while work:
@@ -149,7 +160,7 @@ def _name_in_histories(rsc: Resource) -> str:
     return rsc.history_id if rsc.top.unique else rsc.history_id.partition(":")[0]
 
 
-def _probes_before_what_stops_imply(ws: WorkingSet) -> None:
+def _order_probes_like_stops(ws: WorkingSet) -> None:
     """For each ordering "stop A, then X", also order the probes of A before X, because a probe may find that A must be
     stopped.
     """
@@ -187,25 +198,25 @@ def _probes_before_what_stops_imply(ws: WorkingSet) -> None:
             flags |= IF_FIRST_UNMIGRATABLE
         for probe_action in probes:
             for then in thens:
-                if _comes_before(probe_action, then):
+                if _can_precede(probe_action, then):
                     order(probe_action, then, flags)
 
 
-def _comes_before(probe_action: Action, then: Action) -> bool:
+def _can_precede(probe_action: Action, then: Action) -> bool:
     """Return whether a probe may be ordered before `then`. It must follow its node's unfencing, and only precedes its
     own node's shutdown.
     """
-    here = probe_action.node is then.node
+    is_same_node = probe_action.node is then.node
     if then.task == "stonith":
-        return not here or then.meta.get("stonith_action") != "on"
-    return then.task != "do_shutdown" or here
+        return not is_same_node or then.meta.get("stonith_action") != "on"
+    return then.task != "do_shutdown" or is_same_node
 
 
-def _restart_orderings(ws: WorkingSet, rsc: Resource) -> None:
+def _order_probes_before_restarts(ws: WorkingSet, rsc: Resource) -> None:
     """Order a resource's probes before the stops of everything that its start would restart."""
     if rsc.children:
         for child in rsc.children:
-            _restart_orderings(ws, child)
+            _order_probes_before_restarts(ws, child)
         return
     if rsc.kind is not ResourceVariant.PRIMITIVE:
         return
@@ -218,8 +229,8 @@ def _restart_orderings(ws: WorkingSet, rsc: Resource) -> None:
         stops = reached.get(key)
         if stops is None:
             seen: set[int] = set()
-            stops = reached[key] = [stop for start in starts for stop in _restarted(ws, rsc, start, seen)]
-        _before_stops(ws, probe_action, stops)
+            stops = reached[key] = [stop for start in starts for stop in _implied_stops(ws, rsc, start, seen)]
+        _order_before_stops(ws, probe_action, stops)
 
 
 def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
@@ -228,19 +239,19 @@ def _promotions(ws: WorkingSet, rsc: Resource) -> list[Action]:
     Pacemaker only orders probes before what starts imply, so there a refresh of a promoted database restarts its
     clients. A CIB from Pacemaker is scheduled the same way.
     """
-    if not rsc.top.promotable or not is_ours(ws):
+    if not rsc.top.promotable or not is_quorate_cib(ws):
         return []
-    found: list[Action] = []
+    promotions: list[Action] = []
     holder: Resource | None = rsc
     while holder is not None:
-        found += find_actions(holder, op_key(holder.id, "promote"))
+        promotions += find_actions(holder, op_key(holder.id, "promote"))
         holder = holder.parent
-    return found
+    return promotions
 
 
-def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) -> list[Action]:
+def _implied_stops(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) -> list[Action]:
     """Return the stops and demotions that a required `start` would imply. They must wait for the probe."""
-    found: list[Action] = []
+    stops: list[Action] = []
     work = [start]
     while work:
         after = work.pop()
@@ -253,7 +264,7 @@ def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) 
         if rsc is not None:
             undone = _UNDOES.get(after.task)
             if undone is not None and rsc.kind is ResourceVariant.PRIMITIVE and rsc is not probed:
-                found += [stop for stop in find_actions(rsc, op_key(rsc.id, undone)) if not stop.flags & PSEUDO]
+                stops += [stop for stop in find_actions(rsc, op_key(rsc.id, undone)) if not stop.flags & PSEUDO]
             if rsc.kind is ResourceVariant.CLONE:
                 interleave = is_interleaved(rsc)
                 if interleave:
@@ -273,4 +284,4 @@ def _restarted(ws: WorkingSet, probed: Resource, start: Action, seen: set[int]) 
                 if rsc.kind > ResourceVariant.GROUP and interleave and (compatible is None or compatible is not other):
                     continue
             work.append(relation.action)
-    return found
+    return stops

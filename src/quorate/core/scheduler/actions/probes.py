@@ -9,7 +9,7 @@ from ..constraints.new_actions import new_action
 from ..constraints.orders import add_ordering, order_tasks
 from ..facts.activity import is_sought
 from ..facts.fencing import fence_node
-from ..facts.nodes import is_looked_for, is_ours
+from ..facts.nodes import is_guest_being_probed, is_quorate_cib
 from ..working_set import Discovery, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
 from ..working_set.parts import METHODS, assigned_nodes, guest_connection_in
@@ -35,9 +35,9 @@ def schedule_probes(ws: WorkingSet) -> None:
             probe(ws, rsc, node)
 
 
-def known_on(rsc: Resource, node: Node) -> bool:
+def is_known_on(rsc: Resource, node: Node) -> bool:
     if rsc.children:
-        return any(known_on(child, node) for child in rsc.children)
+        return any(is_known_on(child, node) for child in rsc.children)
     return node.index in rsc.known_on
 
 
@@ -61,33 +61,33 @@ def probe_clone(ws: WorkingSet, clone: Resource, node: Node) -> bool:
     clone.children.sort(key=lambda child: child.number)
     if clone.unique:
         return any([probe(ws, child, node) for child in clone.children])
-    chosen: Resource | None = None
+    instance: Resource | None = None
     for child in clone.children:
-        if known_on(child, node):
-            chosen = child
+        if is_known_on(child, node):
+            instance = child
             break
-    if chosen is None:
+    if instance is None:
         by_node = ws.extra.setdefault("assigned_by_clone", {}).get(clone.index)
         if by_node is None:
             by_node = {}
             for child in clone.children:
-                places = assigned_nodes(child)
-                if places:
-                    by_node.setdefault(places[0].index, child)
+                nodes = assigned_nodes(child)
+                if nodes:
+                    by_node.setdefault(nodes[0].index, child)
             ws.extra["assigned_by_clone"][clone.index] = by_node
-        chosen = by_node.get(node.index)
-    if chosen is None:
-        chosen = clone.children[0]
-    return probe(ws, chosen, node)
+        instance = by_node.get(node.index)
+    if instance is None:
+        instance = clone.children[0]
+    return probe(ws, instance, node)
 
 
-def _wanted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def _should_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if is_sought(ws, rsc, node):
         return True
     if rsc.removed or node.index in rsc.known_on or not ws.enable_startup_probes:
         return False
     if node.is_remote_or_guest:
-        if node.remote_resource is not None and node.remote_resource.removed and is_ours(ws):
+        if node.remote_resource is not None and node.remote_resource.removed and is_quorate_cib(ws):
             # The node is only being drained. A container that shares its host's network would find the host's
             # addresses.
             return False
@@ -105,11 +105,11 @@ def _wanted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if discovery is Discovery.NEVER:
         return False
     if node.is_guest:
-        return _guest_allows(ws, rsc, node)
+        return _check_guest_probe(ws, rsc, node)
     return True
 
 
-def _guest_allows(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def _check_guest_probe(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether a guest node can be probed now. If not, order the resource's start after the guest's probe or stop
     as needed.
 
@@ -122,7 +122,7 @@ def _guest_allows(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     if guest.role is Role.STOPPED:
         if guest.assigned is not None and guest.assigned.index not in guest.known_on:
             order_tasks(ws, guest, "monitor", top, "start", ORDERED)
-        if top.promotable and is_looked_for(ws, node):  # The resource may be promoted there.
+        if top.promotable and is_guest_being_probed(ws, node):  # The resource may be promoted there.
             order_tasks(ws, guest, "monitor", top, "promote", ORDERED)
         return False
     moving = guest.role > Role.STOPPED and guest.assigned is not None and guest.assigned not in guest.running_on
@@ -133,7 +133,7 @@ def _guest_allows(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
 
 
 def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
-    if not _wanted(ws, rsc, node):
+    if not _should_probe(ws, rsc, node):
         return False
     key = op_key(rsc.id, "monitor")
     action = new_action(ws, rsc, key, "monitor", node, False)
@@ -163,7 +163,7 @@ def probe_primitive(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
                     )
     add_ordering(ws, rsc, None, action, top, op_key(top.id, "start"), None, flags)
     # If nothing needs starting, no start orders the promotion after the probe.
-    if top.promotable and is_ours(ws):
+    if top.promotable and is_quorate_cib(ws):
         blocks = ORDERED if action.runnable else ORDERED | UNRUNNABLE_FIRST_BLOCKS
         add_ordering(ws, rsc, None, action, top, op_key(top.id, "promote"), None, blocks)
     # A parameter change has created the reload by now, if there is one.
@@ -179,14 +179,14 @@ def _any_running(rsc: Resource) -> bool:
 def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
     info = bundle.bundle
     assert info is not None
-    made = False
+    any_scheduled = False
     for replica in info.replicas:
         if replica.ip is not None and probe(ws, replica.ip, node):
-            made = True
+            any_scheduled = True
         if replica.child is not None and node is replica.node and probe(ws, replica.child, node):
-            made = True
+            any_scheduled = True
         if probe(ws, replica.container, node):
-            made = True
+            any_scheduled = True
             if info.replicas_per_host == 1:
                 for other in info.replicas:
                     if other is not replica:
@@ -201,10 +201,10 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
                             ORDERED | IF_ON_SAME_NODE,
                         )
         if replica.remote is not None and probe(ws, replica.remote, node):
-            made = True
-            found = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
+            any_scheduled = True
+            remote_probe = find_action(replica.remote, op_key(replica.remote.id, "monitor"), None, node)
             if (
-                found is not None and not info.has_our_daemon
+                remote_probe is not None and not info.has_our_daemon
             ):  # With quorate's daemon the probe makes no connection, and stops may have to wait for it.
                 add_ordering(
                     ws,
@@ -213,7 +213,7 @@ def probe_bundle(ws: WorkingSet, bundle: Resource, node: Node) -> bool:
                     None,
                     replica.remote,
                     None,
-                    found,
+                    remote_probe,
                     NESTED_REMOTE_PROBE,
                 )
-    return made
+    return any_scheduled

@@ -36,15 +36,15 @@ class _Recurring:
         self.key = op_key(rsc.id, name, interval_ms)
 
 
-def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
+def _recurring_operations(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
     """Return the resource's enabled recurring operations. Warn about invalid ones and skip them."""
-    found: list[_Recurring] = []
-    places = [(op.name, op.interval_ms) for op in rsc.configured]
+    operations: list[_Recurring] = []
+    signatures = [(op.name, op.interval_ms) for op in rsc.configured]
     for op in rsc.configured:
         interval, name = op.interval_ms, op.name
         if interval == 0 or name is None:
             continue
-        if places.count((name, interval)) > 1:
+        if signatures.count((name, interval)) > 1:
             ws.warn(
                 "op-twice",
                 say("warnings.op-twice", operation=name, interval_ms=interval, resource=rsc.id),
@@ -62,8 +62,8 @@ def _configured(ws: WorkingSet, rsc: Resource) -> list[_Recurring]:
                 "role", say("warnings.operation-role", name=str(op.xml.get("id")), role=str(op.xml.get("role"))), rsc.id
             )
             continue
-        found.append(_Recurring(rsc, name, interval, op.role))
-    return found
+        operations.append(_Recurring(rsc, name, interval, op.role))
+    return operations
 
 
 def create_recurring(ws: WorkingSet, rsc: Resource) -> None:
@@ -73,14 +73,14 @@ def create_recurring(ws: WorkingSet, rsc: Resource) -> None:
     node = rsc.assigned
     if node is not None and not node.maintenance and (rsc.next_role is not Role.STOPPED or not rsc.managed):
         start = start_action(ws, rsc, node, True)
-    for op in _configured(ws, rsc):
+    for op in _recurring_operations(ws, rsc):
         if start is not None and op.role is not Role.STOPPED:
-            _for_active(ws, rsc, start, node, op)
+            _schedule_active_monitor(ws, rsc, start, node, op)
         if op.role is Role.STOPPED:
-            _for_inactive(ws, rsc, node, op)
+            _schedule_stopped_monitors(ws, rsc, node, op)
 
 
-def _exact(rsc: Resource, key: str, node: Node | None) -> list[Action]:
+def _actions_on_node(rsc: Resource, key: str, node: Node | None) -> list[Action]:
     return [action for action in rsc.action_by_key.get(key, ()) if action.node is node and node is not None]
 
 
@@ -96,10 +96,10 @@ def make_cancel(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int, node
     return action
 
 
-def _for_active(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None, op: _Recurring) -> None:
+def _schedule_active_monitor(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None, op: _Recurring) -> None:
     """Schedule a recurring operation on the assigned node, or cancel it if it is for another role."""
     assert node is not None
-    existing = _exact(rsc, op.key, node)
+    existing = _actions_on_node(rsc, op.key, node)
     optional = bool(existing) and not any(action.flags & RESCHEDULE for action in existing) and start.optional
     if op.role is Role.UNKNOWN:
         mismatch = rsc.next_role is Role.PROMOTED
@@ -129,36 +129,36 @@ def _for_active(ws: WorkingSet, rsc: Resource, start: Action, node: Node | None,
 def _cancel_running(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring) -> None:
     """Cancel the monitor of a role that the resource leaves, before the role changes."""
     action = make_cancel(ws, rsc, op.name, op.interval_ms, node)
-    following = None
+    next_task = None
     if rsc.role is Role.PROMOTED:
-        following = "demote"
+        next_task = "demote"
     elif rsc.role in (Role.STARTED, Role.UNPROMOTED):
-        following = {Role.PROMOTED: "promote", Role.STOPPED: "stop"}.get(rsc.next_role)
-    if following is not None:
-        add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, following), None, UNRUNNABLE_FIRST_BLOCKS)
+        next_task = {Role.PROMOTED: "promote", Role.STOPPED: "stop"}.get(rsc.next_role)
+    if next_task is not None:
+        add_ordering(ws, rsc, None, action, rsc, op_key(rsc.id, next_task), None, UNRUNNABLE_FIRST_BLOCKS)
 
 
-def _for_inactive(ws: WorkingSet, rsc: Resource, node: Node | None, op: _Recurring) -> None:
+def _schedule_stopped_monitors(ws: WorkingSet, rsc: Resource, node: Node | None, op: _Recurring) -> None:
     """Schedule a monitor with role=Stopped on every node but the assigned one, where it is cancelled."""
     if not rsc.unique:
         return
     for other in ws.ordered_nodes:
-        existing = _exact(rsc, op.key, other)
+        existing = _actions_on_node(rsc, op.key, other)
         if other is not node:
-            _watch_stopped(ws, rsc, other, op, bool(existing))
+            _schedule_stopped_monitor(ws, rsc, other, op, bool(existing))
         elif existing:
             cancel = make_cancel(ws, rsc, op.name, op.interval_ms, other)
             if rsc.next_role in (Role.STARTED, Role.UNPROMOTED):
                 add_ordering(ws, rsc, None, cancel, rsc, op_key(rsc.id, "start"), None, UNRUNNABLE_FIRST_BLOCKS)
 
 
-def _watch_stopped(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring, runs: bool) -> None:
-    action = new_action(ws, rsc, op.key, op.name, node, runs)
+def _schedule_stopped_monitor(ws: WorkingSet, rsc: Resource, node: Node, op: _Recurring, is_running: bool) -> None:
+    action = new_action(ws, rsc, op.key, op.name, node, is_running)
     action.meta["op_target_rc"] = "7"
     if rsc.managed:
-        for probe_action in _exact(rsc, op_key(rsc.id, "monitor"), node):
+        for probe_action in _actions_on_node(rsc, op_key(rsc.id, "monitor"), node):
             order(probe_action, action, UNRUNNABLE_FIRST_BLOCKS)
-    for stop in _exact(rsc, op_key(rsc.id, "stop"), node):
+    for stop in _actions_on_node(rsc, op_key(rsc.id, "stop"), node):
         if not stop.optional and not rsc.managed:
             action.flags |= OPTIONAL
         if not stop.runnable:

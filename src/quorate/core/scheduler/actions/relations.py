@@ -14,7 +14,7 @@ from .updating import RelationUpdater, block_colocation_dependents
 def apply_orderings(ws: WorkingSet) -> None:
     """Create the relations for all orderings and probes, and propagate the action flags along them."""
     for ordering in ws.orderings:
-        _expand(ws, ordering)
+        _expand_ordering(ws, ordering)
     updater = RelationUpdater(ws)
     for action in ws.actions[::-1]:
         block_colocation_dependents(ws, action, updater)
@@ -24,20 +24,20 @@ def apply_orderings(ws: WorkingSet) -> None:
 
 def _actions_by_task(rsc: Resource, key: str) -> list[Action]:
     """Return the resource's actions with this key, or else those with the same task and interval under its own id."""
-    found = find_actions(rsc, key)
-    if not found and not is_own_key(key, rsc.id):
+    actions = find_actions(rsc, key)
+    if not actions and not is_own_key(key, rsc.id):
         task, interval = split_own_key(key, rsc.id)
-        own = op_key(rsc.id, task, interval)
-        if own != key:
-            found = find_actions(rsc, own)
-    return found
+        own_key = op_key(rsc.id, task, interval)
+        if own_key != key:
+            actions = find_actions(rsc, own_key)
+    return actions
 
 
-def _expand(ws: WorkingSet, ordering: Ordering) -> None:
+def _expand_ordering(ws: WorkingSet, ordering: Ordering) -> None:
     first_rsc = ordering.first_rsc
     if first_rsc is None:
         if ordering.then_rsc is not None:
-            _after(ws, ordering.first, ordering.then_rsc, ordering)
+            _order_then_actions(ws, ordering.first, ordering.then_rsc, ordering)
         else:
             order(ordering.first, ordering.then, ordering.flags)
         return
@@ -60,12 +60,12 @@ def _expand(ws: WorkingSet, ordering: Ordering) -> None:
         if then_rsc is None and ordering.then is not None:
             then_rsc = ordering.then.rsc
         if then_rsc is not None:
-            _after(ws, first, then_rsc, ordering)
+            _order_then_actions(ws, first, then_rsc, ordering)
         elif ordering.then is not None:
             order(first, ordering.then, ordering.flags)
 
 
-def _after(ws: WorkingSet, first: Action | None, rsc: Resource, ordering: Ordering) -> None:
+def _order_then_actions(ws: WorkingSet, first: Action | None, rsc: Resource, ordering: Ordering) -> None:
     """Order the `then` actions of an ordering after `first`. Without a `first` action they become unrunnable."""
     flags = ordering.flags
     if ordering.then is not None:

@@ -10,7 +10,7 @@ from quorate.model.sentences import say
 
 from ..constraints.orders import add_ordering
 from ..facts.fencing import fence_node
-from ..facts.nodes import is_ours
+from ..facts.nodes import is_quorate_cib
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import cluster_action, find_action, op_key
 from ..working_set.parts import current_node
@@ -63,9 +63,9 @@ def connection_state(node: Node) -> RemoteState:
     return RemoteState.ALIVE
 
 
-def _start_then(ws: WorkingSet, first: Resource, then: Action, extra: int) -> None:
+def _order_start_then_action(ws: WorkingSet, first: Resource, then: Action, extra: int) -> None:
     # An unmanaged connection that is up has no start to wait for, even if this partition may start nothing.
-    stays = not first.managed and first.assigned in first.running_on and is_ours(ws)
+    stays = not first.managed and first.assigned in first.running_on and is_quorate_cib(ws)
     add_ordering(
         ws,
         first,
@@ -78,7 +78,7 @@ def _start_then(ws: WorkingSet, first: Resource, then: Action, extra: int) -> No
     )
 
 
-def _then_stop(ws: WorkingSet, first: Action, then: Resource, extra: int) -> None:
+def _order_action_then_stop(ws: WorkingSet, first: Action, then: Resource, extra: int) -> None:
     add_ordering(ws, first.rsc, None, first, then, op_key(then.id, "stop"), None, ORDERED | extra)
 
 
@@ -102,59 +102,59 @@ def order_connection_actions(ws: WorkingSet) -> None:
                 if other.node is not node and other.task == "stop":
                     add_ordering(ws, remote, op_key(remote.id, "start"), None, rsc, None, other, ORDERED)
         if remote.container is not None:
-            _on_guest(ws, action, node, remote, remote.container)
+            _order_guest_action(ws, action, node, remote, remote.container)
         else:
-            _on_remote(ws, action, node, remote)
+            _order_remote_action(ws, action, node, remote)
 
 
-def _recurring(action: Action) -> bool:
+def _is_recurring(action: Action) -> bool:
     return action.meta.get("interval", "0") not in ("", "0")
 
 
-def _on_guest(ws: WorkingSet, action: Action, node: Node, remote: Resource, container: Resource) -> None:
+def _order_guest_action(ws: WorkingSet, action: Action, node: Node, remote: Resource, container: Resource) -> None:
     if container.failed:
         fence_node(ws, node, say("reasons.container-failed"))
     if action.task in ("start", "promote"):
-        _start_then(ws, container, action, FIRST_IMPLIES_THEN)
-        _start_then(ws, remote, action, 0)
+        _order_start_then_action(ws, container, action, FIRST_IMPLIES_THEN)
+        _order_start_then_action(ws, remote, action, 0)
     elif action.task in _LIKE_STOP or action.task == "demote":
         if not container.failed:
-            _then_stop(ws, action, remote, 0)
-    elif _recurring(action):
+            _order_action_then_stop(ws, action, remote, 0)
+    elif _is_recurring(action):
         if action.task != "cancel":
-            _start_then(ws, remote, action, FIRST_IMPLIES_THEN)
+            _order_start_then_action(ws, remote, action, FIRST_IMPLIES_THEN)
     else:
-        _start_then(ws, remote, action, 0)
+        _order_start_then_action(ws, remote, action, 0)
 
 
-def _on_remote(ws: WorkingSet, action: Action, node: Node, remote: Resource) -> None:
+def _order_remote_action(ws: WorkingSet, action: Action, node: Node, remote: Resource) -> None:
     state = connection_state(node)
     task = action.task
     if task in ("start", "promote"):
-        _start_then(ws, remote, action, FIRST_IMPLIES_THEN if state is RemoteState.FAILED else 0)
+        _order_start_then_action(ws, remote, action, FIRST_IMPLIES_THEN if state is RemoteState.FAILED else 0)
     elif task in _LIKE_STOP:
         if state is RemoteState.ALIVE:
-            _then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
+            _order_action_then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
         elif state is RemoteState.FAILED:
             fence_node(ws, node, say("reasons.remote-active"))
         elif remote.next_role is Role.STOPPED:
-            _then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
+            _order_action_then_stop(ws, action, remote, THEN_IMPLIES_FIRST)
         else:
-            _start_then(ws, remote, action, 0)
+            _order_start_then_action(ws, remote, action, 0)
     elif task == "demote":
         if state in (RemoteState.RESTING, RemoteState.UNKNOWN):
-            _start_then(ws, remote, action, 0)
-    elif _recurring(action):
+            _order_start_then_action(ws, remote, action, 0)
+    elif _is_recurring(action):
         start = find_action(remote, op_key(remote.id, "start"), None, None)
         migrating = start is not None and start.flags & (PSEUDO | MIGRATABLE) == PSEUDO | MIGRATABLE
-        _start_then(ws, remote, action, 0 if migrating else FIRST_IMPLIES_THEN)
+        _order_start_then_action(ws, remote, action, 0 if migrating else FIRST_IMPLIES_THEN)
     else:
         if task == "monitor" and state is RemoteState.FAILED:
             fence_node(ws, node, say("reasons.remote-unknown"))
         if state is RemoteState.STOPPED and current_node(remote) is not None:
-            _then_stop(ws, action, remote, UNRUNNABLE_FIRST_BLOCKS)
+            _order_action_then_stop(ws, action, remote, UNRUNNABLE_FIRST_BLOCKS)
         else:
-            _start_then(ws, remote, action, 0)
+            _order_start_then_action(ws, remote, action, 0)
 
 
 _BEFORE_MOVE = ("stop", "demote", "migrate_to", "migrate_from", "cancel")
@@ -166,12 +166,12 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
     if node is None or not node.is_remote_or_guest or node.remote_resource is None:
         return None
     rsc = node.remote_resource
-    began = current_node(rsc)
-    ended = rsc.assigned
-    if began is None:
-        return ended
-    if ended is None or began is ended:
-        return began
+    source = current_node(rsc)
+    target = rsc.assigned
+    if source is None:
+        return target
+    if target is None or source is target:
+        return source
     task = action.task
     if task == "notify":
         task = action.meta.get("notify_operation", task)
@@ -179,16 +179,16 @@ def router_node(ws: WorkingSet, action: Action) -> Node | None:
         rsc.container is None and rsc.partial_target is not None
     )  # A partially migrated connection is used at its target.
     if task in _BEFORE_MOVE and not is_arriving:
-        return began
-    return ended
+        return source
+    return target
 
 
-def downed_by(ws: WorkingSet, action: Action) -> tuple[str, ...]:
+def downed_node_ids(ws: WorkingSet, action: Action) -> tuple[str, ...]:
     """Return the ids of the nodes that are down after a fencing action: the target and the guests on it."""
     node = action.node
     if node is None or action.meta.get("stonith_action") not in ("off", "reboot"):
         return ()
-    found = [node.id]
+    node_ids = [node.id]
     for other in ws.ordered_nodes:
         if (
             other.is_guest
@@ -196,11 +196,11 @@ def downed_by(ws: WorkingSet, action: Action) -> tuple[str, ...]:
             and other.remote_resource.container is not None
             and (node in other.remote_resource.container.running_on)
         ):
-            found.append(other.id)
-    return tuple(found)
+            node_ids.append(other.id)
+    return tuple(node_ids)
 
 
-def maintenance_action(ws: WorkingSet) -> None:
+def schedule_maintenance_update(ws: WorkingSet) -> None:
     """Create a single cluster action that notifies all remote nodes that enter or leave maintenance mode."""
     if any(node.is_remote_or_guest and node.maintenance != node.remote_maintenance for node in ws.ordered_nodes):
         action = cluster_action(ws, "maintenance_nodes", "maintenance_nodes", None, False)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from ..constraints.new_actions import demote_action
-from ..facts.under_way import UNDOES, Begun, Place, all_begun
+from ..facts.under_way import UNDOES, OperationKey, PendingOperation, pending_operations
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
 from ..working_set.terms import DONE_TASK, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
@@ -22,16 +22,16 @@ if TYPE_CHECKING:
     from quorate.model.graph import Graph
 
 
-def lasting(ws: WorkingSet) -> frozenset[Place]:
+def lasting_activations(ws: WorkingSet) -> frozenset[OperationKey]:
     """Return the in-flight starts and promotions that this transition leaves in place."""
     return frozenset(
-        begun.place
-        for begun in all_begun(ws)
-        if begun.op.task in UNDOES and not begun.taken_back and _stays(begun.rsc, begun.node, begun.op.task)
+        begun.key
+        for begun in pending_operations(ws)
+        if begun.op.task in UNDOES and not begun.is_reverted and _stays_in_place(begun.rsc, begun.node, begun.op.task)
     )
 
 
-def _stays(rsc: Resource, node: Node, task: str) -> bool:
+def _stays_in_place(rsc: Resource, node: Node, task: str) -> bool:
     if rsc.failed or node.unclean or not node.online or rsc.running_on != [node]:
         return False
     if rsc.assigned is not node or rsc.next_role < (Role.PROMOTED if task == "promote" else Role.STARTED):
@@ -40,27 +40,27 @@ def _stays(rsc: Resource, node: Node, task: str) -> bool:
     return all(action.flags & OPTIONAL for actions in undone for action in actions)
 
 
-def take_back(ws: WorkingSet) -> None:
+def take_back_in_flight(ws: WorkingSet) -> None:
     """After placement, reset each resource with a lasting start or promotion to its earlier role, and require in-flight
     demotions.
     """
-    places: frozenset[Place] = ws.extra.get("lasting", frozenset())
-    for begun in all_begun(ws):
+    places: frozenset[OperationKey] = ws.extra.get("lasting", frozenset())
+    for begun in pending_operations(ws):
         rsc, node = begun.rsc, begun.node
-        if begun.place in places and rsc.running_on == [node] and rsc.assigned is node:
-            begun.taken_back = True
+        if begun.key in places and rsc.running_on == [node] and rsc.assigned is node:
+            begun.is_reverted = True
             if not rsc.managed:
-                _await(ws, rsc, begun.op.task)
+                _mark_awaited(ws, rsc, begun.op.task)
             if begun.op.task == "promote":
                 rsc.role = Role.UNPROMOTED
             else:
                 rsc.role, rsc.start_pending = Role.STOPPED, False
-                _leave(rsc, node)
+                _remove_from_node(rsc, node)
         elif begun.op.task == "demote" and rsc.managed and node in rsc.running_on:
             demote_action(ws, rsc, node, False)
 
 
-def _await(ws: WorkingSet, rsc: Resource, task: str) -> None:
+def _mark_awaited(ws: WorkingSet, rsc: Resource, task: str) -> None:
     """Record that the transition waits for a task to complete.
 
     Its completion is also an event of each collective that contains the resource, and the sibling instances are
@@ -69,8 +69,8 @@ def _await(ws: WorkingSet, rsc: Resource, task: str) -> None:
     awaited: set[tuple[str, str]] = ws.extra.setdefault("awaited", set())
     holder: Resource | None = rsc
     while holder is not None:
-        awaited |= {(holder.id, each) for each in (task, DONE_TASK[task], "notify", "notified")}
-        awaited |= {(fellow.id, "notify") for fellow in holder.children}
+        awaited |= {(holder.id, name) for name in (task, DONE_TASK[task], "notify", "notified")}
+        awaited |= {(sibling.id, "notify") for sibling in holder.children}
         holder = holder.parent
 
 
@@ -79,13 +79,15 @@ def is_awaited(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     return (rsc.id, task) in ws.extra.get("awaited", ())
 
 
-def _leave(rsc: Resource, node: Node) -> None:
+def _remove_from_node(rsc: Resource, node: Node) -> None:
     """Record that the resource is not running on the node, nor is any parent that has no other member there."""
     rsc.running_on.remove(node)
     node.running.remove(rsc)
     holder = rsc.parent
     while (
-        holder is not None and node in holder.running_on and not any(node in one.running_on for one in holder.children)
+        holder is not None
+        and node in holder.running_on
+        and not any(node in child.running_on for child in holder.children)
     ):
         holder.running_on.remove(node)
         holder = holder.parent
@@ -93,17 +95,19 @@ def _leave(rsc: Resource, node: Node) -> None:
 
 def is_ending(ws: WorkingSet, rsc: Resource, task: str) -> bool:
     """Return whether `task` (stop or demote) is in flight on a node where the resource is active."""
-    return any(begun.rsc is rsc and begun.op.task == task and begun.node in rsc.running_on for begun in all_begun(ws))
+    return any(
+        begun.rsc is rsc and begun.op.task == task and begun.node in rsc.running_on for begun in pending_operations(ws)
+    )
 
 
-def adopt(ws: WorkingSet) -> None:
+def adopt_in_flight(ws: WorkingSet) -> None:
     """Record which actions of the transition are already in flight. This runs once the required actions are known."""
     adopted: dict[int, str] = ws.extra.setdefault("adopted", {})
-    for begun in all_begun(ws):
-        action = _again(begun)
+    for begun in pending_operations(ws):
+        action = _matching_action(begun)
         if action is not None:
             adopted[action.id] = begun.op.xml.get("transition-key") or ""
-    for begun in all_begun(ws):
+    for begun in pending_operations(ws):
         if begun.op.task == "promote" and (clone := begun.rsc.enclosing_clone) is not None:
             _promote_one_after_another(adopted, _actions(clone, "promote"))
 
@@ -120,10 +124,10 @@ def _promote_one_after_another(adopted: dict[int, str], promotions: list[Action]
                 order(first, then, ORDERED)
 
 
-def _again(begun: Begun) -> Action | None:
+def _matching_action(begun: PendingOperation) -> Action | None:
     """Return the transition's action that corresponds to an in-flight operation, if there is one."""
     rsc, task = begun.rsc, begun.op.task
-    if task in UNDOES and not begun.taken_back:
+    if task in UNDOES and not begun.is_reverted:
         return None  # If such an action exists, it is a new one that follows some other action.
     for action in find_actions(rsc, op_key(rsc.id, task), begun.node):
         if action.flags & (OPTIONAL | PSEUDO) or not action.flags & RUNNABLE:
@@ -151,7 +155,7 @@ def _actions(rsc: Resource, task: str) -> list[Action]:
     return [action for child in rsc.children for action in _actions(child, task)]
 
 
-def marked(ws: WorkingSet, graph: Graph) -> Graph:
+def mark_adopted(ws: WorkingSet, graph: Graph) -> Graph:
     """Return the graph with each adopted action marked by the transition key of its in-flight operation."""
     adopted: dict[int, str] = ws.extra.get("adopted", {})
     if not adopted:
@@ -160,8 +164,11 @@ def marked(ws: WorkingSet, graph: Graph) -> Graph:
     return replace(
         graph,
         synapses=tuple(
-            replace(synapse, actions=tuple(replace(one, under_way=adopted.get(one.id, "")) for one in synapse.actions))
-            if any(one.id in adopted for one in synapse.actions)
+            replace(
+                synapse,
+                actions=tuple(replace(action, under_way=adopted.get(action.id, "")) for action in synapse.actions),
+            )
+            if any(action.id in adopted for action in synapse.actions)
             else synapse
             for synapse in graph.synapses
         ),

@@ -21,22 +21,22 @@ from ..working_set.terms import OPTIONAL
 
 # The delay after the last result. If another node provides the service, the delay is also at least three times the last
 # run time.
-AGAIN_S = 25
+REPROBE_DELAY_S = 25
 # The meta attribute of a repeated probe: the time at which it was scheduled. Later transitions do not wait for such a
 # probe.
 ASKED_AGAIN = "asked-again"
 
 
-def end_unseen(ws: WorkingSet) -> None:
+def stop_or_reprobe_unseen(ws: WorkingSet) -> None:
     """Stop unseen resources, or probe them again if the stop has failed. This runs after all other orderings and
     notifications are created.
     """
     for unseen in all_unseen(ws):
-        if unseen.is_under_way or unseen.is_resting or not _can_act(unseen.node):
+        if unseen.has_pending_operation or unseen.is_suspended or not _can_act(unseen.node):
             continue
         if unseen.has_failed_stop:
             if not unseen.node.shutdown or is_kept_by_doubt(ws, unseen.node):
-                _ask_again(ws, unseen)
+                _schedule_reprobe(ws, unseen)
         elif unseen.is_served and unseen.rsc.managed:
             stop_action(ws, unseen.rsc, unseen.node).meta[ENDS_DOUBT] = "true"
 
@@ -45,7 +45,7 @@ def _can_act(node: Node) -> bool:
     return node.online and not (node.unclean or node.pending or node.maintenance)
 
 
-def _asked_at(unseen: Unseen) -> int:
+def _last_probe_time(unseen: Unseen) -> int:
     """Return when the agent was last run, by the DC's clock.
 
     The node's clock may be wrong, especially after a boot, so it is only used the first time.
@@ -54,14 +54,14 @@ def _asked_at(unseen: Unseen) -> int:
     return by_dc or unseen.operations[-1].last_change or 0
 
 
-def _ask_again(ws: WorkingSet, unseen: Unseen) -> None:
+def _schedule_reprobe(ws: WorkingSet, unseen: Unseen) -> None:
     last = unseen.operations[-1]
     took_s = parse_score_integer(last.xml.get("exec-time") or "0") // 1000
-    pause_s = took_s + (max(AGAIN_S, 3 * took_s) if unseen.is_served else AGAIN_S)
-    at = _asked_at(unseen) + pause_s
+    pause_s = took_s + (max(REPROBE_DELAY_S, 3 * took_s) if unseen.is_served else REPROBE_DELAY_S)
+    due_at = _last_probe_time(unseen) + pause_s
     # A later time means that a clock was set back, or that an earlier DC's clock differed.
-    if ws.now < at <= ws.now + pause_s:
-        ws.recheck(at)
+    if ws.now < due_at <= ws.now + pause_s:
+        ws.recheck(due_at)
         return
     rsc, node = unseen.rsc, unseen.node
     key = op_key(rsc.id, "monitor")

@@ -43,8 +43,8 @@ from ..working_set.terms import (
 from .collectives import action_flags, can_interleave, update_interleaved
 
 FIRST_CHANGED, THEN_CHANGED = 1, 2
-_MANY = 40  # An action with more incoming relations is not fully rechecked on every change.
-_DEPTH = 24  # How deeply member changes are followed at once; deeper ones are queued.
+_MANY_RELATIONS = 40  # An action with more incoming relations is not fully rechecked on every change.
+_DEPTH_MAX = 24  # How deeply member changes are followed at once; deeper ones are queued.
 
 
 def completion_key(key: str, rsc: Resource) -> str:
@@ -90,7 +90,7 @@ def _block(ws: WorkingSet, rsc: Resource, task: str, cause: Resource, updater: R
         if action.task == task and action.flags & RUNNABLE:
             action.block(f"colocation with {cause.id}")
             block_colocation_dependents(ws, action, updater)
-            updater.settle(action)
+            updater.propagate_member_change(action)
             updater.blocked.append(action)
     for child in rsc.children:
         _block(ws, child, task, cause, updater)
@@ -109,7 +109,7 @@ class RelationUpdater:
     def __init__(self, ws: WorkingSet) -> None:
         self.ws = ws
         # Member actions to recheck, after a relation was applied to their collective.
-        self.moved: list[Action] = []
+        self.changed_members: list[Action] = []
         # Blocked by a colocation; their successors may have been checked already.
         self.blocked: list[Action] = []
         self.depth = 0
@@ -117,37 +117,37 @@ class RelationUpdater:
 
     def push(self, action: Action) -> None:
         """Queue a changed member action and its successors for rechecking."""
-        self.moved.append(action)
+        self.changed_members.append(action)
         for after in reversed(action.after):
-            self.moved.append(after.action)
+            self.changed_members.append(after.action)
 
     def run(self, actions: list[Action]) -> None:
         for action in actions:
             if action.before or action.flags & MIN_RUNNABLE:
-                self._work(action)
+                self._propagate(action)
         # The list grows during the loop. Successors of these actions are blocked too.
         for action in self.blocked:
             for after in action.after[::-1]:
-                self._work(after.action)
+                self._propagate(after.action)
 
-    def _work(self, action: Action) -> None:
+    def _propagate(self, action: Action) -> None:
         """Update an action and everything that its changes reach, using an explicit stack instead of recursion."""
         stack = [self._update(action, None)]
         while stack:
-            following = next(stack[-1], None)
-            if following is None:
+            next_update = next(stack[-1], None)
+            if next_update is None:
                 stack.pop()
             elif self.budget:
                 self.budget -= 1
-                stack.append(self._update(*following))
+                stack.append(self._update(*next_update))
 
-    def settle(self, action: Action) -> None:
+    def propagate_member_change(self, action: Action) -> None:
         """Propagate a member's change before the next member is handled, or queue it if the nesting is too deep."""
-        if self.depth >= _DEPTH:
-            self.moved.append(action)
+        if self.depth >= _DEPTH_MAX:
+            self.changed_members.append(action)
             return
         self.depth += 1
-        self._work(action)
+        self._propagate(action)
         self.depth -= 1
 
     def _update(self, then: Action, origin: Action | None) -> Iterator[tuple[Action, Action | None]]:
@@ -157,7 +157,7 @@ class RelationUpdater:
         are skipped.
         """
         changed = 0
-        last = then.flags
+        previous_flags = then.flags
         minimum = bool(then.flags & MIN_RUNNABLE)
         if minimum:
             then.runnable_before = 0
@@ -165,7 +165,7 @@ class RelationUpdater:
                 then.required_runnable_before = 1
             then.flags &= ~RUNNABLE
         before = then.before[::-1]
-        narrow = origin is not None and len(before) > _MANY and not minimum
+        narrow = origin is not None and len(before) > _MANY_RELATIONS and not minimum
         single = then.rsc is None or then.rsc.kind is ResourceVariant.PRIMITIVE
         for relation in before:
             first = relation.action
@@ -173,15 +173,15 @@ class RelationUpdater:
                 single
                 and relation.flags <= ORDERED
                 and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE)
-                and not self.moved
+                and not self.changed_members
             ):
                 continue  # A plain ordering changes neither action.
             if narrow and first is not origin and (first.rsc is None or first.rsc.kind is ResourceVariant.PRIMITIVE):
                 continue
-            result, first = self._relation(then, relation)
+            result, first = self._apply_relation(then, relation)
             changed |= result
-            if self.moved:
-                moved, self.moved = self.moved, []
+            if self.changed_members:
+                moved, self.changed_members = self.changed_members, []
                 for action in moved:
                     yield action, None
             if result & FIRST_CHANGED:
@@ -189,29 +189,29 @@ class RelationUpdater:
                     yield after.action, first
                 yield first, None
         if minimum:
-            if last == then.flags:
+            if previous_flags == then.flags:
                 changed &= ~THEN_CHANGED
             else:
                 changed |= THEN_CHANGED
         if changed & THEN_CHANGED:
-            if last & RUNNABLE and not then.flags & RUNNABLE:
+            if previous_flags & RUNNABLE and not then.flags & RUNNABLE:
                 block_colocation_dependents(self.ws, then, self)
             yield then, None
             for after in then.after[::-1]:
                 yield after.action, then
 
-    def _relation(self, then: Action, relation: Relation) -> tuple[int, Action]:
+    def _apply_relation(self, then: Action, relation: Relation) -> tuple[int, Action]:
         """Apply one relation. Return the change bits and the effective first action, which for a collective is its
         completion action.
         """
         first = relation.action
         first_node, then_node = first.node, then.node
         if first.rsc is not None and first.rsc.kind is ResourceVariant.GROUP and first.task == "start":
-            places = assigned_nodes(first.rsc)
-            first_node = places[0] if places else None
+            nodes = assigned_nodes(first.rsc)
+            first_node = nodes[0] if nodes else None
         if then.rsc is not None and then.rsc.kind is ResourceVariant.GROUP and then.task == "start":
-            places = assigned_nodes(then.rsc)
-            then_node = places[0] if places else None
+            nodes = assigned_nodes(then.rsc)
+            then_node = nodes[0] if nodes else None
         if (
             relation.flags & IF_ON_SAME_NODE
             and first_node is not None
@@ -243,7 +243,7 @@ class RelationUpdater:
                 return 0, first
             relation.flags = 0  # The relation from the collective's completion action replaces this one.
             return THEN_CHANGED, first
-        return self._by_flags(first, then, first_flags, then_flags, relation), first
+        return self._apply_relation_flags(first, then, first_flags, then_flags, relation), first
 
     def flags_for(self, action: Action, node: Node | None) -> int:
         """Return an action's effective flags for a relation with an action on `node`."""
@@ -260,7 +260,9 @@ class RelationUpdater:
             flags |= RUNNABLE
         return flags
 
-    def _by_flags(self, first: Action, then: Action, first_flags: int, then_flags: int, relation: Relation) -> int:
+    def _apply_relation_flags(
+        self, first: Action, then: Action, first_flags: int, then_flags: int, relation: Relation
+    ) -> int:
         """Apply each rule that the relation's flags select, and return the change bits."""
         changed = 0
         node = then.node
@@ -340,9 +342,9 @@ class RelationUpdater:
         `flags` are the effective flags of `first`. `mask` selects the action flags that may be affected.
         """
         if rsc.kind is ResourceVariant.PRIMITIVE:
-            return self.plain(first, then, flags, mask, kind)
+            return self.apply_to_pair(first, then, flags, mask, kind)
         if rsc.kind is ResourceVariant.GROUP:
-            changed = self.plain(first, then, flags, mask, kind)
+            changed = self.apply_to_pair(first, then, flags, mask, kind)
             if then.rsc is not None:
                 for member in then.rsc.children:
                     action = find_action(member, None, then.task, node)
@@ -352,14 +354,16 @@ class RelationUpdater:
                             self.push(action)
                         changed |= result
             return changed
-        return self._collective(first, then, node, flags, mask, kind)
+        return self._apply_to_collective(first, then, node, flags, mask, kind)
 
-    def _collective(self, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int) -> int:
+    def _apply_to_collective(
+        self, first: Action, then: Action, node: Node | None, flags: int, mask: int, kind: int
+    ) -> int:
         if then.rsc is None or first.rsc is then.rsc:
             return 0
         if can_interleave(first, then):
             return update_interleaved(self, first, then, node, mask, kind)
-        changed = self.plain(first, then, flags, mask, kind)
+        changed = self.apply_to_pair(first, then, flags, mask, kind)
         for instance in instances_of(then.rsc):
             action = find_action(instance, None, then.task, node)
             if action is None:
@@ -372,35 +376,35 @@ class RelationUpdater:
                 self.push(action)
         return changed
 
-    def plain(self, first: Action, then: Action, flags: int, mask: int, kind: int) -> int:
+    def apply_to_pair(self, first: Action, then: Action, flags: int, mask: int, kind: int) -> int:
         """Apply one relation to the two actions themselves, ignoring any members."""
         first_before, then_before = first.flags, then.flags
         if kind & ASYMMETRIC:
-            _asymmetric(first, then)
+            _apply_asymmetric_ordering(first, then)
         if kind & THEN_IMPLIES_FIRST and mask & OPTIONAL and not then.flags & OPTIONAL:
             if not flags & OPTIONAL:
-                _lose(first, OPTIONAL, then)
+                _clear_flag(first, OPTIONAL, then)
             if flags & MIGRATABLE and not then.flags & MIGRATABLE:
-                _lose(first, MIGRATABLE, then)
+                _clear_flag(first, MIGRATABLE, then)
         if (
             kind & PROMOTED_THEN_IMPLIES_FIRST
             and mask & OPTIONAL
             and not then.flags & OPTIONAL
             and (then.rsc is not None and then.rsc.role is Role.PROMOTED)
         ):
-            _lose(first, OPTIONAL, then)
+            _clear_flag(first, OPTIONAL, then)
             if not then.flags & MIGRATABLE:
-                _lose(first, MIGRATABLE, then)
+                _clear_flag(first, MIGRATABLE, then)
         if kind & UNMIGRATABLE_THEN_BLOCKS and mask & OPTIONAL:
             if not (then.flags & MIGRATABLE and then.flags & RUNNABLE):
-                _lose(first, RUNNABLE, then)
+                _clear_flag(first, RUNNABLE, then)
             if not then.flags & OPTIONAL:
-                _lose(first, OPTIONAL, then)
+                _clear_flag(first, OPTIONAL, then)
         if kind & IF_FIRST_UNMIGRATABLE and mask & OPTIONAL and not first.flags & RUNNABLE:
-            _lose(then, MIGRATABLE, first)
+            _clear_flag(then, MIGRATABLE, first)
             then.flags &= ~PSEUDO
         if kind & UNRUNNABLE_FIRST_BLOCKS and mask & RUNNABLE and then.flags & RUNNABLE and not flags & RUNNABLE:
-            _lose(then, RUNNABLE, first)
+            _clear_flag(then, RUNNABLE, first)
             then.flags &= ~MIGRATABLE
         if (
             kind & FIRST_IMPLIES_THEN
@@ -409,20 +413,20 @@ class RelationUpdater:
             and then.flags & OPTIONAL
             and not first.flags & MIGRATABLE
         ):
-            _lose(then, OPTIONAL, first)
+            _clear_flag(then, OPTIONAL, first)
         if kind & INTERMEDIATE_STOP:
-            _restart(first, then, mask)
+            _apply_restart_ordering(first, then, mask)
         changed = 0
         if first.flags != first_before:
             changed |= FIRST_CHANGED
         if then.flags != then_before:
             changed |= THEN_CHANGED
             if then.rsc is not None and then.rsc.parent is not None:
-                self.settle(then)
+                self.propagate_member_change(then)
         return changed
 
 
-def _lose(action: Action, flag: int, cause: Action) -> None:
+def _clear_flag(action: Action, flag: int, cause: Action) -> None:
     """Clear `flag` on `action` because of `cause`.
 
     The first cause from another resource becomes the reason shown in the summary. Only the loss of a migration
@@ -435,28 +439,28 @@ def _lose(action: Action, flag: int, cause: Action) -> None:
         return
     if action.reason is None or flag == MIGRATABLE:
         name = f" {cause.rsc.id}" if cause.rsc is not None else ""
-        action.reason = f"{_LOST[flag]}{name} {cause.task}"
+        action.reason = f"{_REASON_BY_FLAG[flag]}{name} {cause.task}"
 
 
-_LOST = {RUNNABLE: "unrunnable", OPTIONAL: "required", MIGRATABLE: "unmigrateable"}
+_REASON_BY_FLAG = {RUNNABLE: "unrunnable", OPTIONAL: "required", MIGRATABLE: "unmigrateable"}
 
 
-def _restart(first: Action, then: Action, mask: int) -> None:
+def _apply_restart_ordering(first: Action, then: Action, mask: int) -> None:
     """Require a stop if the start after it is required (a restart) or unrunnable (a plain stop)."""
     assert then.rsc is not None
     restart = mask & OPTIONAL and not then.flags & OPTIONAL
-    hopeless = mask & RUNNABLE and not then.flags & RUNNABLE and then.rsc.managed and first.rsc is then.rsc
-    if not restart and not hopeless:
+    cannot_start = mask & RUNNABLE and not then.flags & RUNNABLE and then.rsc.managed and first.rsc is then.rsc
+    if not restart and not cannot_start:
         return
     if first.flags & RUNNABLE or not then.flags & OPTIONAL:
-        _lose(first, OPTIONAL, then)
+        _clear_flag(first, OPTIONAL, then)
     if not then.flags & MIGRATABLE:
-        _lose(first, MIGRATABLE, then)
+        _clear_flag(first, MIGRATABLE, then)
     if not first.flags & (OPTIONAL | RUNNABLE):
-        _lose(then, RUNNABLE, first)
+        _clear_flag(then, RUNNABLE, first)
 
 
-def _asymmetric(first: Action, then: Action) -> None:
+def _apply_asymmetric_ordering(first: Action, then: Action) -> None:
     """Make `then` unrunnable if `first` is, unless the resource is already in the state that `then` leads to."""
     rsc = then.rsc
     if rsc is None or first.flags & RUNNABLE:
@@ -472,5 +476,5 @@ def _asymmetric(first: Action, then: Action) -> None:
             and (len(rsc.running_on) == 1 and rsc.running_on[0] is rsc.assigned)
         ):
             return
-    _lose(then, OPTIONAL, first)
-    _lose(then, RUNNABLE, first)
+    _clear_flag(then, OPTIONAL, first)
+    _clear_flag(then, RUNNABLE, first)

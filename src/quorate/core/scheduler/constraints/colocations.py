@@ -26,12 +26,12 @@ def _rank(rsc: Resource) -> tuple[int, int, int, str]:
     return (-rsc.priority, -int(rsc.kind), 0 if rsc.kind is ResourceVariant.CLONE and rsc.promotable else 1, rsc.id)
 
 
-def sort_this_with(found: list[Colocation]) -> list[Colocation]:
-    return sorted(found, key=lambda c: _rank(c.primary))
+def sort_this_with(colocations: list[Colocation]) -> list[Colocation]:
+    return sorted(colocations, key=lambda c: _rank(c.primary))
 
 
-def sort_with_this(found: list[Colocation]) -> list[Colocation]:
-    return sorted(found, key=lambda c: _rank(c.dependent))
+def sort_with_this(colocations: list[Colocation]) -> list[Colocation]:
+    return sorted(colocations, key=lambda c: _rank(c.dependent))
 
 
 def add_colocation(
@@ -69,11 +69,11 @@ def add_colocation(
     dependent.this_with.append(constraint)
     primary.with_this.append(constraint)
     if score <= -INFINITY:
-        _keep_apart(ws, dependent, constraint.dependent_role, primary, constraint.primary_role)
-        _keep_apart(ws, primary, constraint.primary_role, dependent, constraint.dependent_role)
+        _order_anti_colocation(ws, dependent, constraint.dependent_role, primary, constraint.primary_role)
+        _order_anti_colocation(ws, primary, constraint.primary_role, dependent, constraint.dependent_role)
 
 
-def _keep_apart(ws: WorkingSet, first: Resource, first_role: Role, then: Resource, then_role: Role) -> None:
+def _order_anti_colocation(ws: WorkingSet, first: Resource, first_role: Role, then: Resource, then_role: Role) -> None:
     """Order `first` to leave a node, or its role there, before `then` takes its own, because the two must never share a
     node.
     """
@@ -83,9 +83,9 @@ def _keep_apart(ws: WorkingSet, first: Resource, first_role: Role, then: Resourc
     coming = ["promote"] if then_role is Role.PROMOTED else ["start"]
     if then_role is Role.UNPROMOTED:
         coming.append("demote")
-    for one in leaving:
-        for two in coming:
-            order_tasks(ws, first, one, then, two, IF_REQUIRED_ON_SAME_NODE)
+    for first_task in leaving:
+        for then_task in coming:
+            order_tasks(ws, first, first_task, then, then_task, IF_REQUIRED_ON_SAME_NODE)
 
 
 def _influence(element: etree._Element, dependent: Resource) -> bool:
@@ -94,53 +94,55 @@ def _influence(element: etree._Element, dependent: Resource) -> bool:
 
 
 def unpack_colocation(ws: WorkingSet, element: etree._Element) -> None:
-    place = element.get("id") or ""
+    constraint_id = element.get("id") or ""
     members = resource_sets(ws, element)
     score = parse_score(element.get("score"), 0)
     if score is None:
         ws.warn(
             "score",
-            say("warnings.constraint-score", kind="colocation", name=place, score=str(element.get("score"))),
-            place,
+            say("warnings.constraint-score", kind="colocation", name=constraint_id, score=str(element.get("score"))),
+            constraint_id,
             "error",
         )
         return
     if members:
         previous: etree._Element | None = None
         for member in members:
-            _within_set(ws, member, element, score)
+            _colocate_within_set(ws, member, element, score)
             if previous is not None:
-                _between_sets(ws, previous, member, element, score)
+                _colocate_sets(ws, previous, member, element, score)
             previous = member
         return
     dependents = names_of_side(ws, element, "colocation", "rsc")
     primaries = names_of_side(ws, element, "colocation", "with-rsc")
     if dependents is None or primaries is None:
         return
-    if _is_collection(ws, element.get("rsc")) and _is_collection(ws, element.get("with-rsc")):
-        ws.warn("colocation-collections", say("warnings.colocation-collections", name=place), place, "error")
+    if _is_tag_or_template(ws, element.get("rsc")) and _is_tag_or_template(ws, element.get("with-rsc")):
+        ws.warn(
+            "colocation-collections", say("warnings.colocation-collections", name=constraint_id), constraint_id, "error"
+        )
         return
-    for one in dependents:
-        for two in primaries:
-            _single(ws, element, one, two, score)
+    for dependent_name in dependents:
+        for primary_name in primaries:
+            _unpack_pair(ws, element, dependent_name, primary_name, score)
 
 
-def _is_collection(ws: WorkingSet, name: str | None) -> bool:
+def _is_tag_or_template(ws: WorkingSet, name: str | None) -> bool:
     return name is not None and name not in ws.resource_by_id and (name in ws.templates or name in ws.tags)
 
 
-def _single(ws: WorkingSet, element: etree._Element, one: str, two: str, score: int) -> None:
-    place = element.get("id") or ""
-    dependent, primary = find_resource(ws, one), find_resource(ws, two)
+def _unpack_pair(ws: WorkingSet, element: etree._Element, dependent_name: str, primary_name: str, score: int) -> None:
+    constraint_id = element.get("id") or ""
+    dependent, primary = find_resource(ws, dependent_name), find_resource(ws, primary_name)
     if dependent is None or primary is None:
         return
-    dependent_role = constraint_role(ws, element.get("rsc-role"), place)
-    primary_role = constraint_role(ws, element.get("with-rsc-role"), place)
+    dependent_role = constraint_role(ws, element.get("rsc-role"), constraint_id)
+    primary_role = constraint_role(ws, element.get("with-rsc-role"), constraint_id)
     if is_true(element.get("symmetrical")):
-        ws.warn("colocation-symmetrical", say("warnings.colocation-symmetrical", name=place), place)
+        ws.warn("colocation-symmetrical", say("warnings.colocation-symmetrical", name=constraint_id), constraint_id)
     add_colocation(
         ws,
-        place,
+        constraint_id,
         dependent,
         primary,
         score,
@@ -157,28 +159,28 @@ def _set_score(members: etree._Element, score: int) -> int:
     return score if own is None else own
 
 
-def _within_set(ws: WorkingSet, members: etree._Element, element: etree._Element, score: int) -> None:
-    place = members.get("id") or ""
+def _colocate_within_set(ws: WorkingSet, members: etree._Element, element: etree._Element, score: int) -> None:
+    set_id = members.get("id") or ""
     resources = set_resources(ws, members, element)
     if resources is None:
         return
-    local = _set_score(members, score)
-    role = constraint_role(ws, members.get("role"), place)
+    set_score = _set_score(members, score)
+    role = constraint_role(ws, members.get("role"), set_id)
     ordering = members.get("ordering", "group")
-    if local == 0 or not is_true(members.get("sequential"), True):
+    if set_score == 0 or not is_true(members.get("sequential"), True):
         return
-    if local > 0:
+    if set_score > 0:
         for previous, rsc in zip(resources, resources[1:], strict=False):
             dependent, primary = (rsc, previous) if ordering == "group" else (previous, rsc)
-            add_colocation(ws, place, dependent, primary, local, role, role, None, _influence(element, rsc), True)
+            add_colocation(ws, set_id, dependent, primary, set_score, role, role, None, _influence(element, rsc), True)
     else:
         # Each member is anti-colocated with every earlier one.
         for position, rsc in enumerate(resources):
             for other in resources[:position]:
-                add_colocation(ws, place, rsc, other, local, role, role, None, _influence(element, rsc), True)
+                add_colocation(ws, set_id, rsc, other, set_score, role, role, None, _influence(element, rsc), True)
 
 
-def _between_sets(
+def _colocate_sets(
     ws: WorkingSet,
     first: etree._Element,
     second: etree._Element,
@@ -186,13 +188,13 @@ def _between_sets(
     score: int,
 ) -> None:
     """Colocate two adjacent resource sets. The first one is the dependent."""
-    place = element.get("id") or ""
+    constraint_id = element.get("id") or ""
     dependents = set_resources(ws, first, element)
     primaries = set_resources(ws, second, element)
     if not dependents or not primaries or score == 0:
         return
-    dependent_role = constraint_role(ws, first.get("role"), place)
-    primary_role = constraint_role(ws, second.get("role"), place)
+    dependent_role = constraint_role(ws, first.get("role"), constraint_id)
+    primary_role = constraint_role(ws, second.get("role"), constraint_id)
     if is_true(first.get("sequential"), True):
         dependents = dependents[:1]
     if is_true(second.get("sequential"), True):
@@ -201,7 +203,7 @@ def _between_sets(
         for primary in primaries:
             add_colocation(
                 ws,
-                place,
+                constraint_id,
                 dependent,
                 primary,
                 score,
@@ -216,18 +218,18 @@ def _between_sets(
 def this_with(rsc: Resource) -> list[Colocation]:
     """Return the colocations in which `rsc` is the dependent, including those of its collectives, most important first."""
     if rsc.this_with_cache is None or _changes_with_roles(rsc):
-        found: list[Colocation] = []
-        _gather_this_with(rsc, rsc, found)
-        rsc.this_with_cache = sort_this_with(found)
+        colocations: list[Colocation] = []
+        _gather_this_with(rsc, rsc, colocations)
+        rsc.this_with_cache = sort_this_with(colocations)
     return rsc.this_with_cache
 
 
 def with_this(rsc: Resource) -> list[Colocation]:
     """Return the colocations in which `rsc` is the primary, including those of its collectives, most important first."""
     if rsc.with_this_cache is None or _changes_with_roles(rsc):
-        found: list[Colocation] = []
-        _gather_with_this(rsc, rsc, found)
-        rsc.with_this_cache = sort_with_this(found)
+        colocations: list[Colocation] = []
+        _gather_with_this(rsc, rsc, colocations)
+        rsc.with_this_cache = sort_with_this(colocations)
     return rsc.with_this_cache
 
 
@@ -238,62 +240,62 @@ def _changes_with_roles(rsc: Resource) -> bool:
     return rsc.top.promotable and rsc.is_bundled
 
 
-def _gather_this_with(rsc: Resource, origin: Resource, found: list[Colocation]) -> None:
+def _gather_this_with(rsc: Resource, origin: Resource, colocations: list[Colocation]) -> None:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
-            found += rsc.this_with
+            colocations += rsc.this_with
             if rsc.parent is not None:
-                _gather_this_with(rsc.parent, origin, found)
+                _gather_this_with(rsc.parent, origin, colocations)
         else:
-            found += [c for c in rsc.this_with if c.explicit]
+            colocations += [c for c in rsc.this_with if c.explicit]
     elif rsc.kind is ResourceVariant.GROUP:
         if not rsc.children:
             return
         if origin is rsc or origin is rsc.children[0]:
-            found += rsc.this_with
+            colocations += rsc.this_with
             if rsc.parent is not None:
-                _gather_this_with(rsc.parent, origin, found)
+                _gather_this_with(rsc.parent, origin, colocations)
             for member in rsc.children:
                 if member is not origin:
-                    _gather_this_with(member, origin, found)
+                    _gather_this_with(member, origin, colocations)
             return
         for member in rsc.children:
             if member is origin:
                 break
             if not member.managed:
-                found += [c for c in rsc.this_with if c.score >= INFINITY]
+                colocations += [c for c in rsc.this_with if c.score >= INFINITY]
                 break
     elif rsc.kind is ResourceVariant.CLONE:
-        found += rsc.this_with
+        colocations += rsc.this_with
         if rsc.parent is not None:
-            _gather_this_with(rsc.parent, origin, found)
-    elif _speaks_for(rsc, origin):
-        found += rsc.this_with
+            _gather_this_with(rsc.parent, origin, colocations)
+    elif _bundle_colocations_apply(rsc, origin):
+        colocations += rsc.this_with
 
 
-def _gather_with_this(rsc: Resource, origin: Resource, found: list[Colocation]) -> None:
+def _gather_with_this(rsc: Resource, origin: Resource, colocations: list[Colocation]) -> None:
     if rsc.kind is ResourceVariant.PRIMITIVE:
         if rsc is origin:
-            found += rsc.with_this
+            colocations += rsc.with_this
             if rsc.parent is not None:
-                _gather_with_this(rsc.parent, origin, found)
+                _gather_with_this(rsc.parent, origin, colocations)
         else:
-            found += [c for c in rsc.with_this if c.explicit]
+            colocations += [c for c in rsc.with_this if c.explicit]
     elif rsc.kind is ResourceVariant.GROUP:
         if not rsc.children or (origin is not rsc and origin is not rsc.children[-1]):
             return
-        found += rsc.with_this
+        colocations += rsc.with_this
         if rsc.parent is not None:
-            _gather_with_this(rsc.parent, origin, found)
+            _gather_with_this(rsc.parent, origin, colocations)
         for member in rsc.children:
             if member is not origin:
-                _gather_with_this(member, origin, found)
+                _gather_with_this(member, origin, colocations)
     elif rsc.kind is ResourceVariant.CLONE:
-        found += rsc.with_this
+        colocations += rsc.with_this
         if rsc.parent is not None:
-            _gather_with_this(rsc.parent, origin, found)
-    elif _speaks_for(rsc, origin):
-        found += rsc.with_this
+            _gather_with_this(rsc.parent, origin, colocations)
+    elif _bundle_colocations_apply(rsc, origin):
+        colocations += rsc.with_this
 
 
 def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
@@ -310,7 +312,7 @@ def has_influence(constraint: Colocation, rsc: Resource | None = None) -> bool:
     return constraint.influence or not subject.running_on
 
 
-def _speaks_for(bundle: Resource, origin: Resource) -> bool:
+def _bundle_colocations_apply(bundle: Resource, origin: Resource) -> bool:
     """Return whether a bundle's colocations apply to `origin`.
 
     They always apply to its containers, and to the resource inside once roles are chosen.

@@ -23,10 +23,10 @@ LOCK = "ocf:quorate:lock"
 _MANDATORY = FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS
 
 
-def note_refused(ws: WorkingSet) -> None:
+def mark_refused(ws: WorkingSet) -> None:
     """Fill `ws.refused`. The constraints must have been unpacked."""
     if ws.undefended:
-        locked = _locked(ws)
+        locked = _lock_protected(ws)
         ws.refused = {
             rsc.index
             for rsc in ws.all_resources
@@ -40,7 +40,7 @@ def _is_exclusive(rsc: Resource) -> bool:
     return not rsc.is_fencing_device and (clone is None or clone.unique or clone.promotable)
 
 
-def _locked(ws: WorkingSet) -> set[int]:
+def _lock_protected(ws: WorkingSet) -> set[int]:
     """Return the indexes of the resources that a lock resource protects."""
     ordered = {
         (ordering.first_rsc.index, ordering.then_rsc.index)
@@ -55,13 +55,13 @@ def _locked(ws: WorkingSet) -> set[int]:
         primary, dependent = colocation.primary, colocation.dependent
         if colocation.score >= INFINITY and (primary.index, dependent.index) in ordered:
             dependents.setdefault(primary.index, []).append(dependent)
-    found: set[int] = set()
+    protected: set[int] = set()
     waiting = [rsc for rsc in ws.all_resources if rsc.agent == LOCK and rsc.enclosing_clone is None]
     while waiting:
         rsc = waiting.pop()
-        if rsc.index in found:
+        if rsc.index in protected:
             continue
-        found.add(rsc.index)
+        protected.add(rsc.index)
         waiting += rsc.children
         waiting += dependents.get(rsc.index, ())
         group = rsc.parent
@@ -69,4 +69,4 @@ def _locked(ws: WorkingSet) -> set[int]:
             waiting += dependents.get(
                 group.index, ()
             )  # The group is only started once this member runs, and it runs on the same node.
-    return found
+    return protected

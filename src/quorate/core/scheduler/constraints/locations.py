@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorate.model.cib import update_marks
-from quorate.model.posix import PatternError, compiled
+from quorate.model.posix import PatternError, compile_pattern
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.sentences import say
 from quorate.model.values import is_true, parse_score
 
-from ..facts.options import health_scores, resolve
+from ..facts.options import resolve, update_node_health
 from ..facts.resource_options import parameters
 from ..working_set import Discovery, Location, Resource, Role, WorkingSet
 from .references import constraint_role, expand_reference, find_resource, required_resource
@@ -22,24 +22,24 @@ if TYPE_CHECKING:
 
 
 def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
-    place = element.get("id") or ""
+    constraint_id = element.get("id") or ""
     sets = [child for child in element if child.tag == "resource_set"]
     if sets:
         for child in sets:
-            found = resolve(ws, child)
-            if found is not None:
-                _location_set(ws, element, found)
+            resource_set = resolve(ws, child)
+            if resource_set is not None:
+                _unpack_location_set(ws, element, resource_set)
         return
     pattern = element.get("rsc-pattern")
     if pattern is not None:
         invert = pattern.startswith("!")
         try:
-            expression = compiled(pattern[1:] if invert else pattern)
+            expression = compile_pattern(pattern[1:] if invert else pattern)
         except PatternError as error:
             ws.warn(
                 "location-pattern",
-                say("warnings.location-pattern", name=place, pattern=pattern, error=error.said),
-                place,
+                say("warnings.location-pattern", name=constraint_id, pattern=pattern, error=error.said),
+                constraint_id,
                 "error",
             )
             return
@@ -53,22 +53,22 @@ def unpack_location(ws: WorkingSet, element: etree._Element) -> None:
         return
     names = expand_reference(ws, name)
     for member in [name] if names is None else names:
-        if (chosen := required_resource(ws, member, "location", place)) is not None:
-            unpack_single(ws, element, chosen, None, None)
+        if (resource := required_resource(ws, member, "location", constraint_id)) is not None:
+            unpack_single(ws, element, resource, None, None)
 
 
-def unpack_trials(ws: WorkingSet) -> None:
+def unpack_update_preferences(ws: WorkingSet) -> None:
     """Add a preference for a patched node to each service that a rolling update tests there."""
-    for name, node in update_marks.preferred(ws.cib):
+    for name, node in update_marks.preferred_nodes(ws.cib):
         rsc = find_resource(ws, name)
         if rsc is not None and node in ws.node_by_name:
             element = ws.cib.makeelement(
-                "rsc_location", id=update_marks.PLACE, node=node, score=str(update_marks.SCORE)
+                "rsc_location", id=update_marks.PREFERENCE_NAME, node=node, score=str(update_marks.SCORE)
             )
             unpack_single(ws, element, rsc, None, None)
 
 
-def _location_set(ws: WorkingSet, element: etree._Element, members: etree._Element) -> None:
+def _unpack_location_set(ws: WorkingSet, element: etree._Element, members: etree._Element) -> None:
     role = members.get("role")
     score = members.get("score")
     for reference in members:
@@ -97,7 +97,7 @@ def unpack_single(
     set_score: str | None = None,
 ) -> None:
     """Add the locations that one `rsc_location` element gives to one resource, by node and score or by rules."""
-    place = element.get("id") or ""
+    constraint_id = element.get("id") or ""
     discovery = _discovery(ws, element)
     node_name = element.get("node")
     score_text = set_score if set_score is not None else element.get("score")
@@ -105,45 +105,50 @@ def unpack_single(
         score = parse_score(score_text, 0)
         node = ws.node_by_name.get(node_name)
         if node is None:
-            ws.warn("constraint-node", say("warnings.constraint-node", name=place, node=node_name), place)
+            ws.warn(
+                "constraint-node", say("warnings.constraint-node", name=constraint_id, node=node_name), constraint_id
+            )
             return
         if score is None:
             ws.warn(
-                "score", say("warnings.constraint-score", kind="location", name=place, score=score_text), place, "error"
+                "score",
+                say("warnings.constraint-score", kind="location", name=constraint_id, score=score_text),
+                constraint_id,
+                "error",
             )
             return
-        location = add_location(ws, place, rsc, discovery)
+        location = add_location(ws, constraint_id, rsc, discovery)
         location.scores[node.index] = score
-        location.role = _role(ws, role_text or element.get("role"), place)
+        location.role = _role(ws, role_text or element.get("role"), constraint_id)
         return
     for child in element:
         if child.tag != "rule":
             continue
         rule = resolve(ws, child)
         if rule is not None:
-            _rule_location(ws, place, rsc, rule, discovery, match)
+            _add_rule_location(ws, constraint_id, rsc, rule, discovery, match)
 
 
-def _role(ws: WorkingSet, text: str | None, place: str) -> Role:
-    role = constraint_role(ws, text, place)
+def _role(ws: WorkingSet, text: str | None, constraint_id: str) -> Role:
+    role = constraint_role(ws, text, constraint_id)
     # An instance is unpromoted before it is promoted, so a location for that role applies to all roles.
     return Role.UNKNOWN if role in (Role.STARTED, Role.UNPROMOTED) else role
 
 
-def _rule_location(
+def _add_rule_location(
     ws: WorkingSet,
-    place: str,
+    constraint_id: str,
     rsc: Resource,
     rule: etree._Element,
     discovery: Discovery,
     match: Match | None,
 ) -> None:
-    location = add_location(ws, place, rsc, discovery)
-    location.role = _role(ws, rule.get("role"), place)
+    location = add_location(ws, constraint_id, rsc, discovery)
+    location.role = _role(ws, rule.get("role"), constraint_id)
     attribute = rule.get("score-attribute")
     fixed = parse_score(rule.get("score"), 0)
     for node in ws.nodes:
-        given = RuleInput(
+        rule_input = RuleInput(
             now=ws.now,
             node_attributes=node.attributes,
             match=match,
@@ -153,17 +158,22 @@ def _rule_location(
             resource_provider=rsc.agent_provider,
             resource_type=rsc.agent_type or None,
         )
-        holds = evaluate_rule(rule, given)
-        if given.problems:  # An invalid condition is false, as in Pacemaker, so a ban with one bans no node.
+        is_met = evaluate_rule(rule, rule_input)
+        if rule_input.problems:  # An invalid condition is false, as in Pacemaker, so a ban with one bans no node.
             if node is ws.nodes[0]:
-                code = "warnings.location-rule-met" if holds else "warnings.location-rule-not-met"
-                problems = tuple(given.problems)
-                ws.warn("rule", say(code, name=place, rule=str(rule.get("id")), problems=problems), place, "error")
-        ws.recheck(given.next_change)
-        if not holds:
+                code = "warnings.location-rule-met" if is_met else "warnings.location-rule-not-met"
+                problems = tuple(rule_input.problems)
+                ws.warn(
+                    "rule",
+                    say(code, name=constraint_id, rule=str(rule.get("id")), problems=problems),
+                    constraint_id,
+                    "error",
+                )
+        ws.recheck(rule_input.next_change)
+        if not is_met:
             continue
         if attribute is not None:
-            name = attribute if match is None else match.expanded(attribute)
+            name = attribute if match is None else match.expand(attribute)
             score = parse_score(node.attributes.get(name), 0)
         else:
             score = fixed
@@ -172,8 +182,10 @@ def _rule_location(
         location.scores[node.index] = score
 
 
-def add_location(ws: WorkingSet, place: str, rsc: Resource, discovery: Discovery = Discovery.ALWAYS) -> Location:
-    location = Location(id=place, rsc=rsc, discovery=discovery)
+def add_location(
+    ws: WorkingSet, constraint_id: str, rsc: Resource, discovery: Discovery = Discovery.ALWAYS
+) -> Location:
+    location = Location(id=constraint_id, rsc=rsc, discovery=discovery)
     if discovery is Discovery.EXCLUSIVE:
         rsc.exclusive_discovery = True
     ws.locations.append(location)
@@ -186,7 +198,7 @@ def apply_health(ws: WorkingSet) -> None:
     strategy = ws.options.node_health_strategy
     if strategy == "none":
         return
-    health_scores(ws)
+    update_node_health(ws)
     for node in ws.nodes:
         if node.health == 0:
             continue

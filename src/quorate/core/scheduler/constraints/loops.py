@@ -30,27 +30,29 @@ def check_loops(ws: WorkingSet) -> None:
         and ordering.then_key.endswith(_FORWARD)
         and ordering.first_key.endswith(_FORWARD)
     ]
-    _tell(ws, "order-loop", "order", "warnings.order-loop", orders)
+    _warn_about_loops(ws, "order-loop", "order", "warnings.order-loop", orders)
     together = [
-        (one.dependent.id, one.primary.id, one.id)
-        for one in ws.colocations
-        if one.explicit and one.score >= INFINITY and one.dependent_role is one.primary_role
+        (colocation.dependent.id, colocation.primary.id, colocation.id)
+        for colocation in ws.colocations
+        if colocation.explicit and colocation.score >= INFINITY and colocation.dependent_role is colocation.primary_role
     ]
-    _tell(ws, "colocation-loop", "colocation", "warnings.colocation-loop", together)
+    _warn_about_loops(ws, "colocation-loop", "colocation", "warnings.colocation-loop", together)
     apart = {
-        frozenset((one.dependent.id, one.primary.id)): one
-        for one in ws.colocations
-        if one.explicit and one.score <= -INFINITY and one.dependent_role is one.primary_role
+        frozenset((colocation.dependent.id, colocation.primary.id)): colocation
+        for colocation in ws.colocations
+        if colocation.explicit
+        and colocation.score <= -INFINITY
+        and colocation.dependent_role is colocation.primary_role
     }
     for dependent, primary, identifier in together:
-        against = apart.get(frozenset((dependent, primary)))
-        if against is not None:
+        opposite = apart.get(frozenset((dependent, primary)))
+        if opposite is not None:
             ws.warn(
                 "colocation-contradiction",
                 say(
                     "warnings.colocation-contradiction",
                     one=identifier,
-                    other=against.id,
+                    other=opposite.id,
                     dependent=dependent,
                     primary=primary,
                 ),
@@ -59,28 +61,28 @@ def check_loops(ws: WorkingSet) -> None:
             )
 
 
-def _tell(ws: WorkingSet, code: str, kind: str, loop: str, edges: Iterable[Edge]) -> None:
-    left = in_loops(edges)
-    for one in [edge for edge in left if edge[0] == edge[1]]:
-        resource = _plain(one[0])
-        ws.warn(code, say("warnings.constraint-itself", kind=kind, name=one[2], resource=resource), one[2])
-    left = [edge for edge in left if edge[0] != edge[1]]
-    if left:
-        names = tuple(sorted({edge[2] for edge in left}))
-        resources = tuple(sorted({_plain(edge[0]) for edge in left}))
-        ws.warn(code, say(loop, names=names, resources=resources), names[0])
+def _warn_about_loops(ws: WorkingSet, code: str, kind: str, message_key: str, edges: Iterable[Edge]) -> None:
+    loop_edges = edges_in_loops(edges)
+    for self_edge in [edge for edge in loop_edges if edge[0] == edge[1]]:
+        resource = _resource_id(self_edge[0])
+        ws.warn(code, say("warnings.constraint-itself", kind=kind, name=self_edge[2], resource=resource), self_edge[2])
+    loop_edges = [edge for edge in loop_edges if edge[0] != edge[1]]
+    if loop_edges:
+        names = tuple(sorted({edge[2] for edge in loop_edges}))
+        resources = tuple(sorted({_resource_id(edge[0]) for edge in loop_edges}))
+        ws.warn(code, say(message_key, names=names, resources=resources), names[0])
 
 
-def _plain(end: str) -> str:
+def _resource_id(end: str) -> str:
     return end.removesuffix("_start_0").removesuffix("_promote_0")
 
 
-def in_loops(edges: Iterable[Edge]) -> list[Edge]:
+def edges_in_loops(edges: Iterable[Edge]) -> list[Edge]:
     """Return the edges that are in a loop or lead from one loop to another, by repeatedly removing dead ends."""
-    left = list(dict.fromkeys(edges))
+    remaining = list(dict.fromkeys(edges))
     while True:
-        sources, targets = {edge[0] for edge in left}, {edge[1] for edge in left}
-        kept = [edge for edge in left if edge[0] in targets and edge[1] in sources]
-        if len(kept) == len(left):
+        sources, targets = {edge[0] for edge in remaining}, {edge[1] for edge in remaining}
+        kept = [edge for edge in remaining if edge[0] in targets and edge[1] in sources]
+        if len(kept) == len(remaining):
             return kept
-        left = kept
+        remaining = kept

@@ -8,10 +8,10 @@ from quorate.model.cib import start_rights
 from quorate.model.sentences import say
 
 from ..facts.fencing import can_fence, fence_node
-from ..facts.nodes import is_ours
+from ..facts.nodes import is_quorate_cib
 from ..facts.operations import operation_settings
 from ..working_set import Action, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
-from ..working_set.actions import made_already, op_key
+from ..working_set.actions import find_existing_action, op_key
 from ..working_set.parts import is_active_now
 from ..working_set.terms import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 
@@ -19,7 +19,7 @@ from ..working_set.terms import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
 def new_action(ws: WorkingSet, rsc: Resource, key: str, task: str, node: Node | None, optional: bool) -> Action:
     """Return the resource's action with this key on this node. An existing action is updated; otherwise one is created."""
     candidates = rsc.action_by_key.get(key)
-    action = made_already(candidates, node) if candidates else None
+    action = find_existing_action(candidates, node) if candidates else None
     if action is None:
         action = Action(ws.next_action_id, task, key, rsc, node)
         ws.next_action_id += 1
@@ -55,24 +55,26 @@ def pseudo_action(ws: WorkingSet, rsc: Resource, task: str, optional: bool, runn
     return action
 
 
-def required_rights(rsc: Resource, task: str) -> Requires:
+def action_requires(rsc: Resource, task: str) -> Requires:
     """Return what an action requires of the cluster: nothing, quorum, fencing or unfencing."""
     if task not in ("start", "promote"):
         return Requires.NOTHING
     return rsc.requires
 
 
-def lower_start_right(ws: WorkingSet, rsc: Resource, task: str) -> str:
+def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
     """Return "quorum" or "nothing" if the resource's own `requires` makes that enough for this action, or "" if the
     usual permission is needed.
 
     The connection to a remote node always needs the usual permission, because its former host may still be starting
     services there.
     """
-    written = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
+    configured = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
     return (
-        written
-        if written in (start_rights.QUORUM, start_rights.NOTHING) and not rsc.is_remote_connection and is_ours(ws)
+        configured
+        if configured in (start_rights.QUORUM, start_rights.NOTHING)
+        and not rsc.is_remote_connection
+        and is_quorate_cib(ws)
         else ""
     )
 
@@ -81,7 +83,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     """Set the action's runnable flag according to the state of its node and the cluster."""
     if action.flags & PSEUDO:
         return
-    if rsc.index in ws.refused and _begins(action, rsc):
+    if rsc.index in ws.refused and _is_exclusive_activation(action, rsc):
         action.flags &= ~RUNNABLE
         action.reason = "two-nodes-without-defence=refused"
         return
@@ -97,7 +99,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
     if not (action.flags & ON_DC) and node.pending:
         action.flags &= ~RUNNABLE
         return
-    if required_rights(rsc, action.task) is Requires.NOTHING:
+    if action_requires(rsc, action.task) is Requires.NOTHING:
         action.reason = None  # An earlier reason does not apply to the present request.
         if node.is_guest and not can_fence(ws, node):
             action.flags &= ~RUNNABLE
@@ -116,7 +118,7 @@ def _update_runnable(ws: WorkingSet, action: Action, rsc: Resource) -> None:
         action.flags |= RUNNABLE
 
 
-def _begins(action: Action, rsc: Resource) -> bool:
+def _is_exclusive_activation(action: Action, rsc: Resource) -> bool:
     """Return whether the action newly starts or promotes something that two partitioned nodes would both run.
 
     What is already active may keep running.

@@ -87,20 +87,20 @@ def _order_migrations(ws: WorkingSet, ordering: Ordering) -> None:
         return
     if ordering.first_key is None or ordering.then_key is None:
         return
-    one, two = split_key(ordering.first_key)[1], split_key(ordering.then_key)[1]
+    first_task, then_task = split_key(ordering.first_key)[1], split_key(ordering.then_key)[1]
     gated = ORDERED | UNLESS_FIRST_MIGRATES if first.migratable else ORDERED
-    if (one, two) == ("start", "start"):
+    if (first_task, then_task) == ("start", "start"):
         if first.migratable and then.migratable:
             order_tasks(ws, first, "migrate_from", then, "migrate_to", ORDERED)
         if then.migratable:
             order_tasks(ws, first, "start", then, "migrate_to", gated)
-    elif (one, two) == ("stop", "stop") and then.migratable:
+    elif (first_task, then_task) == ("stop", "stop") and then.migratable:
         order_tasks(ws, first, "stop", then, "migrate_to", gated)
         if then.partial_target is not None:
             order_tasks(ws, first, "stop", then, "migrate_from", gated)
-    elif (one, two) in (("promote", "start"), ("demote", "stop")) and then.migratable:
-        order_tasks(ws, first, one, then, "migrate_to", ORDERED)
-        if one == "demote" and then.partial_target is not None:
+    elif (first_task, then_task) in (("promote", "start"), ("demote", "stop")) and then.migratable:
+        order_tasks(ws, first, first_task, then, "migrate_to", ORDERED)
+        if first_task == "demote" and then.partial_target is not None:
             order_tasks(ws, first, "demote", then, "migrate_from", ORDERED)
 
 
@@ -146,7 +146,7 @@ def _kind(ws: WorkingSet, element: etree._Element) -> str:
     return MANDATORY
 
 
-def _symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, set_symmetry: str | None = None) -> bool:
+def _is_symmetrical(ws: WorkingSet, element: etree._Element, parent_kind: str, set_symmetry: str | None = None) -> bool:
     text = set_symmetry if set_symmetry is not None else element.get("symmetrical")
     if text is not None and not is_true(text):
         return False
@@ -182,10 +182,10 @@ def unpack_order(ws: WorkingSet, element: etree._Element) -> None:
         return
     for first in first_names:
         for then in then_names:
-            _simple(ws, element, first, then)
+            _unpack_simple_order(ws, element, first, then)
 
 
-def _instance_number(ws: WorkingSet, element: etree._Element, side: str, rsc: Resource) -> Resource | None:
+def _select_instance(ws: WorkingSet, element: etree._Element, side: str, rsc: Resource) -> Resource | None:
     """Return the clone instance that `first-instance` or `then-instance` selects, `rsc` if there is no such attribute,
     or None if it is invalid.
     """
@@ -205,19 +205,19 @@ def _instance_number(ws: WorkingSet, element: etree._Element, side: str, rsc: Re
     return None
 
 
-def _simple(ws: WorkingSet, element: etree._Element, first_name: str, then_name: str) -> None:
-    place = element.get("id")
+def _unpack_simple_order(ws: WorkingSet, element: etree._Element, first_name: str, then_name: str) -> None:
+    constraint_id = element.get("id")
     first, then = find_resource(ws, first_name), find_resource(ws, then_name)
     if first is None or then is None:
         return
-    first = _instance_number(ws, element, "first", first)
-    then = _instance_number(ws, element, "then", then)
+    first = _select_instance(ws, element, "first", first)
+    then = _select_instance(ws, element, "then", then)
     if first is None or then is None:
         return
     first_task = element.get("first-action", "start")
     then_task = element.get("then-action", first_task)
     kind = _kind(ws, element)
-    symmetrical = _symmetrical(ws, element, kind)
+    symmetrical = _is_symmetrical(ws, element, kind)
     flags = _flags(kind, first_task, "symmetric" if symmetrical else "asymmetric")
     minimum = 0
     if first.kind is ResourceVariant.CLONE:
@@ -226,22 +226,22 @@ def _simple(ws: WorkingSet, element: etree._Element, first_name: str, then_name:
         elif first.clone is not None and first.clone.clone_min:
             minimum = first.clone.clone_min
     if first.kind is ResourceVariant.CLONE and minimum > 0 and first_task in ("start", "promote"):
-        _minimum_order(ws, place, first, first_task, then, then_task, kind, minimum)
+        _order_after_minimum(ws, constraint_id, first, first_task, then, then_task, kind, minimum)
     else:
-        order_tasks(ws, first, first_task, then, then_task, flags, place)
+        order_tasks(ws, first, first_task, then, then_task, flags, constraint_id)
     if not symmetrical:
         return
     inverse_first, inverse_then = INVERSE.get(first_task), INVERSE.get(then_task)
     if inverse_first is None or inverse_then is None:
-        ws.warn("order-inverse", say("warnings.order-inverse", name=str(place)), place)
+        ws.warn("order-inverse", say("warnings.order-inverse", name=str(constraint_id)), constraint_id)
         return
-    back = ORDERED if minimum and first_task in ("start", "promote") else _flags(kind, first_task, "inverse")
-    order_tasks(ws, then, inverse_then, first, inverse_first, back, place)
+    inverse_flags = ORDERED if minimum and first_task in ("start", "promote") else _flags(kind, first_task, "inverse")
+    order_tasks(ws, then, inverse_then, first, inverse_first, inverse_flags, constraint_id)
 
 
-def _minimum_order(
+def _order_after_minimum(
     ws: WorkingSet,
-    place: str | None,
+    constraint_id: str | None,
     first: Resource,
     first_task: str,
     then: Resource,
@@ -250,13 +250,13 @@ def _minimum_order(
     minimum: int,
 ) -> None:
     """Make `then` wait until at least `minimum` instances of the clone are up."""
-    gate = _gate(ws, f"clone-one-or-more:{place}", first.children, first_task)
+    gate = _create_gate(ws, f"clone-one-or-more:{constraint_id}", first.children, first_task)
     gate.required_runnable_before = minimum
     flags = ORDERED if kind == OPTIONAL else ORDERED | UNRUNNABLE_FIRST_BLOCKS
-    add_ordering(ws, None, None, gate, then, op_key(then.id, then_task), None, flags, place)
+    add_ordering(ws, None, None, gate, then, op_key(then.id, then_task), None, flags, constraint_id)
 
 
-def _gate(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Action:
+def _create_gate(ws: WorkingSet, name: str, resources: list[Resource], task: str) -> Action:
     """Create a pseudo-action that is runnable when enough of the resources can perform the task.
 
     It is included in the graph when one of their actions is.
@@ -290,7 +290,7 @@ def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._E
         if expanded is None:
             return
         set_kind = _kind(ws, member) if member.get("kind") is not None else kind
-        symmetrical = _symmetrical(ws, element, set_kind, member.get("symmetrical"))
+        symmetrical = _is_symmetrical(ws, element, set_kind, member.get("symmetrical"))
         sets.append(
             _Set(
                 member,
@@ -303,12 +303,12 @@ def _unpack_sets(ws: WorkingSet, element: etree._Element, members: list[etree._E
             )
         )
     for group in sets:
-        _inner(ws, element, group)
+        _order_within_set(ws, element, group)
     for before, after in zip(sets, sets[1:], strict=False):
-        _between(ws, element, before, after, kind, _symmetrical(ws, element, kind))
+        _order_sets(ws, element, before, after, kind, _is_symmetrical(ws, element, kind))
 
 
-def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
+def _order_within_set(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
     """Order the members of a sequential or serialized set."""
     flags = _flags(group.kind, group.action, "symmetric" if group.symmetrical else "asymmetric")
     if group.kind == SERIAL and not group.sequential:
@@ -327,12 +327,12 @@ def _inner(ws: WorkingSet, element: etree._Element, group: _Set) -> None:
             inverse = INVERSE.get(group.action)
             if inverse is None:
                 return
-            back = _flags(group.kind, group.action, "inverse")
+            inverse_flags = _flags(group.kind, group.action, "inverse")
             for first, then in zip(group.resources, group.resources[1:], strict=False):
-                order_tasks(ws, then, inverse, first, inverse, back, element.get("id"))
+                order_tasks(ws, then, inverse, first, inverse, inverse_flags, element.get("id"))
 
 
-def _between(
+def _order_sets(
     ws: WorkingSet,
     element: etree._Element,
     before: _Set,
@@ -341,7 +341,7 @@ def _between(
     symmetrical: bool,
 ) -> None:
     """Order the set `after` behind the set `before`, and add the inverse ordering if it is symmetrical."""
-    _between_one_way(
+    _order_sets_one_way(
         ws, element, before, after, kind, "symmetric" if symmetrical else "asymmetric", before.action, after.action
     )
     if not symmetrical:
@@ -349,10 +349,10 @@ def _between(
     inverse_before, inverse_after = INVERSE.get(before.action), INVERSE.get(after.action)
     if inverse_before is None or inverse_after is None:
         return
-    _between_one_way(ws, element, after, before, kind, "inverse", inverse_after, inverse_before)
+    _order_sets_one_way(ws, element, after, before, kind, "inverse", inverse_after, inverse_before)
 
 
-def _between_one_way(
+def _order_sets_one_way(
     ws: WorkingSet,
     element: etree._Element,
     first: _Set,
@@ -363,12 +363,20 @@ def _between_one_way(
     then_task: str,
 ) -> None:
     flags = _flags(kind, first_task, symmetry)
-    place = element.get("id")
+    constraint_id = element.get("id")
     if symmetry != "inverse" and not first.require_all:
-        gate = _gate(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)
+        gate = _create_gate(ws, f"one-or-more:{first.element.get('id')}", first.resources, first_task)
         for rsc in then.resources:
             add_ordering(
-                ws, None, None, gate, rsc, op_key(rsc.id, then_task), None, ORDERED | UNRUNNABLE_FIRST_BLOCKS, place
+                ws,
+                None,
+                None,
+                gate,
+                rsc,
+                op_key(rsc.id, then_task),
+                None,
+                ORDERED | UNRUNNABLE_FIRST_BLOCKS,
+                constraint_id,
             )
         return
     # For sequential sets, it is enough to order the last member of the first set before the first member of the second.
@@ -378,6 +386,6 @@ def _between_one_way(
     else:
         first_list = [first.resources[-1]] if first.sequential and first.resources else first.resources
         then_list = [then.resources[0]] if then.sequential and then.resources else then.resources
-    for one in first_list:
-        for two in then_list:
-            order_tasks(ws, one, first_task, two, then_task, flags, place)
+    for first_rsc in first_list:
+        for then_rsc in then_list:
+            order_tasks(ws, first_rsc, first_task, then_rsc, then_task, flags, constraint_id)

@@ -23,13 +23,13 @@ def expand_reference(ws: WorkingSet, name: str) -> list[str] | None:
     if name in ws.templates:
         return list(ws.templates[name])
     if name in ws.tags:
-        found: list[str] = []
+        ids: list[str] = []
         for member in ws.tags[name]:
             if member in ws.tags or member in ws.templates:
-                found += expand_reference(ws, member) or []
+                ids += expand_reference(ws, member) or []
             else:
-                found.append(member)
-        return found
+                ids.append(member)
+        return ids
     return None
 
 
@@ -68,14 +68,16 @@ def _known_instance(ws: WorkingSet, name: str) -> Resource | None:
     return None
 
 
-def required_resource(ws: WorkingSet, name: str, kind: str, place: str | None) -> Resource | None:
+def required_resource(ws: WorkingSet, name: str, kind: str, constraint_id: str | None) -> Resource | None:
     """Return `find_resource(name)`, and warn if there is no such resource. `kind` and `constraint_id` identify the
     constraint.
     """
     rsc = find_resource(ws, name)
     if rsc is None:
         ws.warn(
-            "constraint-resource", say("warnings.constraint-resource", kind=kind, name=str(place), resource=name), place
+            "constraint-resource",
+            say("warnings.constraint-resource", kind=kind, name=str(constraint_id), resource=name),
+            constraint_id,
         )
     return rsc
 
@@ -84,32 +86,39 @@ def names_of_side(ws: WorkingSet, element: etree._Element, kind: str, side: str)
     """Return the ids of the resources on one side of an ordering or colocation. Warn and return None if that side names
     nothing.
     """
-    name, place = element.get(side), element.get("id")
+    name, constraint_id = element.get(side), element.get("id")
     if name is None:
         ws.warn(
-            f"{kind}-incomplete", say("warnings.constraint-side", kind=kind, name=str(place), side=side), place, "error"
+            f"{kind}-incomplete",
+            say("warnings.constraint-side", kind=kind, name=str(constraint_id), side=side),
+            constraint_id,
+            "error",
         )
         return None
     names = expand_reference(ws, name)
-    return [name] if names is None and required_resource(ws, name, kind, place) is not None else names
+    return [name] if names is None and required_resource(ws, name, kind, constraint_id) is not None else names
 
 
-def constraint_role(ws: WorkingSet, text: str | None, place: str) -> Role:
+def constraint_role(ws: WorkingSet, text: str | None, constraint_id: str) -> Role:
     role = parse_role(text)
     if text is not None and role is Role.UNKNOWN:
-        ws.warn("role", say("warnings.constraint-role", name=place, role=text), place, "error")
+        ws.warn("role", say("warnings.constraint-role", name=constraint_id, role=text), constraint_id, "error")
     return role
 
 
 def resource_sets(ws: WorkingSet, element: etree._Element) -> list[etree._Element]:
-    return [found for child in element if child.tag == "resource_set" and (found := resolve(ws, child)) is not None]
+    return [
+        resource_set
+        for child in element
+        if child.tag == "resource_set" and (resource_set := resolve(ws, child)) is not None
+    ]
 
 
 def set_resources(ws: WorkingSet, members: etree._Element, element: etree._Element) -> list[Resource] | None:
     """Return the resources of a `resource_set`, with tags and templates expanded. Warn and return None if one is
     unknown.
     """
-    found: list[Resource] = []
+    resources: list[Resource] = []
     for reference in members:
         if reference.tag != "resource_ref":
             continue
@@ -123,5 +132,5 @@ def set_resources(ws: WorkingSet, members: etree._Element, element: etree._Eleme
                     element.get("id"),
                 )
                 return None
-            found.append(rsc)
-    return found
+            resources.append(rsc)
+    return resources

@@ -57,7 +57,7 @@ def primitive_constraints(ws: WorkingSet, rsc: Resource) -> None:
         avoid_remote_nodes(ws, rsc)
 
 
-def remote_nesting_allowed(container: Resource) -> bool:
+def can_run_on_remote_node(container: Resource) -> bool:
     """Return whether a container may run on a remote node. A bundle's container may; a guest's virtual machine may not."""
     return container.use_container_ip or container.is_bundled
 
@@ -71,7 +71,7 @@ def avoid_remote_nodes(ws: WorkingSet, rsc: Resource) -> None:
 def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -> None:
     remote: Resource | None = None
     if rsc.is_remote_connection:
-        if not remote_nesting_allowed(container):
+        if not can_run_on_remote_node(container):
             avoid_remote_nodes(ws, container)
         order_tasks(ws, container, "monitor", rsc, "stop", ORDERED)
     elif container.is_remote_connection:
@@ -85,7 +85,7 @@ def _container_constraints(ws: WorkingSet, rsc: Resource, container: Resource) -
         return
     order_tasks(ws, container, "start", rsc, "start", FIRST_IMPLIES_THEN | UNRUNNABLE_FIRST_BLOCKS)
     order_tasks(ws, rsc, "stop", container, "stop", THEN_IMPLIES_FIRST)
-    score = 10_000 if remote_nesting_allowed(container) else INFINITY
+    score = 10_000 if can_run_on_remote_node(container) else INFINITY
     add_colocation(ws, "#resource-with-container", rsc, container, score, influence=True)
 
 
@@ -98,7 +98,7 @@ def order_restart_vs_unfence(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     )
 
 
-def _gate(ws: WorkingSet, node: Node) -> Action:
+def _load_stopped_action(ws: WorkingSet, node: Node) -> Action:
     """Return the pseudo-action that completes when all resources that leave the node have stopped."""
     key = f"load_stopped_{node.name}"
     action = cluster_action(ws, key, key, None, True)
@@ -111,11 +111,13 @@ def _gate(ws: WorkingSet, node: Node) -> Action:
 def create_utilization_constraints(ws: WorkingSet, rsc: Resource) -> None:
     """Order stops before starts and migrations on each node, so that capacity is freed before it is used."""
     for node in rsc.running_on:
-        add_ordering(ws, rsc, op_key(rsc.id, "stop"), None, None, None, _gate(ws, node), IF_ON_SAME_NODE_OR_TARGET)
+        add_ordering(
+            ws, rsc, op_key(rsc.id, "stop"), None, None, None, _load_stopped_action(ws, node), IF_ON_SAME_NODE_OR_TARGET
+        )
     for node in ws.ordered_nodes:
         if node.index not in rsc.allowed:
             continue
-        gate = _gate(ws, node)
+        gate = _load_stopped_action(ws, node)
         for task in ("start", "migrate_to"):
             add_ordering(ws, None, None, gate, rsc, op_key(rsc.id, task), None, IF_ON_SAME_NODE_OR_TARGET)
 

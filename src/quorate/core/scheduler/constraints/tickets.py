@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from quorate.model.sentences import say
 from quorate.model.values import INFINITY
 
-from ..facts.activity import adjust
+from ..facts.activity import add_node_score
 from ..facts.fencing import fence_node
 from ..facts.resource_options import parse_role
 from ..working_set import Resource, Role, Ticket, TicketConstraint, WorkingSet
@@ -21,9 +21,9 @@ _POLICIES = ("stop", "demote", "fence", "freeze")
 
 def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
     name = element.get("ticket")
-    place = element.get("id") or ""
+    constraint_id = element.get("id") or ""
     if name is None:
-        ws.warn("ticket", say("warnings.no-ticket", name=place), place, "error")
+        ws.warn("ticket", say("warnings.no-ticket", name=constraint_id), constraint_id, "error")
         return
     ticket = ws.ticket(name)
     policy = element.get("loss-policy")
@@ -31,27 +31,32 @@ def unpack_ticket(ws: WorkingSet, element: etree._Element) -> None:
     if members:
         for member in members:
             for rsc in set_resources(ws, member, element) or []:
-                _add(ws, place, ticket, rsc, parse_role(member.get("role")), policy)
+                _add_ticket_constraint(ws, constraint_id, ticket, rsc, parse_role(member.get("role")), policy)
         return
     reference = element.get("rsc") or ""
-    for one in expand_reference(ws, reference) or [reference]:
-        if (found := required_resource(ws, one, "ticket", place)) is not None:
-            _add(ws, place, ticket, found, parse_role(element.get("rsc-role")), policy)
+    for resource_id in expand_reference(ws, reference) or [reference]:
+        if (resource := required_resource(ws, resource_id, "ticket", constraint_id)) is not None:
+            _add_ticket_constraint(ws, constraint_id, ticket, resource, parse_role(element.get("rsc-role")), policy)
 
 
-def _add(ws: WorkingSet, place: str, ticket: Ticket, rsc: Resource, role: Role, policy: str | None) -> None:
+def _add_ticket_constraint(
+    ws: WorkingSet, constraint_id: str, ticket: Ticket, rsc: Resource, role: Role, policy: str | None
+) -> None:
     if role is Role.STARTED:
         role = Role.UNKNOWN
     if policy is not None and policy.lower() not in _POLICIES:
         ws.warn(
-            "loss-policy", say("warnings.loss-policy", name=place, policy=policy, policies=_POLICIES), place, "error"
+            "loss-policy",
+            say("warnings.loss-policy", name=constraint_id, policy=policy, policies=_POLICIES),
+            constraint_id,
+            "error",
         )
         policy = None
     policy = policy.lower() if policy is not None else "demote" if role is Role.PROMOTED else "stop"
     if policy == "fence" and not ws.fencing_enabled:
-        ws.warn("loss-policy", say("warnings.loss-policy-fence", name=place), place)
+        ws.warn("loss-policy", say("warnings.loss-policy-fence", name=constraint_id), constraint_id)
         policy = "stop"
-    constraint = TicketConstraint(place, ticket, rsc, role, policy)
+    constraint = TicketConstraint(constraint_id, ticket, rsc, role, policy)
     rsc.tickets.append(constraint)
     apply_ticket(ws, rsc, constraint)
 
@@ -69,22 +74,22 @@ def apply_ticket(ws: WorkingSet, rsc: Resource, constraint: TicketConstraint) ->
         # The ticket was not revoked from a running resource. It does not start, but may run unpromoted if it only needs
         # the ticket for promotion.
         if constraint.role is not Role.PROMOTED or policy == "stop":
-            _ban_all(ws, rsc)
+            _ban_from_all_nodes(ws, rsc)
     elif policy == "stop":
-        _ban_all(ws, rsc)
+        _ban_from_all_nodes(ws, rsc)
     elif policy == "demote":
         if constraint.role is not Role.PROMOTED:
-            _ban_all(ws, rsc)
+            _ban_from_all_nodes(ws, rsc)
     elif constraint.role not in (Role.UNKNOWN, rsc.role):
         return
     elif policy == "fence":
-        _ban_all(ws, rsc)
+        _ban_from_all_nodes(ws, rsc)
         for node in rsc.running_on:
             fence_node(ws, node, say("reasons.ticket-lost"))
     elif policy == "freeze":
-        rsc.leave_alone()
+        rsc.mark_blocked()
 
 
-def _ban_all(ws: WorkingSet, rsc: Resource) -> None:
+def _ban_from_all_nodes(ws: WorkingSet, rsc: Resource) -> None:
     for node in ws.nodes:
-        adjust(rsc, node, -INFINITY)
+        add_node_score(rsc, node, -INFINITY)

@@ -14,12 +14,12 @@ from quorate.model.values import INFINITY, add_scores
 from ..working_set import MultipleActive, Node, OnFail, Requires, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.reasons import Cause, Reason
 from .fencing import fence_node
-from .nodes import is_looked_for
+from .nodes import is_guest_being_probed
 
 
-def set_next_role(rsc: Resource, role: Role, why: str) -> None:
+def set_next_role(rsc: Resource, role: Role, reason: str) -> None:
     rsc.next_role = role
-    rsc.next_role_reason = why
+    rsc.next_role_reason = reason
 
 
 def set_active(rsc: Resource) -> None:
@@ -40,13 +40,13 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
             holder = holder.parent
     if active and not node.online and not node.maintenance and rsc.managed:
         reason = say("reasons.active", resource=rsc.id)
-        if node.is_guest and is_looked_for(ws, node):
-            rsc.leave_alone()
+        if node.is_guest and is_guest_being_probed(ws, node):
+            rsc.mark_blocked()
         elif node.is_guest:
-            rsc.fail()
+            rsc.mark_failed()
             fence_node(ws, node, reason)
         elif node.index in ws.extra.get("awaited", ()):
-            rsc.leave_alone()  # This includes fence devices: any node can use one, wherever it runs.
+            rsc.mark_blocked()  # This includes fence devices: any node can use one, wherever it runs.
         elif ws.fencing_enabled:
             connection = node.remote_resource
             if node.is_remote and connection is not None and not connection.failed:
@@ -54,24 +54,24 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
                 reason = say("reasons.active-revocable", resource=rsc.id)
             fence_node(ws, node, reason)
         elif node.index in ws.extra.get("holding", ()):
-            _await_manager(ws, rsc, node)
+            _hold_on_departed_node(ws, rsc, node)
     elif active and rsc.managed and node.index in ws.extra.get("joining", ()):
         # The node is about to rejoin, so the resources that keep running there are not moved.
-        rsc.leave_alone()
-    saved = on_fail
+        rsc.mark_blocked()
+    original_on_fail = on_fail
     if node.unclean:
         on_fail = OnFail.IGNORE
-    _demand(ws, rsc, node, on_fail, active)
+    _apply_on_fail(ws, rsc, node, on_fail, active)
     if rsc.failed and rsc.is_remote_connection:
         remote = ws.node_by_name.get(rsc.id)
         if remote is not None and remote.unclean:
             remote.unseen = False
     if rsc.role not in (Role.STOPPED, Role.UNKNOWN):
-        add_running(ws, rsc, node, failed=saved is not OnFail.IGNORE)
+        add_running(ws, rsc, node, failed=original_on_fail is not OnFail.IGNORE)
         if on_fail in (OnFail.DEMOTE, OnFail.BLOCK):
             rsc.failed = True
         elif on_fail is not OnFail.IGNORE:
-            rsc.fail()
+            rsc.mark_failed()
     elif ":" in rsc.history_id and not rsc.unique and rsc.parent is not None:
         rsc.history_id = rsc.id  # An older version numbered the anonymous instances.
     elif (rsc.index, node.index) in ws.extra.get("stops_asked", ()):
@@ -83,24 +83,24 @@ def apply_history(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail) ->
         rsc.role = Role.STARTED
 
 
-def _await_manager(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def _hold_on_departed_node(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Leave the resource where it is, because its node left the cluster while running it and cannot be fenced."""
-    rsc.leave_alone()
+    rsc.mark_blocked()
     ws.warn("held", say("warnings.held", resource=rsc.id, node=node.name), rsc.id)
 
 
-def who_left_with(ws: WorkingSet, rsc: Resource) -> Node | None:
+def holding_node(ws: WorkingSet, rsc: Resource) -> Node | None:
     """Return the node that left the cluster while running this resource, or that was lost and may return with it."""
     return next((node for node in rsc.running_on if node.index in ws.extra.get("holding", ())), None)
 
 
-def runs_on(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def is_left_running(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the node is offline and this transition assumes that the resource keeps running there."""
     is_spared = node.index in ws.extra.get("awaited", ()) or not node.unclean
     return is_spared and node in rsc.running_on and node.index in ws.extra.get("holding", ())
 
 
-def what_frees(node: Node) -> str:
+def format_release_advice(node: Node) -> str:
     """Return a message that explains how to release the resources held by a node that left the cluster."""
     choice = (
         f"start the cluster software there, or confirm that the machine is off (stonith_admin --confirm {node.name})"
@@ -108,7 +108,7 @@ def what_frees(node: Node) -> str:
     return f"{node.name} left the cluster while it ran there; {choice}"
 
 
-def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: bool) -> None:
+def _apply_on_fail(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: bool) -> None:
     """Record the recovery that an on-fail policy requires."""
     if on_fail is OnFail.IGNORE:
         return
@@ -121,17 +121,17 @@ def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: 
         node.standby = True
         node.standby_onfail = True
     elif on_fail is OnFail.BLOCK:
-        rsc.leave_alone()
+        rsc.mark_blocked()
     elif on_fail is OnFail.BAN:
         ban(ws, rsc, node, "__action_migration_auto__")
     elif on_fail is OnFail.STOP:
         set_next_role(rsc, Role.STOPPED, "on-fail=stop")
     elif on_fail is OnFail.RESTART:
         if active:
-            rsc.fail()
+            rsc.mark_failed()
             require_stop_of(ws, rsc, node)
     elif on_fail is OnFail.RESTART_CONTAINER:
-        rsc.fail()
+        rsc.mark_failed()
         if rsc.container is not None and rsc.is_bundled:
             ws.extra.setdefault("containers_to_stop", []).append(rsc.container)
         elif rsc.container is not None:
@@ -139,7 +139,7 @@ def _demand(ws: WorkingSet, rsc: Resource, node: Node, on_fail: OnFail, active: 
         elif active:
             require_stop_of(ws, rsc, node)
     elif on_fail is OnFail.RESET_REMOTE:
-        rsc.fail()
+        rsc.mark_failed()
         if ws.fencing_enabled and rsc.is_remote_connection:
             remote = ws.node_by_name.get(rsc.id)
             if remote is not None and remote.is_remote and not remote.remote_was_fenced:
@@ -155,24 +155,24 @@ def require_stop_of(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     ws.extra.setdefault("stops_asked", set()).add((rsc.index, node.index))
 
 
-def adjust(rsc: Resource, node: Node, score: int) -> None:
+def add_node_score(rsc: Resource, node: Node, score: int) -> None:
     """Add `score` to the node's score for the resource and all its members."""
     for child in rsc.children:
-        adjust(child, node, score)
+        add_node_score(child, node, score)
     rsc.allowed[node.index] = add_scores(rsc.allowed.get(node.index, 0), score)
 
 
-def concerned(rsc: Resource) -> Resource:
+def hard_error_scope(rsc: Resource) -> Resource:
     """Return the resource that an error affects if no retry can fix it: the whole clone for an anonymous instance,
     otherwise `rsc` itself.
     """
     return rsc if rsc.unique else rsc.top
 
 
-def ban(ws: WorkingSet, rsc: Resource, node: Node, why: str) -> None:
+def ban(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> None:
     """Ban the resource from the node because of its history."""
-    adjust(rsc, node, -INFINITY)
-    rsc.reasons.append(Reason(Cause.FAILURE, why, node.index, -INFINITY))
+    add_node_score(rsc, node, -INFINITY)
+    rsc.reasons.append(Reason(Cause.FAILURE, reason, node.index, -INFINITY))
 
 
 def ban_everywhere(ws: WorkingSet, rsc: Resource) -> None:
@@ -201,7 +201,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
         ws.extra.setdefault("instance_on", {}).setdefault((clone.index, node.index), instance)
     holder: Resource | None = rsc.parent
     if not rsc.managed:
-        adjust(rsc, node, INFINITY)
+        add_node_score(rsc, node, INFINITY)
         rsc.reasons.append(Reason(Cause.UNMANAGED, None, node.index, INFINITY))
         while holder is not None and node not in holder.running_on:
             holder.running_on.append(node)
@@ -212,7 +212,7 @@ def add_running(ws: WorkingSet, rsc: Resource, node: Node, failed: bool = False)
     while holder is not None and node not in holder.running_on:
         holder.running_on.append(node)
         if not holder.managed:
-            adjust(holder, node, INFINITY)
+            add_node_score(holder, node, INFINITY)
         holder = holder.parent
 
 
@@ -229,14 +229,14 @@ def _recover_multiple(ws: WorkingSet, rsc: Resource) -> None:
         for index in rsc.allowed:
             rsc.allowed[index] = -INFINITY
     elif rsc.multiple_active is MultipleActive.BLOCK:
-        rsc.leave_alone()
+        rsc.mark_blocked()
         if (
             rsc.parent is not None
             and rsc.parent.kind in (ResourceVariant.GROUP, ResourceVariant.BUNDLE)
             and (rsc.parent.multiple_active is MultipleActive.BLOCK)
         ):
             for sibling in rsc.parent.children:
-                sibling.leave_alone()
+                sibling.mark_blocked()
 
 
 def _count_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
@@ -252,7 +252,7 @@ def _count_priority(ws: WorkingSet, rsc: Resource, node: Node) -> None:
             host.priority += points
 
 
-def note_sought(ws: WorkingSet, rsc: Resource, node: Node) -> None:
+def mark_sought(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     """Record that a resource that was removed from the configuration must be probed on the node."""
     ws.extra.setdefault("sought", set()).add((rsc.index, node.index))
 

@@ -15,8 +15,8 @@ from quorate.model.values import is_true, parse_score
 
 from ..working_set import BundleInfo, BundleReplica, Discovery, NodeKind, Resource, Role, WorkingSet
 from .activity import set_next_role
-from .nodes import add_node, is_ours, runs_our_daemon
-from .resources import most_instances, remote_connection_xml, unpack_resource
+from .nodes import add_node, is_quorate_cib, runs_our_daemon
+from .resources import limit_instances, remote_connection_xml, unpack_resource
 
 REMOTE_PORT = "3121"
 PACEMAKERS_DAEMON = "/usr/sbin/pacemaker-remoted"
@@ -35,7 +35,7 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
     promoted_text = container.get("promoted-max") or container.get("masters")
     info.promoted_max = max(0, parse_score(promoted_text, 0) or 0)
     default = info.promoted_max if info.promoted_max > 0 else 1
-    info.replicas_max = most_instances(ws, bundle, parse_score(container.get("replicas"), default) or default)
+    info.replicas_max = limit_instances(ws, bundle, parse_score(container.get("replicas"), default) or default)
     info.replicas_per_host = max(1, parse_score(container.get("replicas-per-host"), 1) or 1)
     bundle.unique = info.replicas_per_host > 1
     for name, value in container.attrib.items():
@@ -74,7 +74,7 @@ def unpack_bundle(ws: WorkingSet, bundle: Resource, element: etree._Element) -> 
     return True
 
 
-def _pairs(parent: etree._Element, tag: str, identifier: str, pairs: dict[str, str]) -> None:
+def _add_nvpair_set(parent: etree._Element, tag: str, identifier: str, pairs: dict[str, str]) -> None:
     block = etree.SubElement(parent, tag, {"id": identifier})
     for name, value in pairs.items():
         etree.SubElement(block, "nvpair", {"id": f"{identifier}-{name}", "name": name, "value": value})
@@ -92,7 +92,7 @@ def _add_clone(ws: WorkingSet, bundle: Resource, info: BundleInfo, primitive: et
     if info.promoted_max:
         meta["promotable"] = "true"
         meta["promoted-max"] = str(info.promoted_max)
-    _pairs(clone, "meta_attributes", f"{bundle.id}-{suffix}-meta", meta)
+    _add_nvpair_set(clone, "meta_attributes", f"{bundle.id}-{suffix}-meta", meta)
     clone.append(deepcopy(primitive))
     info.child = unpack_resource(ws, clone, bundle)
 
@@ -114,20 +114,20 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
             )
     children = sorted(info.child.children, key=lambda child: child.number) if info.child is not None else []
     for offset in range(info.replicas_max):
-        at = addresses[offset]
-        ip = _address(ws, bundle, info, at) if at is not None else None
-        container = _container(ws, bundle, info, offset, at, host_options)
+        replica_address = addresses[offset]
+        ip = _create_ip_resource(ws, bundle, info, replica_address) if replica_address is not None else None
+        container = _create_container_resource(ws, bundle, info, offset, replica_address, host_options)
         if container is None:
             continue
-        replica = BundleReplica(offset=offset, ip=ip, container=container, ip_address=at)
+        replica = BundleReplica(offset=offset, ip=ip, container=container, ip_address=replica_address)
         info.replicas.append(replica)
         if info.child is not None and offset < len(children):
             replica.child = children[offset]
             # The inner resource uses the container's capacity, so on the host the utilization counts for the container.
             container.utilization, replica.child.utilization = replica.child.utilization, {}
-            if at is not None:
-                replica.child.meta["external-ip"] = at
-            _connection(ws, bundle, info, replica)
+            if replica_address is not None:
+                replica.child.meta["external-ip"] = replica_address
+            _create_connection(ws, bundle, info, replica)
     for replica in info.replicas:
         if replica.remote is not None:
             replica.remote.container = replica.container
@@ -135,12 +135,12 @@ def _add_replicas(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: s
                 replica.container.fillers.append(replica.remote)
 
 
-def _monitored(parent: etree._Element, name: str) -> None:
+def _add_monitor_op(parent: etree._Element, name: str) -> None:
     operations = etree.SubElement(parent, "operations")
     etree.SubElement(operations, "op", {"id": f"{name}-monitor-60s", "name": "monitor", "interval": "60s"})
 
 
-def _address(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: str) -> Resource | None:
+def _create_ip_resource(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: str) -> Resource | None:
     name = f"{bundle.id}-ip-{address}".replace(":", "-")
     primitive = etree.Element("primitive", {"id": name, "class": "ocf", "provider": "heartbeat", "type": "IPaddr2"})
     pairs = {"ip": address}
@@ -148,12 +148,12 @@ def _address(ws: WorkingSet, bundle: Resource, info: BundleInfo, address: str) -
     if interface:
         pairs["nic"] = interface
     pairs["cidr_netmask"] = info.settings.get("network:host-netmask") or "32"
-    _pairs(primitive, "instance_attributes", f"{name}-attributes", pairs)
-    _monitored(primitive, name)
+    _add_nvpair_set(primitive, "instance_attributes", f"{name}-attributes", pairs)
+    _add_monitor_op(primitive, name)
     return unpack_resource(ws, primitive, bundle)
 
 
-def _container(
+def _create_container_resource(
     ws: WorkingSet,
     bundle: Resource,
     info: BundleInfo,
@@ -206,11 +206,11 @@ def _container(
     }
     command = info.settings.get("run-command")
     if info.child is not None:
-        pairs["run_cmd"] = _daemon(command) if info.has_our_daemon else command or PACEMAKERS_DAEMON
+        pairs["run_cmd"] = _daemon_command(command) if info.has_our_daemon else command or PACEMAKERS_DAEMON
     elif command:
         pairs["run_cmd"] = command
-    _pairs(primitive, "instance_attributes", f"{name}-attributes", pairs)
-    _monitored(primitive, name)
+    _add_nvpair_set(primitive, "instance_attributes", f"{name}-attributes", pairs)
+    _add_monitor_op(primitive, name)
     container = unpack_resource(ws, primitive, bundle)
     if container is not None:
         container.use_container_ip = True
@@ -221,7 +221,7 @@ def _container(
     return container
 
 
-def _daemon(command: str | None) -> str:
+def _daemon_command(command: str | None) -> str:
     """Return the container's command: the configured one, or quorate's remote daemon by default.
 
     A configuration from Pacemaker may name Pacemaker's daemon, by its present or its former name. That is replaced too.
@@ -235,7 +235,7 @@ def _node_name(ws: WorkingSet, bundle: Resource, offset: int) -> str:
     return f"{bundle.id}-remote-{offset}" if name in ws.resource_by_id else name
 
 
-def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: BundleReplica) -> None:
+def _create_connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: BundleReplica) -> None:
     """Create the guest node of a replica and the remote connection to it."""
     name = _node_name(ws, bundle, replica.offset)
     xml = remote_connection_xml(
@@ -276,36 +276,44 @@ def _connection(ws: WorkingSet, bundle: Resource, info: BundleInfo, replica: Bun
 # loaded and shown, but nothing is done with it. The connection into its container is never probed, started or stopped,
 # its guest node is offline, and the container is an ordinary resource.
 
-WHY = "services inside this bundle cannot run"
+UNSUPPORTED_REASON = "services inside this bundle cannot run"
 
 
-def leads_into_resting(rsc: Resource) -> bool:
+def is_unsupported_connection(rsc: Resource) -> bool:
     """Return whether the resource is the connection into a container that does not run quorate's remote daemon."""
     info = rsc.parent.bundle if rsc.is_remote_connection and rsc.parent is not None else None
     return info is not None and not info.has_our_daemon
 
 
-def rest(ws: WorkingSet) -> None:
+def disable_unsupported_bundles(ws: WorkingSet) -> None:
     """In a quorate cluster, disable the connections into containers without quorate's daemon, and mark their guest
     nodes offline.
     """
-    if not ws.have_remote_nodes or not is_ours(ws):
+    if not ws.have_remote_nodes or not is_quorate_cib(ws):
         return
-    away = {rsc.index for rsc in ws.all_resources if leads_into_resting(rsc)}
-    if not away:
+    connection_indexes = {rsc.index for rsc in ws.all_resources if is_unsupported_connection(rsc)}
+    if not connection_indexes:
         return
-    gone = {node.index for node in ws.nodes if node.remote_resource is not None and node.remote_resource.index in away}
+    node_indexes = {
+        node.index
+        for node in ws.nodes
+        if node.remote_resource is not None and node.remote_resource.index in connection_indexes
+    }
     for node in ws.nodes:
-        if node.index in gone:
+        if node.index in node_indexes:
             node.online = node.unclean = node.unseen = node.remote_requires_reset = False
     for rsc in ws.all_resources:
-        if rsc.index in away:
+        if rsc.index in connection_indexes:
             rsc.managed = rsc.failed = rsc.blocked = False
             rsc.discovery = {node.index: Discovery.NEVER for node in ws.nodes}
             rsc.allowed = {node.index: -1_000_000 for node in ws.nodes}
-            set_next_role(rsc, Role.STOPPED, WHY)
+            set_next_role(rsc, Role.STOPPED, UNSUPPORTED_REASON)
     ws.early_actions = [
-        asked
-        for asked in ws.early_actions
-        if not (asked[1] is not None and asked[1].index in away or asked[2].index in gone)
+        early_action
+        for early_action in ws.early_actions
+        if not (
+            early_action[1] is not None
+            and early_action[1].index in connection_indexes
+            or early_action[2].index in node_indexes
+        )
     ]

@@ -16,7 +16,7 @@ from ..working_set import NodeKind, QuorumPolicy, Resource, ResourceVariant, Wor
 from . import options
 from .bundles import unpack_bundle
 from .nodes import add_node, unpack_nodes
-from .resources import KIND_OF_TAG, forget, guest_name, unpack_resource
+from .resources import KIND_OF_TAG, discard_resource, guest_name, unpack_resource
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -26,16 +26,16 @@ def unpack_configuration(ws: WorkingSet) -> None:
     configuration = ws.cib.find("configuration")
     if configuration is None:
         ws.warn("no-configuration", say("warnings.no-configuration"), level="error")
-        options.decode(ws)
+        options.unpack_options(ws)
         return
-    options.decode(ws)
+    options.unpack_options(ws)
     ws.has_quorum = is_true(ws.cib.get("have-quorum"), False)
     if ws.quorum_policy is QuorumPolicy.FENCE and not (ws.has_quorum or is_true(ws.cib.get("no-quorum-panic"), False)):
         ws.quorum_policy = QuorumPolicy.STOP
     for tag, target in (("rsc_defaults", "resource_defaults"), ("op_defaults", "op_defaults")):
         element = configuration.find(tag)
-        found = [child for child in element if child.tag == "meta_attributes"] if element is not None else []
-        setattr(ws, target, [*found, *old_sets(ws.cib, tag)])
+        meta_sets = [child for child in element if child.tag == "meta_attributes"] if element is not None else []
+        setattr(ws, target, [*meta_sets, *old_sets(ws.cib, tag)])
     unpack_nodes(ws, configuration.find("nodes"))
     resources = configuration.find("resources")
     ws.enable_unfencing = any(
@@ -63,12 +63,12 @@ def _is_connection(primitive: etree._Element) -> bool:
 def _create_remote_nodes(ws: WorkingSet, resources: etree._Element) -> None:
     """Create a node for each remote connection and guest that the resources define. Bundles create their own nodes."""
     for element in resources:
-        found: list[etree._Element] = (
+        primitives: list[etree._Element] = (
             [element]
             if element.tag == "primitive"
             else (list(element.iter("primitive")) if element.tag == "group" else [])
         )
-        for primitive in found:
+        for primitive in primitives:
             name = primitive.get("id") if _is_connection(primitive) else guest_name(primitive)
             if name and name not in ws.node_by_name:
                 add_node(ws, name, name, NodeKind.REMOTE)
@@ -97,17 +97,17 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
             continue
         rsc = unpack_resource(ws, element, None)
         if rsc is not None and rsc.kind is ResourceVariant.BUNDLE:
-            _add_parts(ws, rsc)
+            _add_bundle_parts(ws, rsc)
     for connection in implied:
-        _add_implied(ws, connection)
+        _add_guest_connection(ws, connection)
     for rsc in ws.all_resources:
         _link_container(ws, rsc)
     ws.resources.sort(key=lambda rsc: -rsc.priority)
     for node in ws.nodes:
         if node.kind is NodeKind.REMOTE and node.remote_resource is None:
-            leading = ws.resource_by_id.get(node.name)
-            if leading is not None:
-                node.remote_resource = leading
+            connection_rsc = ws.resource_by_id.get(node.name)
+            if connection_rsc is not None:
+                node.remote_resource = connection_rsc
     for node in ws.nodes:
         if node.is_guest:
             node.attributes["#kind"] = "container"
@@ -116,10 +116,10 @@ def _unpack_resources(ws: WorkingSet, resources: etree._Element) -> None:
             node.unclean = ws.startup_fencing and ws.fencing_enabled
 
 
-def _add_parts(ws: WorkingSet, bundle: Resource) -> None:
+def _add_bundle_parts(ws: WorkingSet, bundle: Resource) -> None:
     """Create the resources that a bundle implies, or drop the bundle if it is invalid."""
     if not unpack_bundle(ws, bundle, bundle.xml):
-        forget(ws, bundle)
+        discard_resource(ws, bundle)
     elif ws.symmetric:  # The bundle's own nodes are only known now.
         bundle.allowed = {node.index: node.base_score for node in ws.nodes if not node.exclusive}
         bundle.discovery.clear()
@@ -135,7 +135,7 @@ def _link_container(ws: WorkingSet, rsc: Resource) -> None:
             container.fillers.append(rsc)
 
 
-def _add_implied(ws: WorkingSet, connection: etree._Element) -> None:
+def _add_guest_connection(ws: WorkingSet, connection: etree._Element) -> None:
     """Add the connection to a guest node that a resource's `remote-node` meta attribute implies."""
     implied = unpack_resource(ws, connection, None)
     if implied is None:
@@ -154,7 +154,7 @@ _OPERATION_TIMES = {
     "start-delay": "warnings.delay-counts",
 }
 _META_TIMES = ("failure-timeout",)
-_TOLD_WHERE_READ = ("target-role", "requires")
+_CHECKED_ELSEWHERE = ("target-role", "requires")
 
 
 def check_values(ws: WorkingSet) -> None:
@@ -191,26 +191,26 @@ def check_values(ws: WorkingSet) -> None:
                 "amount", say("warnings.amount", name=str(pair.get("name")), owner=owner, value=text), owner, "error"
             )
     for expression in ws.cib.iterfind("configuration//expression"):
-        wanted = expression.get("value")
+        value = expression.get("value")
         if expression.get("type") not in ("integer", "number"):
             continue
         if (
             expression.get("value-source") in (None, "literal")
-            and wanted is not None
-            and not _is_number(wanted, expression.get("type"))
+            and value is not None
+            and not _is_number(value, expression.get("type"))
         ):
-            place = expression.get("id")
+            expression_id = expression.get("id")
             ws.warn(
                 "expression",
-                say("warnings.expression", name=str(place), value=wanted, type=str(expression.get("type"))),
-                place,
+                say("warnings.expression", name=str(expression_id), value=value, type=str(expression.get("type"))),
+                expression_id,
                 "error",
             )
 
 
 def _check_meta(ws: WorkingSet, pair: etree._Element) -> None:
     name, text, owner = pair.get("name") or "", pair.get("value"), _owner(pair)
-    report = None if text is None or name in _TOLD_WHERE_READ else check_resource_option(name, text, owner)
+    report = None if text is None or name in _CHECKED_ELSEWHERE else check_resource_option(name, text, owner)
     if report is not None:
         ws.warn(report.code, report.what, owner)
 
@@ -229,7 +229,7 @@ def _is_number(text: str, kind: str | None = "integer") -> bool:
 
 def _owner(element: etree._Element) -> str:
     """Return the id of the resource or node that contains the element."""
-    above = element.getparent()
-    while above is not None and above.tag in ("operations", "meta_attributes", "utilization", "op"):
-        above = above.getparent()
-    return "?" if above is None else above.get("id") or above.tag
+    parent = element.getparent()
+    while parent is not None and parent.tag in ("operations", "meta_attributes", "utilization", "op"):
+        parent = parent.getparent()
+    return "?" if parent is None else parent.get("id") or parent.tag

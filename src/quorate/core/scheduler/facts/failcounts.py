@@ -44,30 +44,30 @@ class FailTable:
         self.counts: dict[int, dict[str, list[tuple[str, str]]]] = {}
         self.times: dict[int, dict[str, list[tuple[str, str]]]] = {}
 
-    def of(self, node: Node) -> tuple[dict[str, list[tuple[str, str]]], dict[str, list[tuple[str, str]]]]:
+    def for_node(self, node: Node) -> tuple[dict[str, list[tuple[str, str]]], dict[str, list[tuple[str, str]]]]:
         """Return the node's (fail counts, last failures)."""
-        found = self.counts.get(node.index)
-        if found is None:
-            found = {}
+        counts = self.counts.get(node.index)
+        if counts is None:
+            counts = {}
             times: dict[str, list[tuple[str, str]]] = {}
             for name, value in node.attributes.items():
                 if name.startswith("fail-count-"):
                     rsc, _, operation = name[11:].partition("#")
-                    found.setdefault(rsc, []).append((operation, value))
+                    counts.setdefault(rsc, []).append((operation, value))
                 elif name.startswith("last-failure-"):
                     rsc, _, operation = name[13:].partition("#")
                     times.setdefault(rsc, []).append((operation, value))
-            self.counts[node.index] = found
+            self.counts[node.index] = counts
             self.times[node.index] = times
-        return found, self.times[node.index]
+        return counts, self.times[node.index]
 
 
 def fail_table(ws: WorkingSet) -> FailTable:
     table = ws.extra.get("failtable")
     if table is None:
         table = ws.extra["failtable"] = FailTable()
-    found: FailTable = table
-    return found
+    typed_table: FailTable = table
+    return typed_table
 
 
 def fail_count(
@@ -78,7 +78,7 @@ def fail_count(
     operation: Operation | None = None,
 ) -> FailCount:
     """Return how often `rsc` failed on `node`, and when it last did."""
-    counts, times = fail_table(ws).of(node)
+    counts, times = fail_table(ws).for_node(node)
     # A resource in a bundle's container may be reached through a node other than the container's host.
     fillers = rsc.fillers if Count.FILLERS in flags and not rsc.is_bundled else ()
     if not counts and not times and not fillers:
@@ -102,9 +102,9 @@ def fail_count(
         else:
             ws.recheck(expires)
     for filler in fillers:
-        more = fail_count(ws, node, filler, flags & ~Count.FILLERS)
-        count = add_scores(count, more.count)
-        last = max(last, more.last_failure)
+        filler_count = fail_count(ws, node, filler, flags & ~Count.FILLERS)
+        count = add_scores(count, filler_count.count)
+        last = max(last, filler_count.last_failure)
     return FailCount(count, last)
 
 

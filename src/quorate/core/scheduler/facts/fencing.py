@@ -37,11 +37,11 @@ def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = 
         assert container is not None
         if not container.failed and container.managed:
             node.remote_requires_reset = True
-            container.fail()
+            container.mark_failed()
         return
     if _is_dangling_guest(node):
         if node.remote_resource is not None:
-            node.remote_resource.fail()
+            node.remote_resource.mark_failed()
         return
     if node.is_remote_or_guest:
         connection = node.remote_resource
@@ -50,7 +50,7 @@ def fence_node(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool = 
     elif node.unclean:
         return
     node.unclean = True
-    _note_fencing(ws, node, reason, priority_delay)
+    _record_fencing(ws, node, reason, priority_delay)
 
 
 def _is_dangling_guest(node: Node) -> bool:
@@ -63,7 +63,7 @@ def _is_dangling_guest(node: Node) -> bool:
     )
 
 
-def _note_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool) -> None:
+def _record_fencing(ws: WorkingSet, node: Node, reason: Said, priority_delay: bool) -> None:
     if node.fence_reason is None:
         node.fence_reason = reason
     if ws.acting:

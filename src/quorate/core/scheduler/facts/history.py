@@ -23,8 +23,8 @@ from .activity import (
     apply_history,
     ban,
     ban_everywhere,
-    concerned,
-    note_sought,
+    hard_error_scope,
+    mark_sought,
     require_stop_of,
     set_active,
     set_next_role,
@@ -56,22 +56,24 @@ from .history_entries import (
     RUNNING_PROMOTED,
     UNIMPLEMENTED,
     active_span,
+    apply_shutdown_lock,
+    create_removed_resource,
     find_resource,
     in_order,
     is_masked_probe,
     is_probe,
-    note_shutdown_lock,
     parse_operation,
-    removed_resource,
-    seek_removed,
+    request_removed_probe,
 )
 from .history_migration import Migrations
-from .operations import DigestMatch, compare, needs_host_name, operation_settings
+from .operations import DigestMatch, compare_digests, needs_host_name, operation_settings
 
 if TYPE_CHECKING:
     from lxml import etree
 
-_MOVE_STATE = frozenset(("monitor", "start", "stop", "promote", "demote", "migrate_to", "migrate_from", "asyncmon"))
+_STATE_CHANGING_TASKS = frozenset(
+    ("monitor", "start", "stop", "promote", "demote", "migrate_to", "migrate_from", "asyncmon")
+)
 _PENDING_TEXT = {
     "start": "Starting",
     "stop": "Stopping",
@@ -110,24 +112,26 @@ def unpack_node_history(ws: WorkingSet, node: Node, state: etree._Element) -> No
         if unseen.is_unseen(operations):
             ws.extra.setdefault("doubts", []).append((node, element, identifier, operations))
             continue
-        _take_in(ws, node, element, identifier, operations)
-    _tie_removed_fillers(ws)
+        _unpack_lrm_resource(ws, node, element, identifier, operations)
+    _link_removed_fillers(ws)
 
 
-def unpack_doubts(ws: WorkingSet) -> None:
+def unpack_unseen_histories(ws: WorkingSet) -> None:
     """Unpack the deferred histories of unseen resources. All other histories must have been unpacked."""
     doubts = ws.extra.pop("doubts", [])
-    noted = [unseen.note_unseen(ws, *doubt) for doubt in doubts]
-    for doubt, found in zip(doubts, noted, strict=True):
-        if found is not None and found.is_served:
-            unseen.keep_off(ws, found)
+    noted = [unseen.record_unseen(ws, *doubt) for doubt in doubts]
+    for doubt, unseen_rsc in zip(doubts, noted, strict=True):
+        if unseen_rsc is not None and unseen_rsc.is_served:
+            unseen.ban_unseen(ws, unseen_rsc)
         else:
-            _take_in(ws, *doubt)
+            _unpack_lrm_resource(ws, *doubt)
     if doubts:
-        _tie_removed_fillers(ws)
+        _link_removed_fillers(ws)
 
 
-def _take_in(ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]) -> None:
+def _unpack_lrm_resource(
+    ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]
+) -> None:
     rsc = _unpack_resource_history(ws, node, element, identifier, operations)
     if rsc is not None and rsc.removed:
         container = element.get("container")
@@ -137,7 +141,7 @@ def _take_in(ws: WorkingSet, node: Node, element: etree._Element, identifier: st
             ws.extra.setdefault("removed_fillers", []).append(rsc)
 
 
-def _tie_removed_fillers(ws: WorkingSet) -> None:
+def _link_removed_fillers(ws: WorkingSet) -> None:
     """Link each removed resource that ran inside a container to that container."""
     for rsc in ws.extra.get("removed_fillers", ()):
         if rsc.container is None:
@@ -154,34 +158,34 @@ def _unpack_resource_history(
     if not operations and lock_time <= 0:
         if status_marks.is_sought(element):
             ws.extra.setdefault("doubted", set()).add((node.index, identifier))
-            seek_removed(ws, node, element)
+            request_removed_probe(ws, node, element)
             if node.index in ws.extra.get("holding", ()):
-                return _take_for_active(ws, node, identifier)
+                return _assume_active(ws, node, identifier)
         return None
     rsc = find_resource(ws, node, identifier)
     if rsc is None and operations:
-        rsc = removed_resource(ws, element)
+        rsc = create_removed_resource(ws, element)
     if rsc is None:
         return None
     if lock_time > 0:
-        note_shutdown_lock(ws, rsc, node, lock_time)
+        apply_shutdown_lock(ws, rsc, node, lock_time)
     if operations and all(is_probe(op) and op.status == PENDING and under_way.is_ours(op) for op in operations):
         ws.extra.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
-            note_sought(ws, rsc, node)
-    saved = rsc.role
+            mark_sought(ws, rsc, node)
+    previous_role = rsc.role
     rsc.role = Role.UNKNOWN
     ordered = in_order(operations)
     rsc.operations.extend(ordered)
-    if len(ordered) == 1 and _is_plain_absence(rsc, ordered[0]):
+    if len(ordered) == 1 and _is_inactive_probe(rsc, ordered[0]):
         rsc.role = Role.STOPPED
         set_next_role(rsc, Role.UNKNOWN, "not running")
         apply_history(ws, rsc, node, OnFail.IGNORE)
     else:
-        reader = _Reader(ws, rsc, node)
+        reader = _HistoryReader(ws, rsc, node)
         for operation in ordered:
             reader.read(operation)
-        _note_recurring(ws, rsc, node, ordered)
+        _record_recurring(ws, rsc, node, ordered)
         if (
             rsc.role is Role.UNKNOWN
             and node.index in ws.extra.get("holding", ())
@@ -192,12 +196,12 @@ def _unpack_resource_history(
     target = resource_options.target_role(rsc)
     if target is not None and (rsc.next_role is Role.UNKNOWN or target < rsc.next_role):
         set_next_role(rsc, target, "target-role")
-    if saved > rsc.role:
-        rsc.role = saved
+    if previous_role > rsc.role:
+        rsc.role = previous_role
     return rsc
 
 
-def _take_for_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
+def _assume_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     """Treat the resource as active, because the node has left and can no longer be probed."""
     rsc = find_resource(ws, node, identifier)
     if rsc is not None:
@@ -206,7 +210,7 @@ def _take_for_active(ws: WorkingSet, node: Node, identifier: str) -> Resource | 
     return rsc
 
 
-def _is_plain_absence(rsc: Resource, op: Operation) -> bool:
+def _is_inactive_probe(rsc: Resource, op: Operation) -> bool:
     """Return whether the entry is a probe that found the resource stopped, as expected.
 
     This is a fast path, because nearly every entry in a large cluster is one. `_HistoryReader` would conclude the same:
@@ -223,7 +227,7 @@ def _is_plain_absence(rsc: Resource, op: Operation) -> bool:
     )
 
 
-def _note_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Operation]) -> None:
+def _record_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Operation]) -> None:
     """Record the recurring operations that are still running on the node, so that actions are created for them."""
     if not node.online:
         return
@@ -236,7 +240,7 @@ def _note_recurring(ws: WorkingSet, rsc: Resource, node: Node, ordered: list[Ope
         ws.early_actions.append((op.task, rsc, node, f"{rsc.id}_{op.task}_{op.interval_ms}"))
 
 
-class _Reader:
+class _HistoryReader:
     """Processes one resource's history entries on one node, oldest first."""
 
     __slots__ = ("ws", "rsc", "node", "migrations", "last_failure", "on_fail")
@@ -251,10 +255,10 @@ class _Reader:
         """Update the resource's role and the required recovery from one entry."""
         ws, rsc, node = self.ws, self.rsc, self.node
         if op.status == PENDING and under_way.is_ours(op):
-            self._under_way(op)
+            self._on_in_flight(op)
             return
         if (
-            op.task not in _MOVE_STATE
+            op.task not in _STATE_CHANGING_TASKS
             or not DONE - 1 <= op.status <= NO_SECRETS
             or op.status == CANCELLED
             or (not 0 <= op.rc <= RC_MAX)
@@ -262,11 +266,11 @@ class _Reader:
             return
         # Check successful entries too: a fail count may remain from an earlier failure.
         if op.status != EXEC_NOT_INSTALLED:
-            op.expired = self._expired(op)
+            op.expired = self._check_expiry(op)
         is_masked = not rsc.is_bundled and is_masked_probe(op)
-        found = op.rc
-        self._remap(op, is_masked)
-        if op.expired and is_masked and found != op.expected_rc:
+        original_rc = op.rc
+        self._remap_result(op, is_masked)
+        if op.expired and is_masked and original_rc != op.expected_rc:
             if rsc.role <= Role.STOPPED:
                 rsc.role = Role.UNKNOWN  # It will be probed again.
             return
@@ -277,61 +281,61 @@ class _Reader:
                 ws.extra.setdefault("expired_recurring_ops", []).append(op)
                 return
         if is_masked:
-            self._settle(op, op.expected_rc)
-            self._record(op)
-            ban(ws, concerned(rsc), node, "masked-probe-failure")
+            self._on_success(op, op.expected_rc)
+            self._record_failure(op)
+            ban(ws, hard_error_scope(rsc), node, "masked-probe-failure")
             return
         if op.status == PENDING:
-            self._pending(op)
+            self._on_pending(op)
             return
         if op.status == DONE:
-            self._settle(op, op.rc)
+            self._on_success(op, op.rc)
             return
         settings = operation_settings(ws, rsc, node, op.task, op.interval_ms)
-        demand = settings.on_fail
+        recovery = settings.on_fail
         # No node is fenced for a resource that is not known to be running.
         if op.task == "stop" and op.xml.get(NEVER_BEGUN) == "true":
-            if rsc.removed or found == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
-                self._settle(op, op.expected_rc)
-                self._record(op)
-                ban(ws, concerned(rsc), node, "hard-error")
+            if rsc.removed or original_rc == NOT_INSTALLED or op.status == EXEC_NOT_INSTALLED:
+                self._on_success(op, op.expected_rc)
+                self._record_failure(op)
+                ban(ws, hard_error_scope(rsc), node, "hard-error")
                 return
-            demand = min(demand, OnFail.BLOCK)
+            recovery = min(recovery, OnFail.BLOCK)
         elif is_probe(op) and op.xml.get(NEVER_BEGUN) == "true":
-            demand = OnFail.BLOCK  # Its stop has failed before.
+            recovery = OnFail.BLOCK  # Its stop has failed before.
         if op.status == EXEC_NOT_INSTALLED:
-            if demand is OnFail.IGNORE:
+            if recovery is OnFail.IGNORE:
                 self.on_fail = OnFail.BAN
-            ban(ws, concerned(rsc), node, "hard-error")
-            self._failed(op, demand, settings.role_after_failure)
+            ban(ws, hard_error_scope(rsc), node, "hard-error")
+            self._on_failure(op, recovery, settings.role_after_failure)
             return
         if op.status == NOT_CONNECTED and node.is_remote_or_guest:
             connection = node.remote_resource
             if connection is not None and connection.managed:
-                connection.fail()
-        if demand is OnFail.IGNORE or (demand is OnFail.RESTART_CONTAINER and op.task == "stop"):
-            self._settle(op, op.expected_rc)
+                connection.mark_failed()
+        if recovery is OnFail.IGNORE or (recovery is OnFail.RESTART_CONTAINER and op.task == "stop"):
+            self._on_success(op, op.expected_rc)
             rsc.failure_ignored = True
-            self._record(op)
-            if demand is OnFail.RESTART_CONTAINER and self.on_fail <= OnFail.RESTART:
-                self.on_fail = demand
+            self._record_failure(op)
+            if recovery is OnFail.RESTART_CONTAINER and self.on_fail <= OnFail.RESTART:
+                self.on_fail = recovery
             return
-        self._failed(op, demand, settings.role_after_failure)
+        self._on_failure(op, recovery, settings.role_after_failure)
         if op.status == ERROR_HARD:
-            ban(ws, concerned(rsc), node, "hard-error")
+            ban(ws, hard_error_scope(rsc), node, "hard-error")
         elif op.status == ERROR_FATAL:
             for target in ws.nodes:
-                ban(ws, concerned(rsc), target, "fatal-error")
+                ban(ws, hard_error_scope(rsc), target, "fatal-error")
 
-    def _under_way(self, op: Operation) -> None:
+    def _on_in_flight(self, op: Operation) -> None:
         """Handle a pending operation that quorate itself has requested."""
-        if under_way.note(self.ws, self.rsc, self.node, op):
+        if under_way.record_pending(self.ws, self.rsc, self.node, op):
             self.on_fail = OnFail.IGNORE
             set_next_role(self.rsc, Role.UNKNOWN, "clear past failures")
-        self._may_have_left(op)
-        self._show(op)
+        self._stop_on_migration_target(op)
+        self._record_pending(op)
 
-    def _record(self, op: Operation) -> None:
+    def _record_failure(self, op: Operation) -> None:
         if op.failed:
             return
         op.failed = True
@@ -340,13 +344,13 @@ class _Reader:
 
     # Interpreting a result.
 
-    def _remap(self, op: Operation, is_masked: bool) -> None:
+    def _remap_result(self, op: Operation, is_masked: bool) -> None:
         """Adjust the entry's return code and execution status according to the expected result."""
         rsc = self.rsc
         if op.rc in (DEGRADED, DEGRADED_PROMOTED):
             op.rc = OK if op.rc == DEGRADED else RUNNING_PROMOTED
             if not op.expired and (not self.node.shutdown or self.node.online):
-                self._record(op)
+                self._record_failure(op)
         probe = is_probe(op)
         if is_masked:
             op.status = DONE
@@ -395,20 +399,20 @@ class _Reader:
     def _block_if_unrecoverable(self, op: Operation) -> None:
         if op.expired or op.task != "stop" or can_fence(self.ws, self.node):
             return
-        self.rsc.leave_alone()
+        self.rsc.mark_blocked()
 
-    def _expired(self, op: Operation) -> bool:
+    def _check_expiry(self, op: Operation) -> bool:
         """Return whether the entry has expired by failure-timeout. Also schedule the clearing of the fail count if that
         is due.
         """
         ws, rsc, node = self.ws, self.rsc, self.node
         expired = False
         last_failure_entry = op.id.endswith("_last_failure_0")
-        clear: str | None = None
+        clear_reason: str | None = None
         unexpired = 0
         if rsc.failure_timeout_ms > 0 and op.last_change is not None:
             timeout = rsc.failure_timeout_ms // 1000
-            if ws.now >= op.last_change + timeout and not self._keeps_failure(op):
+            if ws.now >= op.last_change + timeout and not self._must_keep_failure(op):
                 expired = True
             elif op.rc != op.target_rc:
                 ws.recheck(op.last_change + timeout)
@@ -416,18 +420,21 @@ class _Reader:
         if expired:
             if fail_count(ws, node, rsc, Count.DEFAULT, op).count:
                 if unexpired == 0:
-                    clear = "it expired"
+                    clear_reason = "it expired"
                 else:
                     expired = False
             elif last_failure_entry and rsc.remote_reconnect_ms:
-                clear = "reconnect interval is set"
+                clear_reason = "reconnect interval is set"
         if not expired and last_failure_entry and op.task in ("start", "monitor"):
             if needs_host_name(ws, rsc):
                 ws.deferred_checks.append((rsc, node, op))
-            elif compare(ws, rsc, node, op.xml, op.task, op.interval_ms) in (DigestMatch.RESTART, DigestMatch.ALL):
-                clear = "resource parameters have changed"
-        if clear is not None:
-            ws.early_actions.append(("clear_failcount", rsc, node, clear))
+            elif compare_digests(ws, rsc, node, op.xml, op.task, op.interval_ms) in (
+                DigestMatch.RESTART,
+                DigestMatch.ALL,
+            ):
+                clear_reason = "resource parameters have changed"
+        if clear_reason is not None:
+            ws.early_actions.append(("clear_failcount", rsc, node, clear_reason))
         if (
             expired
             and op.interval_ms == 0
@@ -437,7 +444,7 @@ class _Reader:
             expired = False
         return expired
 
-    def _keeps_failure(self, op: Operation) -> bool:
+    def _must_keep_failure(self, op: Operation) -> bool:
         """Return whether this is a failed connection to a remote node, which must not expire before the node is fenced."""
         rsc = self.rsc
         if (
@@ -451,7 +458,7 @@ class _Reader:
                 return True
         return False
 
-    def _pending(self, op: Operation) -> None:
+    def _on_pending(self, op: Operation) -> None:
         rsc = self.rsc
         failure = self.last_failure
         if (
@@ -467,10 +474,10 @@ class _Reader:
             set_active(rsc)
         elif op.task == "promote":
             rsc.role = Role.PROMOTED
-        self._may_have_left(op)
-        self._show(op)
+        self._stop_on_migration_target(op)
+        self._record_pending(op)
 
-    def _may_have_left(self, op: Operation) -> None:
+    def _stop_on_migration_target(self, op: Operation) -> None:
         """Require a stop on the target of a pending migration whose source is unclean, because the resource may have
         arrived there.
         """
@@ -478,7 +485,7 @@ class _Reader:
         if op.task == "migrate_to" and self.node.unclean and target is not None:
             require_stop_of(self.ws, self.rsc, target)
 
-    def _show(self, op: Operation) -> None:
+    def _record_pending(self, op: Operation) -> None:
         """Record a pending operation for the status display."""
         rsc = self.rsc
         if is_probe(op):
@@ -488,7 +495,7 @@ class _Reader:
             rsc.pending_task = _PENDING_TEXT.get(op.task)
             rsc.pending_node = self.node
 
-    def _settle(self, op: Operation, rc: int) -> None:
+    def _on_success(self, op: Operation, rc: int) -> None:
         """Update the role from a result that counts as a success, and clear the earlier failures that it supersedes."""
         rsc = self.rsc
         clears = False
@@ -516,7 +523,7 @@ class _Reader:
             clears = self.on_fail is OnFail.DEMOTE
             rsc.role = Role.UNPROMOTED
         elif op.task == "migrate_to":
-            self.migrations.migrated_away(op)
+            self.migrations.on_migrate_to_succeeded(op)
         elif rsc.role < Role.STARTED:
             set_active(rsc)
         if not clears:
@@ -527,24 +534,24 @@ class _Reader:
             self.on_fail = OnFail.IGNORE
             set_next_role(rsc, Role.UNKNOWN, "clear past failures")
 
-    def _failed(self, op: Operation, demand: OnFail, role_after: Role) -> None:
+    def _on_failure(self, op: Operation, recovery: OnFail, role_after: Role) -> None:
         ws, rsc, node = self.ws, self.rsc, self.node
         self.last_failure = op
         # Otherwise it is merely not installed on a node where it was not meant to run.
         if ws.symmetric or op.rc != NOT_INSTALLED:
-            self._record(op)
-        if self.on_fail < demand:
-            self.on_fail = demand
+            self._record_failure(op)
+        if self.on_fail < recovery:
+            self.on_fail = recovery
         if op.task == "stop":
             ban(ws, rsc, node, "__stop_fail__")
         elif op.task == "migrate_to":
-            self.migrations.migrate_to_failed(op)
+            self.migrations.on_migrate_to_failed(op)
         elif op.task == "migrate_from":
-            self.migrations.migrate_from_failed(op)
+            self.migrations.on_migrate_from_failed(op)
         elif op.task == "promote":
             rsc.role = Role.PROMOTED
         elif op.task == "demote":
-            if demand is OnFail.BLOCK:
+            if recovery is OnFail.BLOCK:
                 rsc.role = Role.PROMOTED
                 set_next_role(rsc, Role.STOPPED, "demote with on-fail=block")
             elif op.rc == NOT_RUNNING:

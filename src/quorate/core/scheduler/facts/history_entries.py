@@ -14,7 +14,7 @@ from quorate.model.values import INFINITY
 
 from ..working_set import Node, NodeKind, Operation, Requires, Resource, ResourceVariant, WorkingSet
 from . import nodes
-from .activity import note_sought
+from .activity import mark_sought
 from .failcounts import parse_score_integer, strip_instance
 from .options import seconds
 from .resources import create_instance, unpack_resource
@@ -30,7 +30,7 @@ DEGRADED, DEGRADED_PROMOTED = 190, 191
 RC_UNKNOWN = 193
 RC_MAX = 255
 _RC_UNKNOWN_TEXT = "193"
-_few_valued = functools.lru_cache(256)(
+_cached_integer = functools.lru_cache(256)(
     parse_score_integer
 )  # Thousands of entries have the same few intervals, results and states.
 # execution states
@@ -78,10 +78,10 @@ def parse_operation(element: etree._Element, node: Node, history_id: str) -> Ope
         identifier,
         get("operation_key") or identifier,
         task,
-        _few_valued(get("interval") or "0"),
+        _cached_integer(get("interval") or "0"),
         parse_score_integer(get("call-id") or "0"),
-        _few_valued(get("rc-code") or _RC_UNKNOWN_TEXT),
-        _few_valued(get("op-status") or "0"),
+        _cached_integer(get("rc-code") or _RC_UNKNOWN_TEXT),
+        _cached_integer(get("op-status") or "0"),
         node,
         history_id,
         element,
@@ -117,23 +117,23 @@ def compare_operations(a: Operation, b: Operation, same_node: bool = True) -> in
         if second >= 0 and first > second:
             return 1
         return 0
-    one, two = _magic(a), _magic(b)
-    if one is None or two is None:
+    key_a, key_b = _transition_key(a), _transition_key(b)
+    if key_a is None or key_b is None:
         return 0
-    if one[3] != two[3] or one[1] == two[1]:
+    if key_a[3] != key_b[3] or key_a[1] == key_b[1]:
         if b.call_id == -1:
             return -1
         if a.call_id == -1:
             return 1
         return 0
-    if (one[1] >= 0 and one[1] < two[1]) or two[1] == -1:
+    if (key_a[1] >= 0 and key_a[1] < key_b[1]) or key_b[1] == -1:
         return -1
-    if (two[1] >= 0 and one[1] > two[1]) or one[1] == -1:
+    if (key_b[1] >= 0 and key_a[1] > key_b[1]) or key_a[1] == -1:
         return 1
     return 0
 
 
-def _magic(op: Operation) -> tuple[int, int, int, str] | None:
+def _transition_key(op: Operation) -> tuple[int, int, int, str] | None:
     text = op.xml.get("transition-magic")
     if text is None:
         return parse_transition_key(op.xml.get("transition-key"))
@@ -186,7 +186,7 @@ def is_masked_probe(op: Operation) -> bool:
 # belongs to a resource that is no longer configured.
 
 
-def named(ws: WorkingSet, identifier: str) -> Resource | None:
+def primitive_by_name(ws: WorkingSet, identifier: str) -> Resource | None:
     """Return the primitive with this name. For an anonymous clone, return the first instance, which stands for all."""
     rsc = ws.resource_by_id.get(identifier)
     if rsc is not None:
@@ -200,7 +200,7 @@ def named(ws: WorkingSet, identifier: str) -> Resource | None:
 
 def find_resource(ws: WorkingSet, node: Node, identifier: str) -> Resource | None:
     """Return the configured resource that a node's history of this name belongs to, and set its `history_id`."""
-    rsc = named(ws, identifier)
+    rsc = primitive_by_name(ws, identifier)
     parent = rsc.top if rsc is not None else None
     if parent is not None and parent.kind is ResourceVariant.CLONE and not parent.unique:
         assert rsc is not None
@@ -223,45 +223,45 @@ def find_member(instance: Resource, base: str) -> Resource | None:
     if instance.kind is ResourceVariant.PRIMITIVE:
         return instance if strip_instance(instance.id) == base else None
     for child in instance.children:
-        found = find_member(child, base)
-        if found is not None:
-            return found
+        member = find_member(child, base)
+        if member is not None:
+            return member
     return None
 
 
 def _locations(rsc: Resource) -> list[Node]:
     """Return the nodes where an instance is active or about to be."""
     if rsc.kind is ResourceVariant.PRIMITIVE:
-        found = list(rsc.running_on)
-        if rsc.pending_node is not None and rsc.pending_node not in found:
-            found.append(rsc.pending_node)
-        return found
-    found = []
+        locations = list(rsc.running_on)
+        if rsc.pending_node is not None and rsc.pending_node not in locations:
+            locations.append(rsc.pending_node)
+        return locations
+    locations = []
     for child in rsc.children:
         for node in _locations(child):
-            if node not in found:
-                found.append(node)
-    return found
+            if node not in locations:
+                locations.append(node)
+    return locations
 
 
 def _anonymous_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
     """Return the member of the anonymous clone instance to which the node's history is assigned. Create an instance if
     none is free.
     """
-    found = _free_instance(ws, node, clone, base)
+    member = _free_instance(ws, node, clone, base)
     if (
-        found is not None
-        and found.requires < Requires.FENCING
+        member is not None
+        and member.requires < Requires.FENCING
         and (not node.online or node.unclean)
         and not node.is_guest
         and not _is_everywhere(ws, clone)
     ):
-        found = None
-    if found is None:
+        member = None
+    if member is None:
         instance = create_instance(ws, clone)
         if instance is not None:
-            found = find_member(instance, base)
-    return found
+            member = find_member(instance, base)
+    return member
 
 
 def _free_instance(ws: WorkingSet, node: Node, clone: Resource, base: str) -> Resource | None:
@@ -288,7 +288,7 @@ def _is_everywhere(ws: WorkingSet, clone: Resource) -> bool:
     return not clone.unique and clone.clone.clone_max == len(ws.nodes)
 
 
-def removed_resource(ws: WorkingSet, element: etree._Element) -> Resource | None:
+def create_removed_resource(ws: WorkingSet, element: etree._Element) -> Resource | None:
     """Create an orphan: a resource that only exists in the history."""
     primitive = etree.Element("primitive")
     for name in ("id", "class", "provider", "type"):
@@ -320,17 +320,17 @@ def removed_resource(ws: WorkingSet, element: etree._Element) -> Resource | None
     return rsc
 
 
-def seek_removed(ws: WorkingSet, node: Node, element: etree._Element) -> None:
+def request_removed_probe(ws: WorkingSet, node: Node, element: etree._Element) -> None:
     """Request a probe for a removed resource on a node where it may be running and nothing else is known.
 
     Configured resources are probed anyway. A removed one is probed with the agent that its history records.
     """
-    rsc = named(ws, str(element.get("id"))) or removed_resource(ws, element)
+    rsc = primitive_by_name(ws, str(element.get("id"))) or create_removed_resource(ws, element)
     if rsc is not None and rsc.removed:
-        note_sought(ws, rsc, node)
+        mark_sought(ws, rsc, node)
 
 
-def note_shutdown_lock(ws: WorkingSet, rsc: Resource, node: Node, lock_time: int) -> None:
+def apply_shutdown_lock(ws: WorkingSet, rsc: Resource, node: Node, lock_time: int) -> None:
     """Lock the resource to the node that was shut down, or record that the lock has expired."""
     expires = lock_time + seconds(ws.shutdown_lock_ms) + 1
     if ws.shutdown_lock_ms > 0 and ws.now >= expires:

@@ -24,33 +24,33 @@ class Migrations:
     def _history(self, node_name: str) -> list[Operation]:
         entries: dict[tuple[str, str], list[Operation]] = self.ws.extra.get("histories", {})
         name = self.rsc.history_id
-        found = entries.get((node_name, name))
-        if found is None:
-            found = _read_ahead(self.ws, node_name, name)
-        return found
+        operations = entries.get((node_name, name))
+        if operations is None:
+            operations = _read_ahead(self.ws, node_name, name)
+        return operations
 
-    def _newer_state(self, node_name: str, departure: Operation | None, arrival: Operation | None) -> bool:
+    def _has_newer_state(self, node_name: str, departure: Operation | None, arrival: Operation | None) -> bool:
         """Return whether that node's history has something newer than the migration.
 
         The comparison uses the migration's entry on that same node, because call ids are more reliable than clocks.
         """
         op = arrival or departure
         assert op is not None
-        if node_name == op.xml.get("migrate_target") and _arrives(self.ws, self.rsc.history_id, op):
+        if node_name == op.xml.get("migrate_target") and _is_arriving(self.ws, self.rsc.history_id, op):
             return False
         if departure is not None and node_name == op.xml.get("migrate_source"):
             op = departure
-        if self._acted_after(node_name, op):
+        if self._has_acted_after(node_name, op):
             return True
         monitors = [entry for entry in self._history(node_name) if entry.task == "monitor"]
         if len(monitors) != 1 or monitors[0].rc != NOT_RUNNING or monitors[0].status != DONE:
             return False
         return compare_operations(monitors[0], op, node_name == op.node.name) > 0
 
-    def _unknown_on(self, node_name: str) -> bool:
+    def _is_unknown_on(self, node_name: str) -> bool:
         return not any(entry.rc != RC_UNKNOWN for entry in self._history(node_name))
 
-    def _acted_after(self, node_name: str, op: Operation) -> bool:
+    def _has_acted_after(self, node_name: str, op: Operation) -> bool:
         """Return whether the node's history has a start, stop or migration that is newer than `op`."""
         same = node_name == op.node.name
         return any(
@@ -60,40 +60,45 @@ class Migrations:
             for entry in self._history(node_name)
         )
 
-    def _end(self, node_name: str, task: str, other: str, name: str) -> Operation | None:
+    def _find_entry(self, node_name: str, task: str, peer_attribute: str, peer_name: str) -> Operation | None:
         """Return the entry for `task` in that node's history whose `peer_attribute` is `peer_name`, or None."""
         return next(
-            (entry for entry in self._history(node_name) if entry.task == task and entry.xml.get(other) == name), None
+            (
+                entry
+                for entry in self._history(node_name)
+                if entry.task == task and entry.xml.get(peer_attribute) == peer_name
+            ),
+            None,
         )
 
     def _arrival(self, departure: Operation, source: str, target: str) -> Operation | None:
         """Return the target's entry for the same migration. An entry that exists before the target has reported is from
         an earlier migration.
         """
-        if _arrives(self.ws, self.rsc.history_id, departure):
+        if _is_arriving(self.ws, self.rsc.history_id, departure):
             return None
-        return self._end(target, "migrate_from", "migrate_source", source)
+        return self._find_entry(target, "migrate_from", "migrate_source", source)
 
-    def _ends(self, op: Operation) -> tuple[str, str] | None:
+    def _source_and_target(self, op: Operation) -> tuple[str, str] | None:
         source, target = op.xml.get("migrate_source"), op.xml.get("migrate_target")
         if source is None or target is None:
             return None
         return source, target
 
-    def migrated_away(self, op: Operation) -> None:
+    def on_migrate_to_succeeded(self, op: Operation) -> None:
         """Handle a successful migrate_to. Depending on the target's history, the migration is dangling, partial or
         failed.
         """
         ws, rsc = self.ws, self.rsc
-        ends = self._ends(op)
+        ends = self._source_and_target(op)
         if ends is None:
             return
         source, target = ends
-        source_newer = self._acted_after(source, op)
+        source_newer = self._has_acted_after(source, op)
         arrival = self._arrival(op, source, target)
         if arrival is not None and source_newer:
             return
-        target_newer = self._newer_state(target, op, arrival)
+        target_newer = self._has_newer_state(target, op, arrival)
         if source_newer and target_newer:
             return
         if arrival is not None and arrival.xml.get("rc-code") == "0" and arrival.xml.get("op-status", "0") == "0":
@@ -103,50 +108,50 @@ class Migrations:
                 rsc.dangling.append(node)
             return
         rsc.role = Role.STARTED
-        online_target = self._online(target)
+        online_target = self._online_node(target)
         pending = arrival is None or parse_score_integer(arrival.xml.get("op-status") or "0") == PENDING
-        if pending and online_target is not None and self._unknown_on(target):
+        if pending and online_target is not None and self._is_unknown_on(target):
             return  # The history was cleaned up there, so the target will be probed.
         if online_target is not None and not target_newer:
             add_running(ws, rsc, online_target)
-            source_node = self._online(source)
+            source_node = self._online_node(source)
             if pending and source_node is not None:
                 rsc.partial_target = online_target
                 rsc.partial_source = source_node
         elif not pending or not source_newer:
-            rsc.fail()
+            rsc.mark_failed()
             rsc.migratable = False
 
-    def migrate_to_failed(self, op: Operation) -> None:
-        ends = self._failed_ends(op)
+    def on_migrate_to_failed(self, op: Operation) -> None:
+        ends = self._record_failed_migration(op)
         if ends is None:
             return
         source, target = ends
-        arrival = _succeeded(self._arrival(op, source, target))
-        if not self._unknown_on(target) and not self._newer_state(target, op, arrival):
-            self._runs_on(target)
-        elif not self._acted_after(source, op):
+        arrival = _if_succeeded(self._arrival(op, source, target))
+        if not self._is_unknown_on(target) and not self._has_newer_state(target, op, arrival):
+            self._mark_running_on(target)
+        elif not self._has_acted_after(source, op):
             self.rsc.dangling.append(self.node)  # The target's state is known, or will be probed.
 
-    def migrate_from_failed(self, op: Operation) -> None:
-        ends = self._failed_ends(op)
+    def on_migrate_from_failed(self, op: Operation) -> None:
+        ends = self._record_failed_migration(op)
         if ends is None:
             return
         source, target = ends
-        departure = _succeeded(self._end(source, "migrate_to", "migrate_target", target))
-        if not self._unknown_on(source) and not self._newer_state(source, departure, op):
-            self._runs_on(source)
+        departure = _if_succeeded(self._find_entry(source, "migrate_to", "migrate_target", target))
+        if not self._is_unknown_on(source) and not self._has_newer_state(source, departure, op):
+            self._mark_running_on(source)
 
-    def _failed_ends(self, op: Operation) -> tuple[str, str] | None:
+    def _record_failed_migration(self, op: Operation) -> tuple[str, str] | None:
         """Mark the resource as started, because a failed migration leaves it active somewhere. Return the source and
         the target.
         """
-        ends = self._ends(op)
+        ends = self._source_and_target(op)
         if ends is not None:
             self.rsc.role = Role.STARTED
         return ends
 
-    def _online(self, node_name: str) -> Node | None:
+    def _online_node(self, node_name: str) -> Node | None:
         node = self.ws.node_by_name.get(node_name)
         return node if node is not None and (node.online or self._is_connected(node)) else None
 
@@ -158,22 +163,24 @@ class Migrations:
         connection = node.remote_resource
         if connection is None or node.unpacked:
             return False
-        hosts = {each.name for each in self.ws.nodes if each.online and not each.is_remote_or_guest}
-        states = (each for each in self.ws.cib.iterfind("status/node_state") if each.get("uname") in hosts)
-        histories = (each for state in states for each in state.iterfind("lrm/lrm_resources/lrm_resource"))
-        return any(each.get("id") == connection.history_id and may_run(each) for each in histories)
+        hosts = {host.name for host in self.ws.nodes if host.online and not host.is_remote_or_guest}
+        states = (
+            node_state for node_state in self.ws.cib.iterfind("status/node_state") if node_state.get("uname") in hosts
+        )
+        histories = (history for state in states for history in state.iterfind("lrm/lrm_resources/lrm_resource"))
+        return any(history.get("id") == connection.history_id and may_run(history) for history in histories)
 
-    def _runs_on(self, node_name: str) -> None:
-        node = self._online(node_name)
+    def _mark_running_on(self, node_name: str) -> None:
+        node = self._online_node(node_name)
         if node is not None:
             add_running(self.ws, self.rsc, node)
 
 
-def _succeeded(entry: Operation | None) -> Operation | None:
+def _if_succeeded(entry: Operation | None) -> Operation | None:
     return entry if entry is not None and entry.rc == OK and entry.status == DONE else None
 
 
-def _arrives(ws: WorkingSet, identifier: str, op: Operation) -> bool:
+def _is_arriving(ws: WorkingSet, identifier: str, op: Operation) -> bool:
     """Return whether quorate's log marks the resource as still arriving: the source has released it, and the target has
     not reported since.
 
@@ -181,18 +188,22 @@ def _arrives(ws: WorkingSet, identifier: str, op: Operation) -> bool:
     """
     for state in ws.cib.iterfind("status/node_state"):
         if state.get("uname") == op.xml.get("migrate_target"):
-            found = (each for each in state.iterfind("lrm/lrm_resources/lrm_resource") if each.get("id") == identifier)
-            return any(each.get(ARRIVING) == op.xml.get("migrate_source") for each in found)
+            histories = (
+                history
+                for history in state.iterfind("lrm/lrm_resources/lrm_resource")
+                if history.get("id") == identifier
+            )
+            return any(history.get(ARRIVING) == op.xml.get("migrate_source") for history in histories)
     return False
 
 
 def _read_ahead(ws: WorkingSet, node_name: str, identifier: str) -> list[Operation]:
     """Return the resource's entries on a node whose history has not been unpacked yet."""
     cache: dict[tuple[str, str], list[Operation]] = ws.extra.setdefault("read_ahead", {})
-    found = cache.get((node_name, identifier))
-    if found is not None:
-        return found
-    found = []
+    operations = cache.get((node_name, identifier))
+    if operations is not None:
+        return operations
+    operations = []
     node = ws.node_by_name.get(node_name)
     section = ws.cib.find("status")
     if section is not None and node is not None:
@@ -203,6 +214,6 @@ def _read_ahead(ws: WorkingSet, node_name: str, identifier: str) -> list[Operati
                         for child in element:
                             operation = parse_operation(child, node, identifier)
                             if operation is not None:
-                                found.append(operation)
-    cache[(node_name, identifier)] = found
-    return found
+                                operations.append(operation)
+    cache[(node_name, identifier)] = operations
+    return operations

@@ -12,7 +12,7 @@ from quorate.model.cib.bundles import RESTING
 from quorate.model.cib.status_marks import ORIGIN
 from quorate.model.rules import RuleInput
 from quorate.model.sentences import say
-from quorate.model.values import parse_score, whole
+from quorate.model.values import parse_digits, parse_score
 
 from ..working_set import BundleInfo, Node, NodeKind, Role, WorkingSet
 from .options import sets_of
@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 def _node_order(node: Node) -> list[tuple[int, int, str]]:
     """Return a key for natural sorting, in which digits in a node name compare as numbers."""
     return [
-        (0, whole(part), "") if part.isdecimal() else (1, 0, part) for part in re.findall(r"\d+|\D+", node.name.lower())
+        (0, parse_digits(part), "") if part.isdecimal() else (1, 0, part)
+        for part in re.findall(r"\d+|\D+", node.name.lower())
     ]
 
 
@@ -57,8 +58,8 @@ def _set_site_name(ws: WorkingSet, node: Node) -> None:
 
 
 def read_node_attributes(ws: WorkingSet, node: Node, element: etree._Element, overwrite: bool) -> None:
-    given = RuleInput(now=ws.now, node_attributes=node.attributes)
-    sets_of(ws, element, "instance_attributes").merge(node.attributes, given, ws, overwrite)
+    rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
+    sets_of(ws, element, "instance_attributes").merge(node.attributes, rule_input, ws, overwrite)
     _set_site_name(ws, node)
 
 
@@ -78,17 +79,17 @@ def unpack_nodes(ws: WorkingSet, nodes: etree._Element | None) -> None:
             continue
         node = add_node(ws, node_id, name, kind, parse_score(element.get("score"), 0) or 0)
         read_node_attributes(ws, node, element, False)
-        given = RuleInput(now=ws.now, node_attributes=node.attributes)
-        sets_of(ws, element, "utilization").merge(node.utilization, given, ws)
+        rule_input = RuleInput(now=ws.now, node_attributes=node.attributes)
+        sets_of(ws, element, "utilization").merge(node.utilization, rule_input, ws)
 
 
 # A quorate cluster differs from Pacemaker in its connections to guests. A CIB from Pacemaker is scheduled as Pacemaker
 # would.
 
-OURS = "quorate-"  # The prefix of the dc-version option in a quorate cluster.
+DC_VERSION_PREFIX = "quorate-"  # The prefix of the dc-version option in a quorate cluster.
 
 
-def is_ours(ws: WorkingSet) -> bool:
+def is_quorate_cib(ws: WorkingSet) -> bool:
     """Return whether the CIB comes from a quorate cluster rather than from Pacemaker.
 
     A replaced configuration may lack dc-version, so the node states are checked too: only the cluster writes those.
@@ -96,12 +97,12 @@ def is_ours(ws: WorkingSet) -> bool:
     known = ws.extra.get("is_ours")
     if known is None:
         states = ws.cib.iterfind("status/node_state")
-        is_named = (ws.options.dc_version or "").startswith(OURS)
+        is_named = (ws.options.dc_version or "").startswith(DC_VERSION_PREFIX)
         known = ws.extra["is_ours"] = is_named or any(state.get("crm-debug-origin") == ORIGIN for state in states)
     return bool(known)
 
 
-def is_looked_for(ws: WorkingSet, node: Node) -> bool:
+def is_guest_being_probed(ws: WorkingSet, node: Node) -> bool:
     """Return whether a guest only appears to be offline, because its container or connection is being probed again and
     nothing has failed.
 
@@ -109,7 +110,7 @@ def is_looked_for(ws: WorkingSet, node: Node) -> bool:
     would restart everything that runs there.
     """
     connection = node.remote_resource
-    if connection is None or connection.container is None or "doubted" not in ws.extra or not is_ours(ws):
+    if connection is None or connection.container is None or "doubted" not in ws.extra or not is_quorate_cib(ws):
         return False
     parts = (connection, connection.container)
     doubted = {name for index, name in ws.extra["doubted"] if ws.nodes[index].online and not ws.nodes[index].unclean}
@@ -121,4 +122,4 @@ def is_looked_for(ws: WorkingSet, node: Node) -> bool:
 
 def runs_our_daemon(ws: WorkingSet, info: BundleInfo) -> bool:
     """Return whether `quorate remote` is the main process of the bundle's containers."""
-    return info.child is not None and info.agent != "rkt" and is_ours(ws) and RESTING not in ws.cib.attrib
+    return info.child is not None and info.agent != "rkt" and is_quorate_cib(ws) and RESTING not in ws.cib.attrib

@@ -8,7 +8,7 @@ import enum
 from typing import TYPE_CHECKING
 
 from quorate.model.cib.digests import parameters_digest
-from quorate.model.fencing.devices import is_of_every_device
+from quorate.model.fencing.devices import is_cluster_parameter
 from quorate.model.rules import RuleInput
 from quorate.model.secrets import MASKED
 from quorate.model.sentences import say
@@ -74,10 +74,10 @@ def find_config(
 
 
 def _config_for(rsc: Resource, task: str, interval_ms: int) -> ConfiguredOperation | None:
-    found = find_config(rsc, task, interval_ms, True)
-    if found is None and interval_ms == 0 and task in ("migrate_to", "migrate_from"):
-        found = find_config(rsc, "migrate", 0)
-    return found
+    config = find_config(rsc, task, interval_ms, True)
+    if config is None and interval_ms == 0 and task in ("migrate_to", "migrate_from"):
+        config = find_config(rsc, "migrate", 0)
+    return config
 
 
 def _shortest_monitor(rsc: Resource) -> ConfiguredOperation | None:
@@ -93,19 +93,19 @@ def operation_settings(
     """
     cache: dict[object, OperationSettings] = ws.extra.setdefault("op_settings", {})
     key = (rsc.index, task, interval_ms)
-    found = cache.get(key)
-    if found is None:
-        if _is_plain(ws, rsc, task, interval_ms):
-            found = cache.get(task)
-            if found is None:
-                found = cache[task] = _read_settings(ws, rsc, node, task, interval_ms)
+    settings = cache.get(key)
+    if settings is None:
+        if _has_default_settings(ws, rsc, task, interval_ms):
+            settings = cache.get(task)
+            if settings is None:
+                settings = cache[task] = _read_settings(ws, rsc, node, task, interval_ms)
         else:
-            found = _read_settings(ws, rsc, node, task, interval_ms)
-        cache[key] = found
-    return found
+            settings = _read_settings(ws, rsc, node, task, interval_ms)
+        cache[key] = settings
+    return settings
 
 
-def _is_plain(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int) -> bool:
+def _has_default_settings(ws: WorkingSet, rsc: Resource, task: str, interval_ms: int) -> bool:
     """Return whether no configuration affects the operation, in which case all such resources share the same settings
     for the task.
     """
@@ -125,7 +125,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
     config = configured.xml if configured is not None else None
     is_probe = task == "monitor" and interval_ms == 0
     meta: dict[str, str] = {}
-    given = RuleInput(
+    rule_input = RuleInput(
         now=ws.now,
         resource_class=rsc.agent_class or None,
         resource_provider=rsc.agent_provider,
@@ -135,7 +135,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
     )
     if config is not None:
         if len(config):
-            sets_of(ws, config, "meta_attributes").merge(meta, given, ws)
+            sets_of(ws, config, "meta_attributes").merge(meta, rule_input, ws)
         for name, value in config.attrib.items():
             if name != "id":
                 meta[str(name)] = str(value)
@@ -147,7 +147,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
         defaults = ws.extra.get("op_defaults")
         if defaults is None:
             defaults = ws.extra["op_defaults"] = AttributeSets(ws, ws.op_defaults)
-        defaults.merge(meta, given, ws)
+        defaults.merge(meta, rule_input, ws)
     meta.pop("id", None)
     if interval_ms > 0:
         meta["interval"] = str(interval_ms)
@@ -155,7 +155,7 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
         meta.pop("interval", None)
     settings = OperationSettings(meta=meta)
     if config is not None and len(config):
-        sets_of(ws, config, "instance_attributes").merge(settings.extra, given, ws)
+        sets_of(ws, config, "instance_attributes").merge(settings.extra, rule_input, ws)
     timeout = parse_interval_ms(meta.get("timeout"), None)
     if rsc.is_fencing_device and (task in ("start",) or is_probe):
         device = parameters(ws, rsc, node).get("pcmk_monitor_timeout")
@@ -163,12 +163,12 @@ def _read_settings(ws: WorkingSet, rsc: Resource, node: Node | None, task: str, 
             timeout = parse_interval_ms(device, timeout)
     settings.timeout_ms = timeout if timeout is not None and timeout > 0 else DEFAULT_TIMEOUT_MS
     meta["timeout"] = str(settings.timeout_ms)
-    _start_delay(ws, meta, interval_ms)
-    _on_fail(ws, rsc, task, interval_ms, meta, settings, configured)
+    _set_start_delay(ws, meta, interval_ms)
+    _set_on_fail(ws, rsc, task, interval_ms, meta, settings, configured)
     return settings
 
 
-def _start_delay(ws: WorkingSet, meta: dict[str, str], interval_ms: int) -> None:
+def _set_start_delay(ws: WorkingSet, meta: dict[str, str], interval_ms: int) -> None:
     """Normalize `start-delay` to milliseconds, or derive it from `interval-origin`."""
     delay = meta.get("start-delay")
     if delay is not None:
@@ -188,7 +188,7 @@ def _start_delay(ws: WorkingSet, meta: dict[str, str], interval_ms: int) -> None
             meta["start-delay"] = str((seconds - rest) % seconds * 1000 if rest else 0)
 
 
-def _on_fail(
+def _set_on_fail(
     ws: WorkingSet,
     rsc: Resource,
     task: str,
@@ -259,18 +259,18 @@ def _check_on_fail(
         # several.
         for op in rsc.configured:
             policy = op.xml.get("on-fail")
-            if policy is not None and policy.lower() != "demote" and _watches_promoted(op) and op.enabled:
+            if policy is not None and policy.lower() != "demote" and _is_promoted_monitor(op) and op.enabled:
                 meta["on-fail"] = policy
     elif (
         text is not None
         and text.lower() == "demote"
-        and not (config is not None and (config.name == "promote" or _watches_promoted(config)))
+        and not (config is not None and (config.name == "promote" or _is_promoted_monitor(config)))
     ):
         ws.warn("on-fail", say("warnings.on-fail-demote", resource=rsc.id, operation=task), rsc.id)
         del meta["on-fail"]
 
 
-def _watches_promoted(op: ConfiguredOperation) -> bool:
+def _is_promoted_monitor(op: ConfiguredOperation) -> bool:
     return op.name == "monitor" and op.interval_ms > 0 and op.role is Role.PROMOTED
 
 
@@ -299,23 +299,23 @@ def operation_parameters(
     operation.
     """
     settings = operation_settings(ws, rsc, node, task, interval_ms)
-    found = {
+    pairs = {
         name: value
         for name, value in parameters(ws, rsc, node).items()
         if name not in _DROPPED and not name.startswith("CRM_meta_")
     }
-    if rsc.is_remote_connection and found.get("addr") == "#uname" and rsc.container is not None:
+    if rsc.is_remote_connection and pairs.get("addr") == "#uname" and rsc.container is not None:
         host = rsc.container.assigned or current_node(rsc.container)
         if host is not None:
-            found["addr"] = host.name
+            pairs["addr"] = host.name
     for name, value in settings.extra.items():
-        found.setdefault(name, value)
+        pairs.setdefault(name, value)
     if interval_ms:
-        found["CRM_meta_timeout"] = str(settings.timeout_ms)
-    return found
+        pairs["CRM_meta_timeout"] = str(settings.timeout_ms)
+    return pairs
 
 
-def compare(
+def compare_digests(
     ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
 ) -> DigestMatch:
     """Compare a history entry's digests with the current configuration."""
@@ -323,7 +323,7 @@ def compare(
     if (
         secure is not None
         and _is_masked(ws, rsc, node, entry)
-        and _is_the_rest_equal(ws, rsc, node, entry, task, interval_ms)
+        and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms)
     ):
         return DigestMatch.MATCH
     recorded = entry.get("op-digest")
@@ -349,7 +349,7 @@ def compare(
         cache[key] = current
     if current == recorded:
         return DigestMatch.MATCH
-    if secure is not None and rsc.parameters_vary and _is_the_rest_equal(ws, rsc, node, entry, task, interval_ms):
+    if secure is not None and rsc.parameters_vary and _is_secure_digest_equal(ws, rsc, node, entry, task, interval_ms):
         return DigestMatch.MATCH
     if interval_ms == 0 and operation_settings(ws, rsc, node, task, interval_ms).extra:
         return DigestMatch.RESTART
@@ -358,11 +358,11 @@ def compare(
 
 def _is_masked(ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element) -> bool:
     """Return whether this is a saved CIB whose secrets were masked, so that only the other parameters can be compared."""
-    found = parameters(ws, rsc, node)
-    return any(found.get(name) in ("****", MASKED) for name in (entry.get("op-secure-params") or "").split())
+    pairs = parameters(ws, rsc, node)
+    return any(pairs.get(name) in ("****", MASKED) for name in (entry.get("op-secure-params") or "").split())
 
 
-def _is_the_rest_equal(
+def _is_secure_digest_equal(
     ws: WorkingSet, rsc: Resource, node: Node, entry: etree._Element, task: str, interval_ms: int
 ) -> bool:
     """Return whether the parameters that are not secret match the entry's op-secure-digest."""
@@ -385,7 +385,9 @@ def add_fencing_digests(ws: WorkingSet, action: Action, node: Node) -> None:
         if not rsc.is_unfencing_device:
             continue
         pairs = parameters(ws, rsc, node)
-        public = {name: value for name, value in pairs.items() if name not in _SECRET and not is_of_every_device(name)}
+        public = {
+            name: value for name, value in pairs.items() if name not in _SECRET and not is_cluster_parameter(name)
+        }
         all_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(pairs)}"
         secure_entry = f"{rsc.id}:{rsc.agent_type}:{parameters_digest(public)}"
         everything += all_entry + ","

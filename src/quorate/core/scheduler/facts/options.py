@@ -25,20 +25,20 @@ def seconds(span_ms: int) -> int:
     return max(1, (span_ms + 500) // 1000) if span_ms else 0
 
 
-def decode(ws: WorkingSet) -> None:
+def unpack_options(ws: WorkingSet) -> None:
     """Fill the working set's options from the configuration, as of `ws.now`."""
     reading = read_options(ws.cib, ws.now)
     ws.recheck(reading.next_change)
-    _tell_problems(ws, reading.problems)
+    _report_rule_problems(ws, reading.problems)
     for doubt in reading.doubts:
         if doubt.default is None:
-            said = say("warnings.option", problem=doubt.text)
+            message = say("warnings.option", problem=doubt.text)
         else:
-            said = say("warnings.option-default", problem=doubt.text, default=doubt.default)
-        ws.warn("option-value", said, doubt.name, "error")
+            message = say("warnings.option-default", problem=doubt.text, default=doubt.default)
+        ws.warn("option-value", message, doubt.name, "error")
     options = ws.options = reading.options
     ws.options_set = reading.given
-    ws.undefended = options.undefended
+    ws.undefended = options.is_undefended
     ws.fencing_enabled = options.stonith_enabled
     ws.fencing_action = options.stonith_action
     ws.fencing_timeout_ms = options.stonith_timeout_ms
@@ -79,7 +79,7 @@ def _health_score(ws: WorkingSet, text: str) -> int:
     return parse_score(text) or 0
 
 
-def health_scores(ws: WorkingSet) -> None:
+def update_node_health(ws: WorkingSet) -> None:
     """Set each node's health to the sum of its health attributes and the base score."""
     base = ws.options.node_health_base
     for node in ws.nodes:
@@ -106,10 +106,10 @@ def resolve(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
     index: IdIndex | None = ws.extra.get("ids")
     if index is None:
         index = ws.extra["ids"] = IdIndex(ws.cib)
-    found = index.find(reference, str(element.tag))
-    if found is None:
+    target = index.find(reference, str(element.tag))
+    if target is None:
         ws.warn("id-ref", say("warnings.id-ref", reference=reference, element=str(element.tag)), element.get("id"))
-    return found
+    return target
 
 
 class AttributeSets(PairSets):
@@ -120,22 +120,24 @@ class AttributeSets(PairSets):
     def __init__(self, ws: WorkingSet, blocks: Iterable[etree._Element], first_id: str | None = None) -> None:
         super().__init__(blocks, partial(resolve, ws), first_id)
 
-    def merge(self, into: dict[str, str], given: RuleInput | None, ws: WorkingSet, overwrite: bool = False) -> None:
+    def merge(
+        self, into: dict[str, str], rule_input: RuleInput | None, ws: WorkingSet, overwrite: bool = False
+    ) -> None:
         """Put the values into `into`, as `apply` does. Record the rules' problems and their next change time in the
         working set.
         """
-        self.apply(into, given, overwrite)
-        if self.has_rules and given is not None:
-            ws.recheck(given.next_change)
-            _tell_problems(ws, given.problems)
+        self.apply(into, rule_input, overwrite)
+        if self.has_rules and rule_input is not None:
+            ws.recheck(rule_input.next_change)
+            _report_rule_problems(ws, rule_input.problems)
 
 
-def _tell_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
+def _report_rule_problems(ws: WorkingSet, problems: Iterable[Said]) -> None:
     """Report each invalid rule condition once, however often it is evaluated. Such a condition counts as false."""
-    told: set[Said] = ws.extra.setdefault("rule_problems", set())
+    reported: set[Said] = ws.extra.setdefault("rule_problems", set())
     for problem in problems:
-        if problem not in told:
-            told.add(problem)
+        if problem not in reported:
+            reported.add(problem)
             ws.warn("rule", say("warnings.rule", problem=problem), level="error")
 
 

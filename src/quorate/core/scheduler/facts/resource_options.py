@@ -39,13 +39,13 @@ def parse_role(text: str | None) -> Role:
 def read_meta(ws: WorkingSet, rsc: Resource) -> None:
     """Set `rsc.meta` from the resource's own meta attributes, then its parent's, then the defaults."""
     meta: dict[str, str] = {}
-    given = RuleInput(
+    rule_input = RuleInput(
         now=ws.now,
         resource_class=rsc.agent_class or None if rsc.kind is ResourceVariant.PRIMITIVE else None,
         resource_provider=rsc.agent_provider,
         resource_type=rsc.agent_type or None,
     )
-    sets_of(ws, rsc.xml, "meta_attributes").merge(meta, given, ws)
+    sets_of(ws, rsc.xml, "meta_attributes").merge(meta, rule_input, ws)
     if rsc.parent is not None:
         for name, value in rsc.parent.meta.items():
             meta.setdefault(name, value)
@@ -53,22 +53,24 @@ def read_meta(ws: WorkingSet, rsc: Resource) -> None:
         defaults = ws.extra.get("rsc_defaults")
         if defaults is None:
             defaults = ws.extra["rsc_defaults"] = AttributeSets(ws, ws.resource_defaults)
-        defaults.merge(meta, given, ws)
+        defaults.merge(meta, rule_input, ws)
     for old, new in META_RENAMED.items():
         if old in meta and new not in meta:
             meta[new] = meta[old]
     rsc.meta = meta
 
 
-def decode(ws: WorkingSet, rsc: Resource) -> None:
+def apply_meta(ws: WorkingSet, rsc: Resource) -> None:
     """Set the resource's fields from its meta attributes."""
     meta = rsc.meta
-    place = rsc.id
+    resource_id = rsc.id
 
     def score(name: str, default: int) -> int:
         value = parse_score(meta.get(name), default)
         if value is None:
-            ws.warn("meta-value", say("warnings.meta-value", value=meta[name], name=name, resource=place), place)
+            ws.warn(
+                "meta-value", say("warnings.meta-value", value=meta[name], name=name, resource=resource_id), resource_id
+            )
             return default
         return value
 
@@ -99,7 +101,7 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
     rsc.stickiness = score("resource-stickiness", 0)
     threshold = score("migration-threshold", INFINITY)
     if threshold < 0:
-        ws.warn("meta-value", say("warnings.threshold", resource=place), place)
+        ws.warn("meta-value", say("warnings.threshold", resource=resource_id), resource_id)
         threshold = INFINITY
     rsc.migration_threshold = threshold
     if rsc.agent_class == "stonith":
@@ -119,14 +121,14 @@ def decode(ws: WorkingSet, rsc: Resource) -> None:
         if role is Role.UNKNOWN:
             ws.warn(
                 "meta-value",
-                say("warnings.meta-value", value=target, name="target-role", resource=place),
-                place,
+                say("warnings.meta-value", value=target, name="target-role", resource=resource_id),
+                resource_id,
                 "error",
             )
         rsc.target_role = role
-    wanted = target_role(rsc)
-    if wanted is not None:
-        rsc.next_role = wanted
+    requested_role = target_role(rsc)
+    if requested_role is not None:
+        rsc.next_role = requested_role
         rsc.next_role_reason = "target-role"
     sets = sets_of(ws, rsc.xml, "utilization")
     if sets.sets:
@@ -154,24 +156,24 @@ def _decode_requires(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.is_fencing_device and (rsc.meta.get("provides") or "").lower() == "unfencing":
         rsc.is_unfencing_device = True
     text = rsc.meta.get("requires")
-    wanted = _REQUIRES.get(text.lower()) if text is not None else None
-    if wanted is None:
-        wanted = _default_requires(ws, rsc)
+    requires = _REQUIRES.get(text.lower()) if text is not None else None
+    if requires is None:
+        requires = _default_requires(ws, rsc)
         if text is not None:
             ws.warn(
                 "meta-value",
-                say("warnings.requires", value=text, resource=rsc.id, instead=wanted.name.lower()),
+                say("warnings.requires", value=text, resource=rsc.id, instead=requires.name.lower()),
                 rsc.id,
                 "error",
             )
-    if wanted is Requires.UNFENCING and (rsc.is_fencing_device or not ws.fencing_enabled):
+    if requires is Requires.UNFENCING and (rsc.is_fencing_device or not ws.fencing_enabled):
         if text is not None:
             code = "warnings.unfencing-of-device" if rsc.is_fencing_device else "warnings.unfencing-disabled"
             ws.warn("meta-value", say(code, resource=rsc.id), rsc.id)
-        wanted = Requires.QUORUM
-    elif wanted is Requires.FENCING and not ws.fencing_enabled:
+        requires = Requires.QUORUM
+    elif requires is Requires.FENCING and not ws.fencing_enabled:
         ws.warn("meta-value", say("warnings.requires-fencing", resource=rsc.id), rsc.id)
-    rsc.requires = wanted
+    rsc.requires = requires
 
 
 def _default_requires(ws: WorkingSet, rsc: Resource) -> Requires:
@@ -190,9 +192,9 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
     cached = rsc.parameter_cache.get(key)
     if cached is not None:
         return cached
-    found: dict[str, str] = {}
+    values: dict[str, str] = {}
     vary = False
-    given = RuleInput(
+    rule_input = RuleInput(
         now=ws.now,
         node_attributes=node.attributes if node is not None else None,
         resource_class=rsc.agent_class or None,
@@ -203,10 +205,10 @@ def parameters(ws: WorkingSet, rsc: Resource, node: Node | None) -> dict[str, st
     while holder is not None:
         sets = sets_of(ws, holder.xml, "instance_attributes")
         vary = vary or sets.has_rules
-        sets.merge(found, given, ws)
+        sets.merge(values, rule_input, ws)
         holder = holder.parent
     if not vary:
         rsc.parameters_vary = False
         key = -1
-    rsc.parameter_cache[key] = found
-    return found
+    rsc.parameter_cache[key] = values
+    return values

@@ -14,7 +14,7 @@ from quorate.model.values import is_true, parse_score
 from ..working_set import CloneInfo, Resource, ResourceVariant, Role, WorkingSet
 from .operations import read_operation
 from .options import resolve, sets_of
-from .resource_options import decode, parse_role, read_meta
+from .resource_options import apply_meta, parse_role, read_meta
 
 KIND_OF_TAG = {
     "primitive": ResourceVariant.PRIMITIVE,
@@ -35,7 +35,7 @@ def guest_name(primitive: etree._Element) -> str | None:
     return None
 
 
-def _expand_guests(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
+def _guest_connection_xml(ws: WorkingSet, element: etree._Element) -> etree._Element | None:
     """Return the element for the implicit connection to the guest node that `element` provides, or None."""
     name = guest_name(element)
     if not name or element.tag != "primitive":
@@ -67,15 +67,15 @@ def remote_connection_xml(
     primitive = etree.Element("primitive", {"id": name, "class": "ocf", "provider": "pacemaker", "type": "remote"})
     meta = etree.SubElement(primitive, "meta_attributes", {"id": f"{name}-meta_attributes"})
 
-    def pair(parent: etree._Element, key: str, value: str) -> None:
+    def add_nvpair(parent: etree._Element, key: str, value: str) -> None:
         etree.SubElement(parent, "nvpair", {"id": f"{parent.get('id')}-{key}", "name": key, "value": value})
 
-    pair(meta, "internal", "true")
-    pair(meta, "container", container)
+    add_nvpair(meta, "internal", "true")
+    add_nvpair(meta, "container", container)
     if allow_migrate:
-        pair(meta, "allow-migrate", allow_migrate)
+        add_nvpair(meta, "allow-migrate", allow_migrate)
     if is_managed:
-        pair(meta, "is-managed", is_managed)
+        add_nvpair(meta, "is-managed", is_managed)
     operations = etree.SubElement(primitive, "operations")
     etree.SubElement(
         operations, "op", {"id": f"{name}-monitor-interval-30s", "name": "monitor", "interval": "30s", "timeout": "30s"}
@@ -89,13 +89,13 @@ def remote_connection_xml(
     if server or port:
         attributes = etree.SubElement(primitive, "instance_attributes", {"id": f"{name}-instance_attributes"})
         if server:
-            pair(attributes, "addr", server)
+            add_nvpair(attributes, "addr", server)
         if port:
-            pair(attributes, "port", port)
+            add_nvpair(attributes, "port", port)
     return primitive
 
 
-def _op_place(op: etree._Element) -> tuple[str | None, Role]:
+def _op_identity(op: etree._Element) -> tuple[str | None, Role]:
     """Return an operation's name and role. A resource's own operation overrides a template's operation with the same
     pair.
     """
@@ -117,14 +117,14 @@ def _expand_template(ws: WorkingSet, element: etree._Element) -> etree._Element 
     for key, value in template.attrib.items():
         if key not in ("id", "description"):
             merged.set(key, value)
-    own_ops = {_op_place(op) for op in element.iterfind("operations/op")}
+    own_ops = {_op_identity(op) for op in element.iterfind("operations/op")}
     operations = merged.find("operations")
     inherited = 0  # The template's sets are inserted before the resource's own; the later set wins.
     for child in template:
         if child.tag == "operations":
             kept = deepcopy(child)
             for op in list(kept):
-                if _op_place(op) in own_ops:
+                if _op_identity(op) in own_ops:
                     kept.remove(op)
             if operations is None:
                 merged.append(kept)
@@ -177,7 +177,7 @@ def unpack_resource(
     if kind is ResourceVariant.CLONE and element.tag == "master":
         rsc.meta["promotable"] = "true"
     rsc.promotable = kind is ResourceVariant.CLONE and is_true(rsc.meta.get("promotable"))
-    decode(ws, rsc)
+    apply_meta(ws, rsc)
     ws.all_resources.append(rsc)
     if not obsolete:
         ws.resource_by_id[identifier] = rsc
@@ -196,16 +196,16 @@ def unpack_resource(
         _unpack_group(ws, rsc, expanded, number, removed)
     elif kind is ResourceVariant.CLONE:
         if not _unpack_clone(ws, rsc, expanded):
-            forget(ws, rsc)
+            discard_resource(ws, rsc)
             return None
     if kind is ResourceVariant.PRIMITIVE and parent is None and not removed:
-        connection = _expand_guests(ws, expanded)
+        connection = _guest_connection_xml(ws, expanded)
         if connection is not None:
             ws.extra.setdefault("implied", []).append(connection)
     return rsc
 
 
-def forget(ws: WorkingSet, rsc: Resource) -> None:
+def discard_resource(ws: WorkingSet, rsc: Resource) -> None:
     """Remove an invalid resource from the working set."""
     ws.resource_by_id.pop(rsc.id, None)
     if rsc in ws.resources:
@@ -215,7 +215,7 @@ def forget(ws: WorkingSet, rsc: Resource) -> None:
 
 
 def _operations(ws: WorkingSet, element: etree._Element) -> list[etree._Element]:
-    found: list[etree._Element] = []
+    ops: list[etree._Element] = []
     for child in element:
         if child.tag == "operations":
             operations = resolve(ws, child)
@@ -225,8 +225,8 @@ def _operations(ws: WorkingSet, element: etree._Element) -> list[etree._Element]
                 if op.tag == "op":
                     target = resolve(ws, op)
                     if target is not None:
-                        found.append(target)
-    return found
+                        ops.append(target)
+    return ops
 
 
 def _unpack_group(ws: WorkingSet, rsc: Resource, element: etree._Element, number: int | None, removed: bool) -> None:
@@ -235,7 +235,7 @@ def _unpack_group(ws: WorkingSet, rsc: Resource, element: etree._Element, number
             unpack_resource(ws, child, rsc, number, removed)
     if number is None and not removed:
         for member in list(rsc.children):
-            connection = _expand_guests(ws, member.xml)
+            connection = _guest_connection_xml(ws, member.xml)
             if connection is not None:
                 # The connection is a top-level resource, not a member of the group.
                 ws.extra["implied"].append(connection)
@@ -270,7 +270,7 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
         meta.setdefault("promoted-max", "1")
         meta.setdefault("promoted-node-max", "1")
     info.clone_node_max = number("clone-node-max", 1)
-    info.clone_max = most_instances(ws, rsc, number("clone-max", max(1, len(ws.nodes))))
+    info.clone_max = limit_instances(ws, rsc, number("clone-max", max(1, len(ws.nodes))))
     info.clone_min = number("clone-min", 0)
     info.ordered = is_true(meta.get("ordered"))
     info.interleave = is_true(meta.get("interleave"))
@@ -301,15 +301,15 @@ def _unpack_clone(ws: WorkingSet, rsc: Resource, element: etree._Element) -> boo
     return True
 
 
-def most_instances(ws: WorkingSet, rsc: Resource, wanted: int) -> int:
+def limit_instances(ws: WorkingSet, rsc: Resource, requested: int) -> int:
     """Return the requested number of instances of a clone or bundle, up to a limit.
 
     Each instance costs time in every scheduler run, whether or not it can ever run.
     """
-    most = max(INSTANCES_MAX, len(ws.nodes))
-    if wanted > most:
-        ws.warn("instances-max", say("warnings.instances-max", resource=rsc.id, wanted=wanted, most=most), rsc.id)
-    return min(wanted, most)
+    limit = max(INSTANCES_MAX, len(ws.nodes))
+    if requested > limit:
+        ws.warn("instances-max", say("warnings.instances-max", resource=rsc.id, wanted=requested, most=limit), rsc.id)
+    return min(requested, limit)
 
 
 def _mark_removed(rsc: Resource) -> None:

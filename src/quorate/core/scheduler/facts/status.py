@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 from quorate.model.cib import update_marks
 from quorate.model.cib.holdings import AWAITED, HOLDING
 from quorate.model.sentences import say
-from quorate.model.values import boolean, is_true, parse_integer, whole
+from quorate.model.values import boolean, is_true, parse_digits, parse_integer
 
 from ..working_set import Node, Role, WorkingSet
 from . import history
 from .activity import require_stop_of, set_next_role
 from .failcounts import parse_score_integer
 from .fencing import fence_node
-from .nodes import is_looked_for, is_ours, read_node_attributes
+from .nodes import is_guest_being_probed, is_quorate_cib, read_node_attributes
 from .options import seconds
 
 if TYPE_CHECKING:
@@ -49,8 +49,8 @@ def unpack_status(ws: WorkingSet) -> None:
             set_next_role(node.remote_resource, Role.STOPPED, "remote shutdown")
         if not node.unpacked:
             determine_remote_online(ws, node)
-    if (emptied := ws.node_by_name.get(update_marks.emptied(ws.cib))) is not None:
-        emptied.standby = emptied.is_updated = True
+    if (drained_node := ws.node_by_name.get(update_marks.drained_node(ws.cib))) is not None:
+        drained_node.standby = drained_node.is_updated = True
 
 
 def _unpack_tickets(ws: WorkingSet, element: etree._Element) -> None:
@@ -146,7 +146,7 @@ def _process_since(text: str | None) -> int:
     folded = (text or "").strip().lower()
     if folded == "online":
         return 1
-    return whole(folded) if folded.isdecimal() else 0
+    return parse_digits(folded) if folded.isdecimal() else 0
 
 
 def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None:
@@ -159,19 +159,19 @@ def _determine_online(ws: WorkingSet, node: Node, state: etree._Element) -> None
     elif expected == "member":
         node.expected_up = True
     if ws.fencing_enabled:
-        node.online = _online_with_fencing(ws, node, is_peer, join, expected, member_since)
+        node.online = _determine_online_with_fencing(ws, node, is_peer, join, expected, member_since)
     else:
         node.online = False
         if in_cluster and is_peer:
             node.online = join == "member"
             # Its services keep running there; Pacemaker would consider them stopped.
-            if join == "pending" and is_ours(ws):
+            if join == "pending" and is_quorate_cib(ws):
                 node.online = node.standby = node.pending = True
         elif in_cluster and node.expected_up:
             fence_node(ws, node, say("reasons.peer-down"))
 
 
-def _online_with_fencing(
+def _determine_online_with_fencing(
     ws: WorkingSet,
     node: Node,
     is_peer: bool,
@@ -193,7 +193,7 @@ def _online_with_fencing(
             return False  # It has already been fenced.
         fence_node(ws, node, say("reasons.peer-requested"))
     elif expected == "down":
-        if in_cluster and not is_peer and _joins_too_long(ws, member_since):
+        if in_cluster and not is_peer and _has_join_timed_out(ws, member_since):
             fence_node(ws, node, say("reasons.peer-joining"))
         elif in_cluster or is_peer:
             node.standby = True
@@ -216,13 +216,13 @@ def _is_to_be_terminated(node: Node) -> bool:
     return text is not None and (is_true(text) or parse_score_integer(text) > 0)
 
 
-def _joins_too_long(ws: WorkingSet, member_since: int) -> bool:
+def _has_join_timed_out(ws: WorkingSet, member_since: int) -> bool:
     if not ws.node_pending_timeout_ms:
         return False
-    over = member_since + seconds(ws.node_pending_timeout_ms)
-    if ws.now < over:
-        ws.recheck(over)
-    return ws.now >= over
+    deadline = member_since + seconds(ws.node_pending_timeout_ms)
+    if ws.now < deadline:
+        ws.recheck(deadline)
+    return ws.now >= deadline
 
 
 def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Element]]) -> None:
@@ -244,10 +244,10 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
                 continue
             if node.unpacked:
                 continue
-            if node.pending and is_ours(ws):
+            if node.pending and is_quorate_cib(ws):
                 ws.extra.setdefault("joining", set()).add(node.index)
             if node.is_remote_or_guest:
-                if not _connection_known(ws, node):
+                if not _is_connection_known(ws, node):
                     later.append((node, element))
                     continue
             elif element.get(HOLDING) is not None or element.get(AWAITED) is not None:
@@ -259,11 +259,11 @@ def _unpack_histories(ws: WorkingSet, states: list[tuple[Node | None, etree._Ele
             _unpack_history(ws, node, element)
             progress = True
         waiting = later
-    history.unpack_doubts(ws)
+    history.unpack_unseen_histories(ws)
     for node, element in waiting:  # Whatever may run on a lost guest or remote node must be recovered.
-        if node is not None and (ws.fencing_enabled or is_looked_for(ws, node)):
+        if node is not None and (ws.fencing_enabled or is_guest_being_probed(ws, node)):
             _unpack_history(ws, node, element)
-    history.unpack_doubts(ws)
+    history.unpack_unseen_histories(ws)
 
 
 def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None:
@@ -276,7 +276,7 @@ def _unpack_history(ws: WorkingSet, node: Node, element: etree._Element) -> None
     node.unpacked = True
 
 
-def _connection_known(ws: WorkingSet, node: Node) -> bool:
+def _is_connection_known(ws: WorkingSet, node: Node) -> bool:
     """Return whether a guest or remote node is known to be connected. With shutdown locks, a remote node's history
     always counts.
     """

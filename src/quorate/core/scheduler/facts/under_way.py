@@ -27,19 +27,19 @@ from ..working_set import Node, Operation, Resource, Role, WorkingSet
 from .activity import set_active
 
 UNDOES = {"start": ("stop", "migrate_to"), "promote": ("demote", "stop")}
-Place = tuple[str, str, str]  # resource, node, task
+OperationKey = tuple[str, str, str]  # resource, node, task
 
 
-class Begun(msgspec.Struct, eq=False):
+class PendingOperation(msgspec.Struct, eq=False):
     """An operation that has been requested and has not finished."""
 
     rsc: Resource
     node: Node
     op: Operation
-    taken_back: bool = False  # The resource's state has been reverted to what it was before the operation.
+    is_reverted: bool = False  # The resource's state has been reverted to what it was before the operation.
 
     @property
-    def place(self) -> Place:
+    def key(self) -> OperationKey:
         return self.rsc.id, self.node.name, self.op.task
 
 
@@ -48,18 +48,18 @@ def is_ours(op: Operation) -> bool:
     return op.xml.get("crm-debug-origin") == ORIGIN
 
 
-def all_begun(ws: WorkingSet) -> list[Begun]:
-    found: list[Begun] = ws.extra.setdefault("under_way", [])
-    return found
+def pending_operations(ws: WorkingSet) -> list[PendingOperation]:
+    operations: list[PendingOperation] = ws.extra.setdefault("under_way", [])
+    return operations
 
 
-def note(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> bool:
+def record_pending(ws: WorkingSet, rsc: Resource, node: Node, op: Operation) -> bool:
     """Record a pending history entry and update the resource's role. Return whether the operation supersedes earlier
     failures.
     """
     if op.interval_ms:
         return False
-    all_begun(ws).append(Begun(rsc, node, op))
+    pending_operations(ws).append(PendingOperation(rsc, node, op))
     if op.task in ("monitor", "migrate_to", "migrate_from"):
         return False  # The state is unknown, or follows from the other history entries.
     if op.task in ("promote", "demote"):

@@ -24,17 +24,17 @@ from quorate.model.cib.status_marks import ASKED, ELSEWHERE, RESTING, mark_of
 from quorate.model.sentences import say
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, WorkingSet
-from .activity import ban, concerned
+from .activity import ban, hard_error_scope
 from .failcounts import parse_score_integer, strip_instance
 from .fencing import fence_node
-from .history_entries import PENDING, find_member, in_order, is_probe, named
+from .history_entries import PENDING, find_member, in_order, is_probe, primitive_by_name
 from .operations import operation_settings
 
 if TYPE_CHECKING:
     from lxml import etree
 
-FAILED_THERE = "never-seen"  # The reason that is recorded for the ban.
-PATIENCE = 2  # `actions/unseen` pauses between the probes.
+NEVER_SEEN_REASON = "never-seen"  # The reason that is recorded for the ban.
+REPROBES_BEFORE_FENCING = 2  # `actions/unseen` pauses between the probes.
 
 
 class Unseen(msgspec.Struct, frozen=True, eq=False):
@@ -54,15 +54,15 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
     def cannot_stop(self) -> bool:
         """Whether the stop has failed, or is not attempted because a member runs an earlier release."""
         is_stopping = any(op.task == "stop" and op.status == PENDING for op in self.operations)
-        return not is_stopping and (self.has_failed_stop or self.is_resting)
+        return not is_stopping and (self.has_failed_stop or self.is_suspended)
 
     @property
-    def times_asked(self) -> int:
+    def reprobe_count(self) -> int:
         """The number of times that the resource was probed again since its stop failed."""
         return max((parse_score_integer(op.xml.get(ASKED) or "0") for op in self.operations), default=0)
 
     @property
-    def is_resting(self) -> bool:
+    def is_suspended(self) -> bool:
         """Whether stops and probes are suspended because a member runs an earlier release.
 
         That member would take the agent's result as a sign that the resource is running.
@@ -70,18 +70,18 @@ class Unseen(msgspec.Struct, frozen=True, eq=False):
         return any(RESTING in op.xml.attrib for op in self.operations)
 
     @property
-    def is_lasting(self) -> bool:
+    def has_failed_reprobe(self) -> bool:
         """Whether the agent failed again when it was probed after the failed stop."""
         return self.has_failed_stop and is_probe(self.operations[-1])
 
     @property
-    def is_under_way(self) -> bool:
+    def has_pending_operation(self) -> bool:
         return any(op.status == PENDING for op in self.operations)
 
 
 def all_unseen(ws: WorkingSet) -> list[Unseen]:
-    found: list[Unseen] = ws.extra.setdefault("unseen", [])
-    return found
+    entries: list[Unseen] = ws.extra.setdefault("unseen", [])
+    return entries
 
 
 def is_unseen(operations: list[Operation]) -> bool:
@@ -93,25 +93,25 @@ def is_unseen(operations: list[Operation]) -> bool:
     return is_marked and not all(is_probe(op) and op.status == PENDING for op in operations)
 
 
-def note_unseen(
+def record_unseen(
     ws: WorkingSet, node: Node, element: etree._Element, identifier: str, operations: list[Operation]
 ) -> Unseen | None:
     """Record an unseen resource and return the entry, or None if the resource is no longer configured.
 
     Call this after the resource's state on the other nodes is known.
     """
-    rsc = named(ws, identifier)
+    rsc = primitive_by_name(ws, identifier)
     if rsc is None or rsc.removed:
         return None
     is_served = any(mark_of(op.xml) == ELSEWHERE for op in operations) or any(
-        place is not node for place in places_of(rsc)
+        active_node is not node for active_node in active_nodes_of(rsc)
     )
-    found = Unseen(rsc, node, in_order(operations), is_served, rsc.managed)
-    all_unseen(ws).append(found)
-    return found
+    unseen = Unseen(rsc, node, in_order(operations), is_served, rsc.managed)
+    all_unseen(ws).append(unseen)
+    return unseen
 
 
-def places_of(rsc: Resource) -> Iterator[Node]:
+def active_nodes_of(rsc: Resource) -> Iterator[Node]:
     """Yield the nodes on which the resource runs. For an anonymous clone, yield the nodes on which any instance runs."""
     clone = rsc.enclosing_clone
     if clone is None or clone.unique or rsc.top.kind is not ResourceVariant.CLONE:
@@ -122,25 +122,25 @@ def places_of(rsc: Resource) -> Iterator[Node]:
         yield from member.running_on if member is not None else ()
 
 
-def keep_off(ws: WorkingSet, unseen: Unseen) -> None:
+def ban_unseen(ws: WorkingSet, unseen: Unseen) -> None:
     """Ban an unseen resource that is active elsewhere from its failing node.
 
     The node is fenced or put in standby only if `on-fail` is set explicitly for the probe or the stop.
     """
     rsc, node = unseen.rsc, unseen.node
-    ban(ws, concerned(rsc), node, FAILED_THERE)
+    ban(ws, hard_error_scope(rsc), node, NEVER_SEEN_REASON)
     if node.online and not node.unclean:
-        holder: Resource | None = rsc
-        while holder is not None:
-            holder.known_on.setdefault(node.index, node)
-            holder = holder.parent
+        ancestor: Resource | None = rsc
+        while ancestor is not None:
+            ancestor.known_on.setdefault(node.index, node)
+            ancestor = ancestor.parent
     for op in unseen.operations:
         if op.status != PENDING:
             op.failed = True
             rsc.failures.append(op)
             ws.failures.append(op)
     settings = operation_settings(ws, rsc, node, "stop" if unseen.has_failed_stop else "monitor", 0)
-    if not settings.on_fail_set or unseen.is_under_way or not node.online or not unseen.managed:
+    if not settings.on_fail_set or unseen.has_pending_operation or not node.online or not unseen.managed:
         return
     if settings.on_fail is OnFail.FENCE:
         fence_node(ws, node, say("reasons.resource-failed", resource=rsc.id))

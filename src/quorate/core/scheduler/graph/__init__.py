@@ -17,8 +17,8 @@ from quorate.model.sentences import say
 from ..actions.collectives import action_flags
 from ..actions.notifications import create_notifications
 from ..actions.under_way import is_awaited
-from ..actions.unseen import end_unseen
-from ..constraints.new_actions import lower_start_right
+from ..actions.unseen import stop_or_reprobe_unseen
+from ..constraints.new_actions import relaxed_start_requirement
 from ..facts.failcounts import strip_instance
 from ..facts.resource_options import parameters
 from ..working_set import Action, Node, Relation, Resource, ResourceVariant, WorkingSet
@@ -46,7 +46,7 @@ _CLUSTER_TASKS = frozenset(
 )
 
 
-class _Named(msgspec.Struct, frozen=True, kw_only=True):
+class _ResourceFields(msgspec.Struct, frozen=True, kw_only=True):
     """The graph fields that all actions of one resource share."""
 
     is_primitive: bool = False
@@ -60,7 +60,7 @@ class _Named(msgspec.Struct, frozen=True, kw_only=True):
     meta: dict[str, str] = {}
 
 
-_NOBODY = _Named()
+_NO_RESOURCE = _ResourceFields()
 
 
 def build_graph(ws: WorkingSet) -> model.Graph:
@@ -69,8 +69,8 @@ def build_graph(ws: WorkingSet) -> model.Graph:
     builder.disable_invalid_orderings()
     for rsc in ws.resources:
         builder.add_resource(rsc)
-    end_unseen(ws)
-    remote.maintenance_action(ws)
+    stop_or_reprobe_unseen(ws)
+    remote.schedule_maintenance_update(ws)
     for action in reversed(ws.actions):
         if (
             action.rsc is not None
@@ -108,7 +108,7 @@ class _Builder:
         self.synapses: list[model.Synapse] = []
         # A cache by (resource index, node index or -1).
         self.parameters: dict[tuple[int, int], dict[str, str]] = {}
-        self.named: dict[int, _Named] = {}
+        self.fields_by_resource: dict[int, _ResourceFields] = {}
 
     def add_resource(self, rsc: Resource) -> None:
         """Add the actions of a resource and of all its descendants."""
@@ -155,34 +155,34 @@ class _Builder:
         return (
             relation.flags == IF_ON_SAME_NODE_OR_TARGET
             and action.task == "migrate_to"
-            and (self._leads_back(action, relation))
+            and (self._has_cycle(action, relation))
         )
 
-    def _leads_back(self, start: Action, relation: Relation) -> bool:
+    def _has_cycle(self, start: Action, relation: Relation) -> bool:
         """Return whether the input `relation` of `start` itself waits for `start`, directly or indirectly."""
-        if not self.input_belongs(start, relation):
+        if not self.should_add_input(start, relation):
             return False
         seen = {relation.action.id}
-        work = [relation.action]
-        while work:
-            action = work.pop()
+        stack = [relation.action]
+        while stack:
+            action = stack.pop()
             if action is start:
                 return True
             for before in action.before:
-                if before.action.id not in seen and self.input_belongs(action, before):
+                if before.action.id not in seen and self.should_add_input(action, before):
                     seen.add(before.action.id)
-                    work.append(before.action)
+                    stack.append(before.action)
         return False
 
     def add(self, action: Action) -> None:
         """Add a synapse for the action, unless it has one already or does not belong in the graph."""
-        if action.flags & ADDED or not self.belongs(action):
+        if action.flags & ADDED or not self.should_add_action(action):
             return
         action.flags |= ADDED
         inputs: list[int] = []
         seen: set[int] = set()
         for relation in action.before:
-            if relation.action.id not in seen and self.input_belongs(action, relation):
+            if relation.action.id not in seen and self.should_add_input(action, relation):
                 seen.add(relation.action.id)
                 inputs.append(relation.action.id)
         inputs.sort()
@@ -195,7 +195,7 @@ class _Builder:
             )
         )
 
-    def belongs(self, action: Action) -> bool:
+    def should_add_action(self, action: Action) -> bool:
         flags = action.flags
         if not flags & RUNNABLE:
             return False
@@ -222,7 +222,7 @@ class _Builder:
             return True
         return node.online and not node.unclean
 
-    def input_belongs(self, action: Action, relation: Relation) -> bool:
+    def should_add_input(self, action: Action, relation: Relation) -> bool:
         """Return whether the ordering `relation` becomes an input of `action` in the graph."""
         first = relation.action
         flags = relation.flags
@@ -233,12 +233,12 @@ class _Builder:
         if flags & UNLESS_FIRST_MIGRATES and first.flags & MIGRATABLE:
             return False
         if flags & IF_ON_SAME_NODE_OR_TARGET:
-            place = first.load_node or first.node
+            first_node = first.load_node or first.node
             if action.rsc is not None and action.task == "migrate_to":
                 target = action.rsc.assigned
-                if place is not target or target is None:
+                if first_node is not target or target is None:
                     return False
-            elif place is not (action.load_node or action.node) or first.flags & OPTIONAL:
+            elif first_node is not (action.load_node or action.node) or first.flags & OPTIONAL:
                 return False
         elif flags & IF_REQUIRED_ON_SAME_NODE:
             if first.node is not None and action.node is not None and first.node is not action.node:
@@ -265,7 +265,7 @@ class _Builder:
             and (first.rsc is not action.rsc)
         ):
             return False  # An optional ordering does not make a stop wait for a resource that live-migrates.
-        return bool(first.flags & ADDED) or self.belongs(first)
+        return bool(first.flags & ADDED) or self.should_add_action(first)
 
     # -- attributes
 
@@ -280,17 +280,19 @@ class _Builder:
             kind = model.ActionKind.RESOURCE
         attributes: dict[str, str] = {}
         meta = action.meta
-        named = _NOBODY
+        fields = _NO_RESOURCE
         if rsc is not None:
-            named = self.named.get(rsc.index) or self._name(rsc)
-            meta = {**meta, **named.meta}
-            if named.is_primitive and kind is not model.ActionKind.PSEUDO:
+            fields = self.fields_by_resource.get(rsc.index) or self._build_fields(rsc)
+            meta = {**meta, **fields.meta}
+            if fields.is_primitive and kind is not model.ActionKind.PSEUDO:
                 attributes = self._parameters(action, rsc)
-                host_meta(self.ws, rsc, meta, node, task)
-                if right := lower_start_right(self.ws, rsc, task):
-                    meta[START_REQUIRES] = right
-        told = kind is model.ActionKind.CLUSTER or named.is_primitive and kind is model.ActionKind.RESOURCE
-        if node is not None and told:
+                add_host_meta(self.ws, rsc, meta, node, task)
+                if start_requires := relaxed_start_requirement(self.ws, rsc, task):
+                    meta[START_REQUIRES] = start_requires
+        needs_node_attributes = (
+            kind is model.ActionKind.CLUSTER or fields.is_primitive and kind is model.ActionKind.RESOURCE
+        )
+        if node is not None and needs_node_attributes:
             attributes["CRM_meta_on_node"] = node.name
             attributes["CRM_meta_on_node_uuid"] = node.id
         for name in sorted(meta):
@@ -303,46 +305,46 @@ class _Builder:
             router = host.name if host is not None else None
         downed: tuple[str, ...] = ()
         if task == "stonith":
-            downed = remote.downed_by(self.ws, action)
+            downed = remote.downed_node_ids(self.ws, action)
         elif task == "do_shutdown" and node is not None:
             downed = (node.id,)
-        shown = node if not flags & PSEUDO or task == "stonith" else None
+        target_node = node if not flags & PSEUDO or task == "stonith" else None
         return model.Action(
             id=action.id,
             kind=kind,
             operation=task,
-            key=action.key if rsc is None or named.keeps_key else self._key(action, rsc),
-            node=shown.name if shown is not None else None,
-            node_uuid=shown.id if shown is not None else None,
+            key=action.key if rsc is None or fields.keeps_key else self._key(action, rsc),
+            node=target_node.name if target_node is not None else None,
+            node_uuid=target_node.id if target_node is not None else None,
             router=router,
-            resource=named.resource,
-            resource_long=named.resource_long,
-            resource_class=named.agent_class,
-            resource_provider=named.agent_provider,
-            resource_type=named.agent_type,
+            resource=fields.resource,
+            resource_long=fields.resource_long,
+            resource_class=fields.agent_class,
+            resource_provider=fields.agent_provider,
+            resource_type=fields.agent_type,
             attributes=attributes,
             downed=downed,
             priority=action.synapse_priority,
             reason=action.reason or "" if task == "stonith" else "",
         )
 
-    def _name(self, rsc: Resource) -> _Named:
+    def _build_fields(self, rsc: Resource) -> _ResourceFields:
         """Build and cache the fields that all actions of a resource share."""
         primitive = rsc.kind is ResourceVariant.PRIMITIVE
-        short = rsc.id
+        short_id = rsc.id
         if primitive and not rsc.unique:
-            short = rsc.history_id if rsc.removed else strip_instance(rsc.id)
-        found = self.named[rsc.index] = _Named(
+            short_id = rsc.history_id if rsc.removed else strip_instance(rsc.id)
+        fields = self.fields_by_resource[rsc.index] = _ResourceFields(
             is_primitive=primitive,
             keeps_key=not primitive or rsc.history_id == rsc.id,
-            resource=short,
-            resource_long=rsc.id if short != rsc.id else None,
+            resource=short_id,
+            resource_long=rsc.id if short_id != rsc.id else None,
             agent_class=rsc.agent_class if primitive else None,
             agent_provider=rsc.agent_provider if primitive else None,
             agent_type=rsc.agent_type if primitive else None,
             meta=self._graph_meta(rsc),
         )
-        return found
+        return fields
 
     def _key(self, action: Action, rsc: Resource) -> str:
         """Return the action's key under the resource's history ID, which differs from its ID for anonymous clone
@@ -358,10 +360,10 @@ class _Builder:
     def _parameters(self, action: Action, rsc: Resource) -> dict[str, str]:
         """Return the agent's parameters as evaluated for the action's node."""
         cache_key = (rsc.index, action.node.index if action.node is not None and rsc.parameters_vary else -1)
-        found = self.parameters.get(cache_key)
-        if found is None:
-            found = self.parameters[cache_key] = dict(parameters(self.ws, rsc, action.node))
-        attributes = found.copy()
+        cached = self.parameters.get(cache_key)
+        if cached is None:
+            cached = self.parameters[cache_key] = dict(parameters(self.ws, rsc, action.node))
+        attributes = cached.copy()
         remote.substitute_address(rsc, attributes)
         external = rsc.meta.get("external-ip")
         if external is not None:
@@ -383,11 +385,11 @@ class _Builder:
                 meta["remote_node"] = guest
             if bundles.NODE in rsc.meta:
                 meta[bundles.NODE] = rsc.meta[bundles.NODE]
-            holder: Resource | None = rsc
-            while holder is not None:
-                if holder.container is not None and not (holder.is_bundled and not holder.is_remote_connection):
-                    meta["container"] = holder.container.id
-                holder = holder.parent
+            ancestor: Resource | None = rsc
+            while ancestor is not None:
+                if ancestor.container is not None and not (ancestor.is_bundled and not ancestor.is_remote_connection):
+                    meta["container"] = ancestor.container.id
+                ancestor = ancestor.parent
         clone = rsc if rsc.kind is ResourceVariant.CLONE else rsc.enclosing_clone
         if clone is not None and clone.clone is not None:
             info = clone.clone
@@ -408,23 +410,23 @@ _META_NAMES: dict[str, str] = {}
 
 def _meta_name(name: str) -> str:
     """Return the `CRM_meta_` attribute name for a meta-attribute."""
-    found = _META_NAMES.get(name)
-    if found is None:
-        found = _META_NAMES[name] = "CRM_meta_" + name.replace("-", "_")
-    return found
+    prefixed = _META_NAMES.get(name)
+    if prefixed is None:
+        prefixed = _META_NAMES[name] = "CRM_meta_" + name.replace("-", "_")
+    return prefixed
 
 
 def resources_in_graph_order(bundle: Resource) -> list[Resource]:
     """Return the bundle's inner resources in the order in which their actions are added to the graph."""
     info = bundle.bundle
     assert info is not None
-    found: list[Resource] = [info.child] if info.child is not None else []
+    resources: list[Resource] = [info.child] if info.child is not None else []
     for replica in info.replicas:
-        found += [part for part in (replica.ip, replica.container, replica.remote) if part is not None]
-    return found
+        resources += [part for part in (replica.ip, replica.container, replica.remote) if part is not None]
+    return resources
 
 
-def host_meta(ws: WorkingSet, rsc: Resource, meta: dict[str, str], node: Node | None, task: str = "") -> None:
+def add_host_meta(ws: WorkingSet, rsc: Resource, meta: dict[str, str], node: Node | None, task: str = "") -> None:
     """Add the physical host to `meta` for an action on a guest node.
 
     A stop or demote gets the guest's current host. A start, promote or monitor gets its assigned host.

@@ -20,30 +20,35 @@ from ..working_set.terms import OPTIONAL, RUNNABLE
 Bans = tuple[tuple[str, str], ...]  # clone, node
 
 
-def vain(ws: WorkingSet, graph: Graph) -> Bans:
+def futile_placements(ws: WorkingSet, graph: Graph) -> Bans:
     """Return the (clone, node) pairs to ban in a second pass, or none if the stuck instances harm no other resource.
 
     An instance that waits for quorum, for fencing or for its own recovery is not stuck, because these may still happen.
     """
     if not ws.has_quorum or ws.fence_actions:
         return ()
-    found: list[tuple[str, str]] = []
-    suffers = False
+    bans: list[tuple[str, str]] = []
+    harms_dependent = False
     for rsc in ws.all_resources:
-        if rsc.kind is not ResourceVariant.CLONE or rsc.clone is None or not _is_asked(rsc) or not is_active_now(rsc):
+        if (
+            rsc.kind is not ResourceVariant.CLONE
+            or rsc.clone is None
+            or not _has_required_start(rsc)
+            or not is_active_now(rsc)
+        ):
             continue
-        starts = list(_starts(rsc))
-        if not starts or any(action.flags & RUNNABLE or _recovers(action) for action in starts):
+        starts = list(_required_starts(rsc))
+        if not starts or any(action.flags & RUNNABLE or _is_recovery(action) for action in starts):
             continue
         nodes = [action.node for action in starts if action.node is not None]
-        found += sorted({(rsc.id, node.name) for node in nodes})
-        suffers = suffers or any(
+        bans += sorted({(rsc.id, node.name) for node in nodes})
+        harms_dependent = harms_dependent or any(
             colocation.score >= INFINITY and colocation.dependent.assigned in nodes for colocation in with_this(rsc)
         )
-    return tuple(found) if suffers or (found and restarted(graph)) else ()
+    return tuple(bans) if harms_dependent or (bans and count_restarts(graph)) else ()
 
 
-def restarted(graph: Graph) -> int:
+def count_restarts(graph: Graph) -> int:
     """Return the number of resources that the graph stops and starts again on the same node."""
     stops: set[tuple[str | None, str | None]] = set()
     starts: set[tuple[str | None, str | None]] = set()
@@ -56,17 +61,17 @@ def restarted(graph: Graph) -> int:
     return len(stops & starts)
 
 
-def _is_asked(clone: Resource) -> bool:
+def _has_required_start(clone: Resource) -> bool:
     return any(action.task == "start" and not action.flags & OPTIONAL for action in clone.actions)
 
 
-def _recovers(start: Action) -> bool:
+def _is_recovery(start: Action) -> bool:
     """Return whether the start is a restart in place, or belongs to a blocked or unmanaged resource."""
     return start.rsc is not None and (start.node in start.rsc.running_on or start.rsc.blocked or not start.rsc.managed)
 
 
-def _starts(rsc: Resource) -> list[Action]:
+def _required_starts(rsc: Resource) -> list[Action]:
     """Return the non-optional start actions of all primitives in the resource."""
     if rsc.children:
-        return [action for child in rsc.children for action in _starts(child)]
+        return [action for child in rsc.children for action in _required_starts(child)]
     return [action for action in rsc.actions if action.task == "start" and not action.flags & OPTIONAL]

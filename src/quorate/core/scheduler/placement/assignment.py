@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 
-from quorate.model.values import INFINITY, score_text
+from quorate.model.values import INFINITY, format_score
 
 from ..constraints.colocations import this_with, with_this
 from ..facts.activity import set_next_role
@@ -35,7 +35,7 @@ def show_scores(ws: WorkingSet, rsc: Resource, label: str) -> None:
         return
     for index in sorted(rsc.allowed, key=lambda i: ws.nodes[i].name):
         ws.score_lines.append(
-            f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {score_text(rsc.allowed[index])}"
+            f"{label}: {rsc.id} allocation score on {ws.nodes[index].name}: {format_score(rsc.allowed[index])}"
         )
     for child in rsc.children:
         show_scores(ws, child, label)
@@ -66,7 +66,7 @@ def apply_colocation(
         METHODS[primary.kind].attract(ws, dependent, primary, constraint)
 
 
-def follow_nobody(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
+def ignore_colocation(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
     """Do nothing: when a clone or a bundle is the dependent, the colocation is applied to its instances."""
 
 
@@ -75,7 +75,7 @@ def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None
     nodes = ws.nodes
     strategy = ws.placement_strategy
 
-    def basic(index: int) -> tuple[int, int, int, str]:
+    def sort_key(index: int) -> tuple[int, int, int, str]:
         node = nodes[index]
         score = scores[index] if scores is not None else node.base_score
         if not node_available(node):
@@ -84,16 +84,16 @@ def sort_nodes(ws: WorkingSet, indexes: list[int], scores: dict[int, int] | None
         return (-score, load, 0 if node is active and strategy != "minimal" else 1, node.name)
 
     if strategy != "balanced":
-        return sorted(indexes, key=basic)
+        return sorted(indexes, key=sort_key)
 
     def compare(a: int, b: int) -> int:
-        one, two = basic(a), basic(b)
-        if one[0] != two[0]:
-            return -1 if one[0] < two[0] else 1
+        key_a, key_b = sort_key(a), sort_key(b)
+        if key_a[0] != key_b[0]:
+            return -1 if key_a[0] < key_b[0] else 1
         order = compare_capacity(nodes[a], nodes[b])
         if order:
             return order
-        return (one > two) - (one < two)
+        return (key_a > key_b) - (key_a < key_b)
 
     return sorted(indexes, key=functools.cmp_to_key(compare))
 
@@ -114,7 +114,7 @@ def unassign(ws: WorkingSet, rsc: Resource) -> None:
     release_capacity(ws, old, rsc)
 
 
-def place(
+def set_assignment(
     ws: WorkingSet,
     rsc: Resource,
     node: Node | None,
@@ -129,7 +129,7 @@ def place(
         not force
         and node is not None
         and (score < 0 or not node_available(node))
-        and not (node.is_guest and score >= 0 and node_may_come_up(node))
+        and not (node.is_guest and score >= 0 and can_guest_come_up(node))
     ):
         node = None
         if stop_if_fail:
@@ -155,7 +155,7 @@ def place(
     consume_capacity(ws, node, rsc)
 
 
-def node_may_come_up(node: Node) -> bool:
+def can_guest_come_up(node: Node) -> bool:
     """Return whether a guest node that is not online yet can run resources once its container has started."""
     return not node.standby and not node.maintenance
 
@@ -168,7 +168,7 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
     if rsc.assigning:
         return None
     rsc.assigning = True
-    _gather(ws, rsc)
+    _apply_colocations(ws, rsc)
     if rsc.next_role is Role.STOPPED:
         rsc.allowed = {node.index: -INFINITY for node in ws.nodes}
         rsc.reasons.append(Reason(Cause.TARGET_ROLE, rsc.next_role_reason, -1, -INFINITY))
@@ -180,36 +180,36 @@ def assign_primitive(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if
     if not rsc.managed:
         set_next_role(rsc, rsc.role, "unmanaged")
         rsc.reasons.append(Reason(Cause.UNMANAGED))
-        place(ws, rsc, current_node(rsc), True, stop_if_fail)
+        set_assignment(ws, rsc, current_node(rsc), True, stop_if_fail)
     elif ws.stop_all:
         rsc.reasons.append(Reason(Cause.OPTION, "stop-all-resources"))
-        place(ws, rsc, None, True, stop_if_fail)
+        set_assignment(ws, rsc, None, True, stop_if_fail)
     else:
-        _choose(ws, rsc, prefer, stop_if_fail)
+        _assign_best_node(ws, rsc, prefer, stop_if_fail)
     rsc.assigning = False
     if rsc.is_remote_connection:
-        _connection_assigned(ws, rsc)
+        _on_connection_assigned(ws, rsc)
     return rsc.assigned
 
 
-def _gather(ws: WorkingSet, rsc: Resource) -> None:
+def _apply_colocations(ws: WorkingSet, rsc: Resource) -> None:
     """Apply the resource's colocations to its scores. Mandatory ones go first, so that as many as possible are
     satisfied.
     """
-    depends, depended = this_with(rsc), with_this(rsc)
+    as_dependent, as_primary = this_with(rsc), with_this(rsc)
     for mandatory in (True, False):
-        for constraint in depends:
+        for constraint in as_dependent:
             if constraint.mandatory is mandatory:
                 _apply_this_with(ws, constraint, rsc)
-        for constraint in depended:
+        for constraint in as_primary:
             if constraint.mandatory is mandatory:
                 add_dependent_scores(ws, constraint, rsc)
-    for constraint in depended:
+    for constraint in as_primary:
         if constraint.score <= -INFINITY:
-            _keep_away(rsc, constraint)
+            _ban_from_dependent_node(rsc, constraint)
 
 
-def _keep_away(rsc: Resource, constraint: Colocation) -> None:
+def _ban_from_dependent_node(rsc: Resource, constraint: Colocation) -> None:
     """Enforce a mandatory anti-colocation by banning the primary from the node to which its dependent is already
     assigned.
 
@@ -233,18 +233,18 @@ def _apply_this_with(ws: WorkingSet, constraint: Colocation, rsc: Resource) -> N
 
     An optional anti-colocation, or a colocation of the promoted role, is undone if it leaves no node available.
     """
-    archive: dict[int, int] | None = None
+    saved_scores: dict[int, int] | None = None
     if constraint.dependent_role >= Role.PROMOTED or -INFINITY < constraint.score < 0:
-        archive = dict(rsc.allowed)
+        saved_scores = dict(rsc.allowed)
     primary = constraint.primary
     if primary.provisional:
         assign(ws, primary)
     before = None if ws.ledger is None else dict(rsc.allowed)
     apply_colocation(ws, rsc, primary, constraint, True)
-    if archive is not None and not any_available(ws, rsc.allowed):
-        rsc.allowed = archive
+    if saved_scores is not None and not any_available(ws, rsc.allowed):
+        rsc.allowed = saved_scores
     if ws.ledger is not None and before is not None:
-        ws.ledger.note(rsc, Cause.COLOCATION, constraint, before)
+        ws.ledger.record_changes(rsc, Cause.COLOCATION, constraint, before)
 
 
 def follow_primary(ws: WorkingSet, dependent: Resource, primary: Resource, constraint: Colocation) -> None:
@@ -261,39 +261,39 @@ def attract_to_primitive(ws: WorkingSet, dependent: Resource, primary: Resource,
         apply_to_priority(dependent, primary, constraint)
 
 
-def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
+def _assign_best_node(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bool) -> None:
     """Assign the primitive to the best allowed node that has enough capacity."""
     before = None if ws.ledger is None else dict(rsc.allowed)
-    limited = ban_insufficient_capacity(ws, rsc)
+    emptiest = ban_insufficient_capacity(ws, rsc)
     if ws.ledger is not None and before is not None:
-        ws.ledger.note(rsc, Cause.UTILIZATION, None, before)
-    if prefer is None and limited is not None:
-        prefer = limited
+        ws.ledger.record_changes(rsc, Cause.UTILIZATION, None, before)
+    if prefer is None and emptiest is not None:
+        prefer = emptiest
     allowed = rsc.allowed
     nodes = ws.nodes
     ordered = sort_nodes(ws, list(allowed), allowed, current_node(rsc)) if allowed else []
-    chosen: Node | None = None
+    best_node: Node | None = None
     score = 0
     if prefer is not None:
-        wanted = allowed.get(prefer.index)
-        if wanted is not None and ordered and wanted >= 0:
+        preferred_score = allowed.get(prefer.index)
+        if preferred_score is not None and ordered and preferred_score >= 0:
             best = allowed[ordered[0]]
-            if wanted >= best and node_available(prefer):
-                chosen, score = prefer, wanted
-    if chosen is None and ordered:
+            if preferred_score >= best and node_available(prefer):
+                best_node, score = prefer, preferred_score
+    if best_node is None and ordered:
         index = ordered[0]
-        chosen, score = nodes[index], allowed[index]
+        best_node, score = nodes[index], allowed[index]
         clone = rsc.parent
         unique_instance = clone is not None and clone.kind is ResourceVariant.CLONE and clone.unique
-        if not unique_instance and score > 0 and node_available(chosen):
+        if not unique_instance and score > 0 and node_available(best_node):
             running = current_node(rsc)
             if running is not None and node_available(running):
                 for other in ordered[1:]:
                     if allowed[other] != score:
                         break
                     if nodes[other] is running:
-                        chosen = running
-    place(ws, rsc, chosen, False, stop_if_fail, score)
+                        best_node = running
+    set_assignment(ws, rsc, best_node, False, stop_if_fail, score)
     rsc.reasons.append(
         Reason(
             Cause.BEST if rsc.assigned is not None else Cause.NO_NODE,
@@ -304,7 +304,7 @@ def _choose(ws: WorkingSet, rsc: Resource, prefer: Node | None, stop_if_fail: bo
     )
 
 
-def _connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
+def _on_connection_assigned(ws: WorkingSet, rsc: Resource) -> None:
     """Mark a remote node as online or as shutting down, depending on whether its connection resource will run."""
     remote = ws.node_by_name.get(rsc.id)
     if remote is None:

@@ -17,8 +17,19 @@ from ..working_set.parts import containers_of, is_blocked, is_colocated, is_inte
 from . import assignment
 from .colocations import add_dependent_scores, colocation_attribute
 from .criteria import threshold_reached
-from .instances import assign_instances, compare_instances, find_compatible_instance, keep_matching, place_all
-from .promotable import attract, elect, prefer_promising_nodes, weigh
+from .instances import (
+    assign_all_to_no_node,
+    assign_instances,
+    compare_instances,
+    find_compatible_instance,
+    restrict_to_matching_nodes,
+)
+from .promotable import (
+    add_promotion_scores,
+    apply_role_colocation_to_priority,
+    apply_role_colocation_to_scores,
+    choose_promoted_instances,
+)
 
 
 def assign_group(ws: WorkingSet, group: Resource, prefer: Node | None, stop_if_fail: bool) -> Node | None:
@@ -95,7 +106,7 @@ def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_f
         return
     clone.assigning = True
     if clone.promotable:
-        prefer_promising_nodes(ws, clone)
+        add_promotion_scores(ws, clone)
     for constraint in this_with(clone):
         assignment.assign(ws, constraint.primary, prefer, stop_if_fail)
     for constraint in with_this(clone):
@@ -107,7 +118,7 @@ def assign_clone(ws: WorkingSet, clone: Resource, prefer: Node | None, stop_if_f
     clone.children = ordered
     assign_instances(ws, clone, ordered, info.clone_max, info.clone_node_max)
     if clone.promotable:
-        elect(ws, clone)
+        choose_promoted_instances(ws, clone)
     clone.provisional = False
     clone.assigning = False
 
@@ -118,10 +129,10 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
         return
     if primary.promotable and constraint.primary_role is not Role.UNKNOWN:
         if dependent.provisional:
-            attract(ws, primary, dependent, constraint)
+            apply_role_colocation_to_scores(ws, primary, dependent, constraint)
             return
         if constraint.dependent_role is Role.PROMOTED:
-            weigh(primary, dependent, constraint)
+            apply_role_colocation_to_priority(primary, dependent, constraint)
             return
     # A mandatory anti-colocation applies to every instance, not only to the interleaved one. Pacemaker differs: it lets
     # interleaved clones share a node (docs/decisions/0112).
@@ -130,9 +141,9 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
         if instance is not None:
             assignment.apply_colocation(ws, dependent, instance, constraint, True)
         elif constraint.score >= INFINITY:
-            assignment.place(ws, dependent, None, True, True) if dependent.kind is ResourceVariant.PRIMITIVE else (
-                place_all(ws, dependent)
-            )
+            assignment.set_assignment(
+                ws, dependent, None, True, True
+            ) if dependent.kind is ResourceVariant.PRIMITIVE else (assign_all_to_no_node(ws, dependent))
         return
     if constraint.score >= INFINITY:
         values: dict[str | None, int] = {}
@@ -140,7 +151,7 @@ def attract_to_clone(ws: WorkingSet, dependent: Resource, primary: Resource, con
             node = sole_node(instance, False)
             if node is not None and not is_blocked(instance):
                 values.setdefault(colocation_attribute(node, constraint.node_attribute, primary), 0)
-        keep_matching(ws, dependent, constraint, values)
+        restrict_to_matching_nodes(ws, dependent, constraint, values)
         return
     for instance in primary.children:
         assignment.apply_colocation(ws, dependent, instance, constraint, False)
@@ -150,18 +161,22 @@ def _can_interleave(dependent: Resource, constraint: Colocation) -> bool:
     """Return whether the colocation is interleaved, which pairs each instance with the other clone's instance on the
     same node.
     """
-    holder = constraint.dependent
-    clone = holder.enclosing_clone if holder.kind is not ResourceVariant.CLONE else holder
-    if clone is None and holder.kind is not ResourceVariant.BUNDLE:
+    configured_dependent = constraint.dependent
+    clone = (
+        configured_dependent.enclosing_clone
+        if configured_dependent.kind is not ResourceVariant.CLONE
+        else configured_dependent
+    )
+    if clone is None and configured_dependent.kind is not ResourceVariant.BUNDLE:
         return False
     if constraint.primary.kind not in (ResourceVariant.CLONE, ResourceVariant.BUNDLE):
         return False
     top = dependent.top
     if top.kind is not ResourceVariant.CLONE or not is_interleaved(constraint.dependent):
         return False
-    mine = _instances_per_node(constraint.dependent)
-    theirs = _instances_per_node(constraint.primary)
-    return mine == theirs
+    dependent_per_node = _instances_per_node(constraint.dependent)
+    primary_per_node = _instances_per_node(constraint.primary)
+    return dependent_per_node == primary_per_node
 
 
 def _instances_per_node(rsc: Resource) -> int:
@@ -188,9 +203,9 @@ def assign_bundle(ws: WorkingSet, bundle: Resource, prefer: Node | None, stop_if
         _assign_replica(ws, replica, prefer, stop_if_fail)
     clone = info.child
     if clone is not None:
-        own = {replica.node.index for replica in info.replicas if replica.node is not None}
+        bundle_nodes = {replica.node.index for replica in info.replicas if replica.node is not None}
         for index in clone.allowed:
-            clone.allowed[index] = 0 if index in own else -INFINITY
+            clone.allowed[index] = 0 if index in bundle_nodes else -INFINITY
         assignment.assign(ws, clone, prefer, stop_if_fail)
     bundle.assigning = False
     bundle.provisional = False
@@ -226,11 +241,11 @@ def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, co
     if primary.provisional:
         return
     if constraint.dependent.kind > ResourceVariant.GROUP:
-        found = find_compatible_instance(ws, dependent, primary, False)
-        if found is not None:
-            assignment.apply_colocation(ws, dependent, found, constraint, True)
+        instance = find_compatible_instance(ws, dependent, primary, False)
+        if instance is not None:
+            assignment.apply_colocation(ws, dependent, instance, constraint, True)
         elif constraint.score >= INFINITY and dependent.kind is ResourceVariant.PRIMITIVE:
-            assignment.place(ws, dependent, None, True, True)
+            assignment.set_assignment(ws, dependent, None, True, True)
         return
     values: dict[str | None, int] = {}
     for replica in replicas_of(primary):
@@ -246,4 +261,4 @@ def attract_to_bundle(ws: WorkingSet, dependent: Resource, primary: Resource, co
             continue
         values.setdefault(colocation_attribute(host, constraint.node_attribute, primary), 0)
     if constraint.score >= INFINITY:
-        keep_matching(ws, dependent, constraint, values)
+        restrict_to_matching_nodes(ws, dependent, constraint, values)

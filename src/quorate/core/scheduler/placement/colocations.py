@@ -58,7 +58,7 @@ def colocation_attribute(node: Node, name: str, rsc: Resource) -> str | None:
     """Return the attribute value by which a colocation compares nodes. For a bundled resource, use the value of the
     container's host.
     """
-    if node.is_bundle_node and _stands_for_host(rsc):
+    if node.is_bundle_node and _is_colocated_by_host(rsc):
         connection = node.remote_resource
         assert connection is not None and connection.container is not None
         host = connection.container.assigned
@@ -68,7 +68,7 @@ def colocation_attribute(node: Node, name: str, rsc: Resource) -> str | None:
     return attribute_of(node, name, rsc)
 
 
-def _stands_for_host(rsc: Resource) -> bool:
+def _is_colocated_by_host(rsc: Resource) -> bool:
     """Return whether the resource runs inside a bundle, so that colocations refer to its container's host.
 
     Nothing else can run on a bundle node, so a colocation with the node itself would be useless.
@@ -116,18 +116,18 @@ def apply_to_scores(ws: WorkingSet, dependent: Resource, primary: Resource, cons
         value = colocation_attribute(target, name, primary)
     elif score < 0:
         return
-    work = dict(dependent.allowed)
-    for index in work:
+    scores = dict(dependent.allowed)
+    for index in scores:
         if target is None:
-            work[index] = add_scores(work[index], -score)
+            scores[index] = add_scores(scores[index], -score)
             continue
         if colocation_attribute(ws.nodes[index], name, dependent) == value:
             if score < INFINITY:
-                work[index] = add_scores(work[index], score)
+                scores[index] = add_scores(scores[index], score)
         elif score >= INFINITY:
-            work[index] = add_scores(work[index], -INFINITY)
-    if score >= INFINITY or score <= -INFINITY or any_available(ws, work):
-        dependent.allowed = work
+            scores[index] = add_scores(scores[index], -INFINITY)
+    if score >= INFINITY or score <= -INFINITY or any_available(ws, scores):
+        dependent.allowed = scores
         dependent.reasons.append(Reason(Cause.COLOCATION, constraint, -1, score))
 
 
@@ -137,7 +137,7 @@ def apply_to_priority(dependent: Resource, primary: Resource, constraint: Coloca
         return
     if primary.assigned is None:
         if constraint.score >= INFINITY and constraint.dependent_role is Role.PROMOTED:
-            add_to_chance(role_resource(dependent), -INFINITY)
+            add_promotion_priority(role_resource(dependent), -INFINITY)
         return
     if constraint.primary_role is not Role.UNKNOWN and constraint.primary_role is not role_resource(primary).next_role:
         return
@@ -151,10 +151,10 @@ def apply_to_priority(dependent: Resource, primary: Resource, constraint: Coloca
         score = -score  # It must be promoted on another node.
     elif constraint.dependent_role is Role.UNPROMOTED:
         score = -score
-    add_to_chance(role_resource(dependent), score)
+    add_promotion_priority(role_resource(dependent), score)
 
 
-def add_to_chance(instance: Resource, score: int) -> None:
+def add_promotion_priority(instance: Resource, score: int) -> None:
     """Add `score` to the instance's promotion priority. For a member of a cloned group, add it to the group's priority
     too.
     """
@@ -196,15 +196,15 @@ def allowed_for(ws: WorkingSet, rsc: Resource, constraint: Colocation | None) ->
     extra = [location for location in group.locations if location.role in (Role.UNKNOWN, rsc.next_role)]
     if not extra:
         return rsc.allowed
-    work = dict(rsc.allowed)
+    scores = dict(rsc.allowed)
     for location in extra:
         for index, score in location.scores.items():
-            if index in work:
-                work[index] = add_scores(work[index], score)
-    return work
+            if index in scores:
+                scores[index] = add_scores(scores[index], score)
+    return scores
 
 
-def _may_drive_away(constraint: Colocation, score: int) -> bool:
+def _can_displace_primary(constraint: Colocation, score: int) -> bool:
     """Return whether a negative score of an anti-colocated dependent may attract the primary to that node.
 
     It may only if the dependent has a single allowed node left and the score outweighs the primary's stickiness.
@@ -216,7 +216,7 @@ def _may_drive_away(constraint: Colocation, score: int) -> bool:
 
 def merge_scores(
     ws: WorkingSet,
-    work: dict[int, int],
+    scores: dict[int, int],
     source: Resource,
     target: Resource,
     constraint: Colocation | None,
@@ -225,11 +225,11 @@ def merge_scores(
 ) -> None:
     """Add the source's scores, scaled by `factor`, to `scores`. Nodes are matched by the constraint's attribute."""
     name = constraint.node_attribute if constraint is not None else "#uname"
-    by_name = name == "#uname" and not _stands_for_host(target)
+    by_name = name == "#uname" and not _is_colocated_by_host(target)
     nodes = ws.nodes
     allowed = allowed_for(ws, source, constraint)
     cache: dict[str | None, int] = {}
-    for index, weight in work.items():
+    for index, weight in scores.items():
         node = nodes[index]
         if by_name:
             score = allowed.get(index, -INFINITY)
@@ -240,7 +240,7 @@ def merge_scores(
             if value not in cache:
                 cache[value] = _best_matching(ws, source, name, value, constraint)
             score = cache[value]
-        if factor < 0 and score < 0 and (constraint is None or not _may_drive_away(constraint, score)):
+        if factor < 0 and score < 0 and (constraint is None or not _can_displace_primary(constraint, score)):
             continue
         if weight == FILTERED:
             continue
@@ -253,11 +253,11 @@ def merge_scores(
                 delta = -1
         total = add_scores(max(-INFINITY, min(INFINITY, delta)), weight)
         if nonnegative and total < 0 and weight > 0:
-            work[index] = FILTERED
+            scores[index] = FILTERED
             continue
         if nonnegative and total < 0 and weight == 0:
             continue
-        work[index] = total
+        scores[index] = total
 
 
 def add_colocated_scores(
@@ -280,31 +280,31 @@ def add_colocated_scores(
     source.merging = True
     try:
         if nodes is None:
-            work = dict(source.allowed)
+            scores = dict(source.allowed)
             if target is None:
                 target = source
         else:
             assert target is not None
-            work = dict(nodes)
-            merge_scores(ws, work, source, target, constraint, factor, bool(flags & SELECT_NONNEGATIVE))
-        if any_available(ws, work):
+            scores = dict(nodes)
+            merge_scores(ws, scores, source, target, constraint, factor, bool(flags & SELECT_NONNEGATIVE))
+        if any_available(ws, scores):
             for other_constraint in this_with(source) if flags & SELECT_THIS_WITH else with_this(source):
                 other = other_constraint.primary if flags & SELECT_THIS_WITH else other_constraint.dependent
                 if not flags & SELECT_THIS_WITH and not has_influence(other_constraint):
                     continue
                 other_factor = factor * other_constraint.score / INFINITY
                 merged = add_colocated_scores(
-                    ws, other, target, work, other_constraint, other_factor, flags | SELECT_ACTIVE
+                    ws, other, target, scores, other_constraint, other_factor, flags | SELECT_ACTIVE
                 )
                 if merged is not None:
-                    work = merged
+                    scores = merged
         elif flags & SELECT_ACTIVE:
             return nodes
         if flags & SELECT_NONNEGATIVE:
-            for index, score in work.items():
+            for index, score in scores.items():
                 if score == FILTERED:
-                    work[index] = 1
-        return work
+                    scores[index] = 1
+        return scores
     finally:
         source.merging = False
 
@@ -339,4 +339,4 @@ def add_dependent_scores(ws: WorkingSet, constraint: Colocation, target: Resourc
         before = target.allowed
         target.allowed = merged
         if ws.ledger is not None:
-            ws.ledger.note(target, Cause.COLOCATION, constraint, before)
+            ws.ledger.record_changes(target, Cause.COLOCATION, constraint, before)

@@ -10,12 +10,12 @@ from quorate.model.sentences import say
 from quorate.model.values import INFINITY, add_scores
 
 from ..constraints.new_actions import new_action
-from ..facts.activity import adjust
+from ..facts.activity import add_node_score
 from ..facts.failcounts import Count, fail_count, fail_name, fail_table, strip_instance
 from ..facts.fencing import can_fence, fence_node
-from ..facts.nodes import is_ours
+from ..facts.nodes import is_quorate_cib
 from ..facts.operations import operation_settings
-from ..facts.unseen import PATIENCE, Unseen, all_unseen
+from ..facts.unseen import REPROBES_BEFORE_FENCING, Unseen, all_unseen
 from ..working_set import (
     Action,
     Discovery,
@@ -42,12 +42,12 @@ def apply_locations(ws: WorkingSet) -> None:
 
 def _apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
     """Apply a location constraint to a resource and, depending on its variant, to its children."""
-    _apply_here(rsc, location, scores)
+    _apply_to_resource(rsc, location, scores)
     if rsc.kind is ResourceVariant.GROUP:
         # In a colocated group only the first member gets the scores, because the others follow it.
-        later = {index: 0 for index in scores} if is_colocated(rsc) else scores
+        later_scores = {index: 0 for index in scores} if is_colocated(rsc) else scores
         for position, member in enumerate(rsc.children):
-            _apply_location(member, location, later if position else scores)
+            _apply_location(member, location, later_scores if position else scores)
     elif rsc.kind is ResourceVariant.CLONE:
         for child in rsc.children:
             _apply_location(child, location, scores)
@@ -55,15 +55,15 @@ def _apply_location(rsc: Resource, location: Location, scores: dict[int, int]) -
         _apply_location_to_bundle(rsc, location, scores)
 
 
-def _apply_here(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
+def _apply_to_resource(rsc: Resource, location: Location, scores: dict[int, int]) -> None:
     if location.role > Role.STARTED and location.role is not rsc.next_role:
         return
     if location.role is Role.STOPPED and rsc.next_role is not Role.STOPPED:
         return
     allowed = rsc.allowed
     for index, score in scores.items():
-        present = allowed.get(index)
-        allowed[index] = score if present is None else add_scores(present, score)
+        old_score = allowed.get(index)
+        allowed[index] = score if old_score is None else add_scores(old_score, score)
         if location.discovery is not Discovery.ALWAYS and (
             rsc.discovery.get(index, Discovery.ALWAYS) < location.discovery
         ):
@@ -84,7 +84,7 @@ def apply_stickiness(ws: WorkingSet, rsc: Resource) -> None:
     node = rsc.running_on[0]
     if not ws.symmetric and node.index not in rsc.allowed:
         return
-    adjust(rsc, node, rsc.stickiness)
+    add_node_score(rsc, node, rsc.stickiness)
     rsc.reasons.append(Reason(Cause.STICKINESS, None, node.index, rsc.stickiness))
 
 
@@ -112,19 +112,19 @@ def _apply_location_to_bundle(bundle: Resource, location: Location, scores: dict
 
 def apply_bans(ws: WorkingSet) -> None:
     """Ban clones from the nodes on which an earlier pass found that they could never start (`graph/futility`)."""
-    for name, node in ws.vain:
-        clone, place = ws.resource_by_id[name], ws.node_by_name[node]
-        adjust(clone, place, -INFINITY)
-        clone.reasons.append(Reason(Cause.ORDERING, "waits-for-ever", place.index, -INFINITY))
+    for name, node_name in ws.futile_bans:
+        clone, banned_node = ws.resource_by_id[name], ws.node_by_name[node_name]
+        add_node_score(clone, banned_node, -INFINITY)
+        clone.reasons.append(Reason(Cause.ORDERING, "waits-for-ever", banned_node.index, -INFINITY))
 
 
-def keep_off_remotes(ws: WorkingSet) -> None:
+def ban_remotes_while_frozen(ws: WorkingSet) -> None:
     """Keep running resources from moving to remote nodes while the cluster is frozen.
 
     With `no-quorum-policy=freeze`, a partition without quorum keeps running its resources. A resource that it moved to
     a remote node would survive the fencing of the partition, and the other partition would start a second instance.
     """
-    if ws.has_quorum or ws.quorum_policy is not QuorumPolicy.FREEZE or not is_ours(ws):
+    if ws.has_quorum or ws.quorum_policy is not QuorumPolicy.FREEZE or not is_quorate_cib(ws):
         return
     remotes = [node for node in ws.nodes if node.is_remote]
     for rsc in ws.all_resources:
@@ -141,7 +141,7 @@ def apply_shutdown_locks(ws: WorkingSet) -> None:
     if not ws.shutdown_lock:
         return
     for rsc in ws.resources:
-        _lock(ws, rsc)
+        _apply_shutdown_lock(ws, rsc)
 
 
 def _clear_history(ws: WorkingSet, rsc: Resource, node: Node) -> None:
@@ -150,10 +150,10 @@ def _clear_history(ws: WorkingSet, rsc: Resource, node: Node) -> None:
     action.flags |= ON_DC | RUNNABLE
 
 
-def _lock(ws: WorkingSet, rsc: Resource) -> None:
+def _apply_shutdown_lock(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.kind is ResourceVariant.GROUP:
         for member in rsc.children:
-            _lock(ws, member)
+            _apply_shutdown_lock(ws, member)
         return
     if rsc.kind is not ResourceVariant.PRIMITIVE or rsc.is_fencing_device or rsc.is_remote_connection:
         return
@@ -170,7 +170,7 @@ def _lock(ws: WorkingSet, rsc: Resource) -> None:
     if rsc.lock_node is None:
         return
     if ws.shutdown_lock_ms > 0:
-        # `note_shutdown_lock` will find the lock expired by then.
+        # `apply_shutdown_lock` will find the lock expired by then.
         ws.recheck(rsc.lock_time + ws.shutdown_lock_ms // 1000 + 1)
     for index in rsc.allowed:
         if index != rsc.lock_node.index:
@@ -191,9 +191,9 @@ OWN_PROVIDER, OWN_OTHERS = (
 )  # Agents that quorate ships under a provider and name that users already know.
 
 
-def _is_own(rsc: Resource) -> bool:
-    is_ours = rsc.agent_provider == OWN_PROVIDER or (rsc.agent_provider, rsc.agent_type) in OWN_OTHERS
-    return rsc.agent_class == "ocf" and is_ours
+def _has_shipped_agent(rsc: Resource) -> bool:
+    is_shipped = rsc.agent_provider == OWN_PROVIDER or (rsc.agent_provider, rsc.agent_type) in OWN_OTHERS
+    return rsc.agent_class == "ocf" and is_shipped
 
 
 def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
@@ -201,14 +201,14 @@ def _retry_at(ws: WorkingSet, rsc: Resource, node: Node) -> int:
 
     The retry also clears the resource's other failures on that node. There is no retry if a stop has failed too.
     """
-    if not _is_own(rsc) and not (rsc.is_fencing_device and is_ours(ws)):
+    if not _has_shipped_agent(rsc) and not (rsc.is_fencing_device and is_quorate_cib(ws)):
         return 0  # A CIB from another cluster manager keeps that manager's rules.
     if "failure-timeout" in rsc.meta or any(op.xml.get("on-fail") == "block" for op in rsc.configured):
         return 0
     name = fail_name(rsc)
     failed = {
         operation
-        for candidate, entries in fail_table(ws).of(node)[0].items()
+        for candidate, entries in fail_table(ws).for_node(node)[0].items()
         if candidate == name or (not rsc.unique and strip_instance(candidate) == name)
         for operation, _ in entries
     }
@@ -247,19 +247,21 @@ def clear_fail_count(ws: WorkingSet, rsc: Resource, node: Node, reason: str) -> 
 
 def apply_fail_limits(ws: WorkingSet) -> None:
     """Ban each resource from the nodes on which it has reached its migration threshold."""
-    counted: list[Node] = [node for node in ws.nodes if any(name.startswith("fail-count-") for name in node.attributes)]
-    if not counted:
+    nodes_with_failures: list[Node] = [
+        node for node in ws.nodes if any(name.startswith("fail-count-") for name in node.attributes)
+    ]
+    if not nodes_with_failures:
         return
     for rsc in ws.all_resources:
         if rsc.children or rsc.kind is not ResourceVariant.PRIMITIVE:
             continue
-        forgotten = [action.node for action in rsc.action_by_key.get(f"{rsc.id}_clear_failcount_0", ())]
-        for node in counted:
-            if node in forgotten:
+        clearing_nodes = [action.node for action in rsc.action_by_key.get(f"{rsc.id}_clear_failcount_0", ())]
+        for node in nodes_with_failures:
+            if node in clearing_nodes:
                 continue  # A fail count that is about to be cleared causes no ban.
             subject = threshold_reached(ws, rsc, node)
             if subject is not None:
-                adjust(subject, node, -INFINITY)
+                add_node_score(subject, node, -INFINITY)
                 subject.reasons.append(Reason(Cause.FAIL_COUNT, rsc.id, node.index, -INFINITY))
 
 
@@ -270,7 +272,7 @@ def apply_fail_limits(ws: WorkingSet) -> None:
 # stop. At most one node is fenced for one resource.
 
 
-def give_up_waiting(ws: WorkingSet) -> None:
+def fence_for_unseen_resources(ws: WorkingSet) -> None:
     """Fence a node whose agent keeps failing for a resource that could run elsewhere.
 
     Call this after the allowed nodes are known and before resources are assigned.
@@ -280,21 +282,23 @@ def give_up_waiting(ws: WorkingSet) -> None:
         if (
             unseen.is_served
             or not unseen.managed
-            or unseen.is_under_way
-            or unseen.times_asked < PATIENCE
+            or unseen.has_pending_operation
+            or unseen.reprobe_count < REPROBES_BEFORE_FENCING
             or not node.online
         ):
             continue
         if rsc.running_on != [node]:
             continue  # More than one node would have to be fenced, and one of them may respond soon.
-        is_wanted = rsc.target_role is not Role.STOPPED and all(each.ticket.granted for each in rsc.tickets)
-        demand = operation_settings(ws, rsc, node, "stop", 0).on_fail
-        if is_wanted and demand is OnFail.FENCE and can_fence(ws, node) and _has_another_place(ws, unseen):
+        should_run = rsc.target_role is not Role.STOPPED and all(
+            constraint.ticket.granted for constraint in rsc.tickets
+        )
+        on_fail = operation_settings(ws, rsc, node, "stop", 0).on_fail
+        if should_run and on_fail is OnFail.FENCE and can_fence(ws, node) and _has_alternative_node(ws, unseen):
             fence_node(ws, node, say("reasons.resource-failed", resource=rsc.id))
             rsc.managed, rsc.blocked = True, False  # Fencing the node stops the resource there.
 
 
-def _has_another_place(ws: WorkingSet, unseen: Unseen) -> bool:
+def _has_alternative_node(ws: WorkingSet, unseen: Unseen) -> bool:
     """Return whether another allowed node has reported the resource as stopped.
 
     On a node without such a report, the resource would count as running too.

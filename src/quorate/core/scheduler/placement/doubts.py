@@ -18,17 +18,17 @@ from collections.abc import Iterator, Mapping
 from quorate.model.graph import ActionKind, Graph
 from quorate.model.sentences import say
 
-from ..facts.activity import ban, concerned
+from ..facts.activity import ban, hard_error_scope
 from ..facts.failcounts import strip_instance
 from ..facts.fencing import can_fence, fence_node
 from ..facts.operations import operation_settings
-from ..facts.unseen import PATIENCE, Unseen, all_unseen, places_of
+from ..facts.unseen import REPROBES_BEFORE_FENCING, Unseen, active_nodes_of, all_unseen
 from ..working_set import Node, OnFail, QuorumPolicy, Resource, WorkingSet
 from ..working_set.terms import Hold
 
 IN_DOUBT = "in-doubt-elsewhere"  # The reason that is recorded for the ban.
 # Maps an operation to the kind of hold that blocks it.
-_GAINS = {"start": "start", "migrate_to": "start", "promote": "promote"}
+_HOLD_KINDS = {"start": "start", "migrate_to": "start", "promote": "promote"}
 Holds = Mapping[tuple[str, str], Hold]  # The key is (resource ID, "start" or "promote").
 
 
@@ -39,11 +39,11 @@ def tightened_holds(ws: WorkingSet, graph: Graph) -> Holds:
     doubts = list(_doubts(ws))
     tighter = dict(ws.holds)
     for action in (action for synapse in graph.synapses for action in synapse.actions) if doubts else ():
-        gain = _GAINS.get(action.operation)
-        if gain is None or action.kind is not ActionKind.RESOURCE or action.under_way:
+        hold_kind = _HOLD_KINDS.get(action.operation)
+        if hold_kind is None or action.kind is not ActionKind.RESOURCE or action.under_way:
             continue
-        for rsc in (doubt.rsc for doubt in doubts if _conflicts(ws, doubt.rsc, gain, action.resource or "")):
-            tighter[rsc.id, gain] = Hold(min(ws.holds.get((rsc.id, gain), Hold.NONE) + 1, Hold.EVERYWHERE))
+        for rsc in (doubt.rsc for doubt in doubts if _conflicts(ws, doubt.rsc, hold_kind, action.resource or "")):
+            tighter[rsc.id, hold_kind] = Hold(min(ws.holds.get((rsc.id, hold_kind), Hold.NONE) + 1, Hold.EVERYWHERE))
     return tighter
 
 
@@ -60,8 +60,8 @@ def is_promotion_held(ws: WorkingSet, clone: Resource, *, is_promoted: bool) -> 
     """Return whether a hold keeps an instance of this clone from being chosen for promotion."""
     holds = (
         hold
-        for (name, gain), hold in ws.holds.items()
-        if gain == "promote" and ws.resource_by_id[name].enclosing_clone is clone
+        for (name, hold_kind), hold in ws.holds.items()
+        if hold_kind == "promote" and ws.resource_by_id[name].enclosing_clone is clone
     )
     return max(holds, default=Hold.NONE) >= (Hold.EVERYWHERE if is_promoted else Hold.IN_PLACE)
 
@@ -109,12 +109,12 @@ def _is_limited(ws: WorkingSet, rsc: Resource) -> bool:
     )
 
 
-def _conflicts(ws: WorkingSet, rsc: Resource, gain: str, name: str) -> bool:
+def _conflicts(ws: WorkingSet, rsc: Resource, hold_kind: str, name: str) -> bool:
     """Return whether a start or a promotion of the instance with this name conflicts with a doubt about `rsc`."""
-    is_alike = strip_instance(name) == strip_instance(rsc.id)
-    if gain == "promote":
-        return is_alike
-    return _is_limited(ws, rsc) and (name == rsc.id if rsc.unique else is_alike)
+    has_same_base_name = strip_instance(name) == strip_instance(rsc.id)
+    if hold_kind == "promote":
+        return has_same_base_name
+    return _is_limited(ws, rsc) and (name == rsc.id if rsc.unique else has_same_base_name)
 
 
 def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
@@ -125,10 +125,10 @@ def _hold_starts(ws: WorkingSet, rsc: Resource) -> None:
     hold = ws.holds.get((rsc.id, "start"), Hold.NONE)
     if hold is Hold.NONE:
         return
-    allowed = list(places_of(rsc)) if hold is Hold.IN_PLACE or not rsc.unique else []
+    allowed = list(active_nodes_of(rsc)) if hold is Hold.IN_PLACE or not rsc.unique else []
     for node in ws.nodes:
         if node not in allowed:
-            ban(ws, concerned(rsc), node, IN_DOUBT)
+            ban(ws, hard_error_scope(rsc), node, IN_DOUBT)
 
 
 def _may_fence(ws: WorkingSet, doubt: Unseen) -> bool:
@@ -149,11 +149,11 @@ def _must_fence(ws: WorkingSet, doubt: Unseen, doubts: list[Unseen]) -> bool:
     if doubt.node.shutdown:
         return True
     nodes = {other.node.index for other in doubts if strip_instance(other.rsc.id) == strip_instance(doubt.rsc.id)}
-    is_held = any((doubt.rsc.id, gain) in ws.holds for gain in ("start", "promote"))
-    is_lasting = doubt.times_asked >= PATIENCE and not doubt.is_under_way
+    is_held = any((doubt.rsc.id, hold_kind) in ws.holds for hold_kind in ("start", "promote"))
+    is_persistent = doubt.reprobe_count >= REPROBES_BEFORE_FENCING and not doubt.has_pending_operation
     if _keeps_quorum(ws, nodes):
-        return is_held or is_lasting and bool(list(places_of(doubt.rsc)))
-    return is_held and is_lasting and len(nodes) == 1
+        return is_held or is_persistent and bool(list(active_nodes_of(doubt.rsc)))
+    return is_held and is_persistent and len(nodes) == 1
 
 
 def _keeps_quorum(ws: WorkingSet, fenced: set[int]) -> bool:
@@ -163,5 +163,7 @@ def _keeps_quorum(ws: WorkingSet, fenced: set[int]) -> bool:
     members = [node for node in ws.nodes if not node.is_remote_or_guest]
     if not any(node.index in fenced for node in members):
         return True
-    left = sum(node.online and not node.unclean and node.index not in fenced for node in members)
-    return 2 * left > len(members) or left > 0 and (len(members) == 2 or ws.quorum_policy is QuorumPolicy.IGNORE)
+    survivors = sum(node.online and not node.unclean and node.index not in fenced for node in members)
+    return (
+        2 * survivors > len(members) or survivors > 0 and (len(members) == 2 or ws.quorum_policy is QuorumPolicy.IGNORE)
+    )

@@ -26,44 +26,44 @@ def _did_fail(instance: Resource) -> bool:
 
 def compare_instances(ws: WorkingSet, a: Resource, b: Resource) -> int:
     """Compare two instances for the order of assignment. The result is negative if `a` goes first."""
-    one, count_one, _ = active_node(a)
-    two, count_two, _ = active_node(b)
-    if count_one > 0 and count_two > 0 and count_one != count_two:
-        return _cmp(count_one, count_two)
-    allowed_one = one is None or a.allowed.get(one.index, -1) >= 0
-    allowed_two = two is None or b.allowed.get(two.index, -1) >= 0
-    if not allowed_one:
-        one = None
-    if not allowed_two:
-        two = None
-    if allowed_one != allowed_two:
-        return -1 if allowed_one else 1
+    node_a, count_a, _ = active_node(a)
+    node_b, count_b, _ = active_node(b)
+    if count_a > 0 and count_b > 0 and count_a != count_b:
+        return _cmp(count_a, count_b)
+    allowed_a = node_a is None or a.allowed.get(node_a.index, -1) >= 0
+    allowed_b = node_b is None or b.allowed.get(node_b.index, -1) >= 0
+    if not allowed_a:
+        node_a = None
+    if not allowed_b:
+        node_b = None
+    if allowed_a != allowed_b:
+        return -1 if allowed_a else 1
     if a.priority != b.priority:
         return _cmp(b.priority, a.priority)
-    if one is None and two is None:
+    if node_a is None and node_b is None:
         return compare_numbers(a, b)
-    if one is None:
+    if node_a is None:
         return 1
-    if two is None:
+    if node_b is None:
         return -1
-    can_one, can_two = node_available(one), node_available(two)
-    if can_one != can_two:
-        return -1 if can_one else 1
+    available_a, available_b = node_available(node_a), node_available(node_b)
+    if available_a != available_b:
+        return -1 if available_a else 1
     parent = a.parent
     if parent is not None:
-        known_one, known_two = one.index in parent.allowed, two.index in parent.allowed
-        if known_one != known_two:
-            return -1 if known_one else 1
-        if not known_one:
+        known_a, known_b = node_a.index in parent.allowed, node_b.index in parent.allowed
+        if known_a != known_b:
+            return -1 if known_a else 1
+        if not known_a:
             return compare_numbers(a, b)
-        filled = _cmp(parent.counts.get(one.index, 0), parent.counts.get(two.index, 0))
-        if filled:
-            return filled
-    failed_one, failed_two = _did_fail(a), _did_fail(b)
-    if failed_one != failed_two:
-        return 1 if failed_one else -1
+        count_order = _cmp(parent.counts.get(node_a.index, 0), parent.counts.get(node_b.index, 0))
+        if count_order:
+            return count_order
+    failed_a, failed_b = _did_fail(a), _did_fail(b)
+    if failed_a != failed_b:
+        return 1 if failed_a else -1
     # The instance whose colocated resources give its node the higher score goes first.
-    return _cmp(_colocated_score(ws, b, two), _colocated_score(ws, a, one)) or compare_numbers(a, b)
+    return _cmp(_colocated_score(ws, b, node_b), _colocated_score(ws, a, node_a)) or compare_numbers(a, b)
 
 
 def compare_numbers(a: Resource, b: Resource) -> int:
@@ -72,18 +72,18 @@ def compare_numbers(a: Resource, b: Resource) -> int:
 
 def _colocated_score(ws: WorkingSet, rsc: Resource, node: Node) -> int:
     """Return the score that the instance's colocations give to its current node."""
-    work = {node.index: 0}
+    scores = {node.index: 0}
     for constraint in this_with(rsc):
-        merged = add_colocated_scores(ws, constraint.primary, rsc, work, constraint, constraint.score / INFINITY, 0)
-        work = merged if merged is not None else work
+        merged = add_colocated_scores(ws, constraint.primary, rsc, scores, constraint, constraint.score / INFINITY, 0)
+        scores = merged if merged is not None else scores
     for constraint in with_this(rsc):
         if not has_influence(constraint, rsc):
             continue
         merged = add_colocated_scores(
-            ws, constraint.dependent, rsc, work, constraint, constraint.score / INFINITY, SELECT_NONNEGATIVE
+            ws, constraint.dependent, rsc, scores, constraint, constraint.score / INFINITY, SELECT_NONNEGATIVE
         )
-        work = merged if merged is not None else work
-    return work[node.index]
+        scores = merged if merged is not None else scores
+    return scores[node.index]
 
 
 def assign_instances(
@@ -176,19 +176,19 @@ def _assign_early(
         return False
     saved = _save_tables(instance)
     counts = dict(collective.counts)
-    chosen: Node | None = None
+    assigned_node: Node | None = None
     reserved = 0
     while reserved < available:
-        chosen = _assign_instance(ws, collective, instance, current, max_per_node)
-        if chosen is current:
+        assigned_node = _assign_instance(ws, collective, instance, current, max_per_node)
+        if assigned_node is current:
             break
         _restore_tables(saved)
         assignment.unassign(ws, instance)
-        if chosen is None:
+        if assigned_node is None:
             break
         reserved += 1
     collective.counts = counts
-    if chosen is not current:
+    if assigned_node is not current:
         return False
     counts[current.index] = counts.get(current.index, 0) + 1
     return True
@@ -202,10 +202,10 @@ def _assign_instance(
     max_per_node: int,
 ) -> Node | None:
     _ban_unavailable(ws, collective, instance, max_per_node)
-    chosen = assignment.assign(ws, instance, prefer, prefer is None)
-    if chosen is not None:
-        collective.counts[chosen.index] = collective.counts.get(chosen.index, 0) + 1
-    return chosen
+    assigned_node = assignment.assign(ws, instance, prefer, prefer is None)
+    if assigned_node is not None:
+        collective.counts[assigned_node.index] = collective.counts.get(assigned_node.index, 0) + 1
+    return assigned_node
 
 
 def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, max_per_node: int) -> None:
@@ -227,7 +227,7 @@ def _ban_unavailable(ws: WorkingSet, collective: Resource, instance: Resource, m
                 if index in child.allowed:
                     child.allowed[index] = -INFINITY
     if ws.ledger is not None and before is not None:
-        ws.ledger.note(instance, Cause.CLONE_LIMIT, collective, before)
+        ws.ledger.record_changes(instance, Cause.CLONE_LIMIT, collective, before)
 
 
 def find_compatible_instance(ws: WorkingSet, match: Resource, collective: Resource, current: bool) -> Resource | None:
@@ -244,9 +244,9 @@ def find_compatible_instance(ws: WorkingSet, match: Resource, collective: Resour
     if node is not None:
         return _instance_on(instances, node, current)
     for index in assignment.sort_nodes(ws, list(match.allowed), match.allowed, None):
-        found = _instance_on(instances, ws.nodes[index], current)
-        if found is not None:
-            return found
+        instance = _instance_on(instances, ws.nodes[index], current)
+        if instance is not None:
+            return instance
     return None
 
 
@@ -257,16 +257,16 @@ def _instance_on(instances: list[Resource], node: Node, current: bool) -> Resour
     return None
 
 
-def place_all(ws: WorkingSet, rsc: Resource) -> None:
+def assign_all_to_no_node(ws: WorkingSet, rsc: Resource) -> None:
     """Assign every primitive in a collective to no node, which stops it."""
     for child in rsc.children:
         if child.children:
-            place_all(ws, child)
+            assign_all_to_no_node(ws, child)
         else:
-            assignment.place(ws, child, None, True, True)
+            assignment.set_assignment(ws, child, None, True, True)
 
 
-def keep_matching(
+def restrict_to_matching_nodes(
     ws: WorkingSet,
     dependent: Resource,
     constraint: Colocation,

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.model.values import INFINITY, add_scores, parse_score, score_text
+from quorate.model.values import INFINITY, add_scores, format_score, parse_score
 
 from ..constraints.colocations import has_influence, this_with, with_this
 from ..facts.activity import set_next_role
@@ -26,18 +26,18 @@ from .colocations import (
     SELECT_ACTIVE,
     SELECT_NONNEGATIVE,
     add_colocated_scores,
-    add_to_chance,
+    add_promotion_priority,
     attribute_of,
     colocation_attribute,
     node_available,
 )
 from .doubts import is_promotion_held
-from .instances import compare_instances, keep_matching
+from .instances import compare_instances, restrict_to_matching_nodes
 
-NO_CHANCE = -1  # An instance without a promotion score is not promoted by default.
+DEFAULT_PROMOTION_PRIORITY = -1  # An instance without a promotion score is not promoted by default.
 
 
-def prefer_promising_nodes(ws: WorkingSet, clone: Resource) -> None:
+def add_promotion_scores(ws: WorkingSet, clone: Resource) -> None:
     """Make instances prefer the nodes on which they can be promoted. Call this before they are assigned.
 
     Positive promotion scores are added to the node scores, and the highest one becomes the instance's priority among
@@ -48,20 +48,24 @@ def prefer_promising_nodes(ws: WorkingSet, clone: Resource) -> None:
         return
     info.added_promotion_scores = True
     for instance in clone.children:
-        open_nodes = [index for index in instance.allowed if node_available(ws.nodes[index])]
-        offers = {index: agents_score(ws, instance, ws.nodes[index]) or 0 for index in open_nodes}
-        for index, offer in offers.items():
-            if offer > 0:
-                instance.allowed[index] = add_scores(instance.allowed[index], offer)
-        instance.priority = max(instance.priority, *offers.values()) if offers else instance.priority
+        available_nodes = [index for index in instance.allowed if node_available(ws.nodes[index])]
+        promotion_scores = {index: promotion_score_on(ws, instance, ws.nodes[index]) or 0 for index in available_nodes}
+        for index, promotion_score in promotion_scores.items():
+            if promotion_score > 0:
+                instance.allowed[index] = add_scores(instance.allowed[index], promotion_score)
+        instance.priority = (
+            max(instance.priority, *promotion_scores.values()) if promotion_scores else instance.priority
+        )
 
 
-def agents_score(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
+def promotion_score_on(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
     """Return the resource's promotion score on `node`, or None if it has none."""
     if rsc.children:
-        given = [score for member in rsc.children if (score := agents_score(ws, member, node)) is not None]
-        return sum(given) if given else None
-    if rsc.allowed.get(node.index, -1) < 0 or not _is_believed(ws, rsc, node):
+        member_scores = [
+            score for member in rsc.children if (score := promotion_score_on(ws, member, node)) is not None
+        ]
+        return sum(member_scores) if member_scores else None
+    if rsc.allowed.get(node.index, -1) < 0 or not _is_score_trusted(ws, rsc, node):
         return None
     names = [rsc.history_id]
     if not rsc.unique:
@@ -73,28 +77,28 @@ def agents_score(ws: WorkingSet, rsc: Resource, node: Node) -> int | None:
     return None
 
 
-def _is_believed(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
+def _is_score_trusted(ws: WorkingSet, rsc: Resource, node: Node) -> bool:
     """Return whether the promotion score on `node` counts: the resource's state must be known there, or not be known
     anywhere.
     """
     if not rsc.unique:
-        active, known = _alike(ws, rsc)
-        here = active.get(node.index)
-        if here is rsc or here is None and node.index in known:
+        active, known = _anonymous_siblings(ws, rsc)
+        local_instance = active.get(node.index)
+        if local_instance is rsc or local_instance is None and node.index in known:
             return True
-    somewhere = bool(rsc.running_on or rsc.known_on)
-    return not somewhere or node.index in rsc.known_on or node in rsc.running_on
+    is_known_anywhere = bool(rsc.running_on or rsc.known_on)
+    return not is_known_anywhere or node.index in rsc.known_on or node in rsc.running_on
 
 
-def _alike(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resource], set[int]]:
+def _anonymous_siblings(ws: WorkingSet, rsc: Resource) -> tuple[dict[int, Resource], set[int]]:
     """Return, for the anonymous instances equivalent to `rsc`, the active one by node index, and the nodes where their
     state is known.
     """
     clone, name = rsc.top, strip_instance(rsc.id)
     tables: dict[tuple[int, str], tuple[dict[int, Resource], set[int]]] = ws.extra.setdefault("anonymous", {})
-    found = tables.get((clone.index, name))
-    if found is not None:
-        return found
+    cached = tables.get((clone.index, name))
+    if cached is not None:
+        return cached
     active: dict[int, Resource] = {}
     known: set[int] = set()
     for member in _primitives(clone):
@@ -123,14 +127,14 @@ def _role(rsc: Resource, current: bool) -> Role:
     return max((part.role if current else part.next_role for part in _primitives(rsc)), default=Role.UNKNOWN)
 
 
-class _Seats(msgspec.Struct):
+class _PromotionSlots(msgspec.Struct):
     """Tracks how many more instances may be promoted, in total and on each node."""
 
     free: int
     per_node: int
     taken: dict[int, int] = msgspec.field(default_factory=dict)  # Promoted instances by node index.
 
-    def are_left_on(self, node: Node) -> bool:
+    def has_free_slot(self, node: Node) -> bool:
         return self.taken.get(node.index, 0) < self.per_node
 
     def take(self, node: Node) -> None:
@@ -138,34 +142,34 @@ class _Seats(msgspec.Struct):
         self.taken[node.index] = self.taken.get(node.index, 0) + 1
 
 
-def elect(ws: WorkingSet, clone: Resource) -> None:
+def choose_promoted_instances(ws: WorkingSet, clone: Resource) -> None:
     """Decide which of the assigned instances are promoted."""
     info = _info(clone)
     clone.counts = dict.fromkeys(clone.allowed, 0)
     for instance in clone.children:
-        _stand(ws, clone, instance)
+        _set_promotion_priority(ws, clone, instance)
     if not info.added_promoted_constraints:
         info.added_promoted_constraints = True
-        _rank(ws, clone)
-    seats = _Seats(info.promoted_max, info.promoted_node_max)
+        _rank_instances(ws, clone)
+    slots = _PromotionSlots(info.promoted_max, info.promoted_node_max)
     for instance in clone.children:
         node = sole_node(instance, False)
         if ws.score_lines is not None:
-            where = f"on {node.name}" if node is not None else "(inactive)"
-            ws.score_lines.append(f"{instance.id} promotion score {where}: {score_text(instance.sort_index)}")
-        eligible = node is not None and instance.sort_index >= 0 and (seats.free > 0 or not clone.managed)
+            location_text = f"on {node.name}" if node is not None else "(inactive)"
+            ws.score_lines.append(f"{instance.id} promotion score {location_text}: {format_score(instance.sort_index)}")
+        eligible = node is not None and instance.sort_index >= 0 and (slots.free > 0 or not clone.managed)
         eligible = eligible and not is_promotion_held(ws, clone, is_promoted=_role(instance, True) is Role.PROMOTED)
-        if node is None or not eligible or not _may_hold(instance, clone, seats) or _is_frozen(ws, instance):
-            _settle(instance, Role.UNPROMOTED, "not chosen for promotion")
+        if node is None or not eligible or not _can_promote(instance, clone, slots) or _is_frozen(ws, instance):
+            _set_instance_role(instance, Role.UNPROMOTED, "not chosen for promotion")
             continue
-        seats.take(node)
-        _settle(instance, Role.PROMOTED, "chosen for promotion")
+        slots.take(node)
+        _set_instance_role(instance, Role.PROMOTED, "chosen for promotion")
         instance.reasons.append(Reason(Cause.PROMOTION, None, node.index, instance.sort_index))
-    clone.counts.update(seats.taken)
-    info.promoted_now = info.promoted_max - seats.free
+    clone.counts.update(slots.taken)
+    info.promoted_now = info.promoted_max - slots.free
 
 
-def _stand(ws: WorkingSet, clone: Resource, instance: Resource) -> None:
+def _set_promotion_priority(ws: WorkingSet, clone: Resource, instance: Resource) -> None:
     """Compute the instance's promotion priority from its promotion score and the locations and colocations of the
     promoted role.
     """
@@ -176,33 +180,33 @@ def _stand(ws: WorkingSet, clone: Resource, instance: Resource) -> None:
     if node is None:
         instance.sort_index = -INFINITY
         return
-    wanted = _role(instance, False)
-    if wanted in (Role.UNPROMOTED, Role.STOPPED):
+    next_role = _role(instance, False)
+    if next_role in (Role.UNPROMOTED, Role.STOPPED):
         instance.priority = -INFINITY
-    elif wanted is not Role.PROMOTED:
-        score = agents_score(ws, instance, node)
-        instance.priority = NO_CHANCE if score is None else score
+    elif next_role is not Role.PROMOTED:
+        score = promotion_score_on(ws, instance, node)
+        instance.priority = DEFAULT_PROMOTION_PRIORITY if score is None else score
     for location in (*instance.locations, *clone.locations):
         if location.role is Role.PROMOTED:
             instance.priority = add_scores(instance.priority, location.scores.get(node.index, 0))
     for constraint in this_with(instance):
         assignment.apply_colocation(ws, instance, constraint.primary, constraint, True)
-    instance.sort_index = INFINITY if wanted is Role.PROMOTED else instance.priority
+    instance.sort_index = INFINITY if next_role is Role.PROMOTED else instance.priority
 
 
-def _rank(ws: WorkingSet, clone: Resource) -> None:
+def _rank_instances(ws: WorkingSet, clone: Resource) -> None:
     """Sort the clone's instances by rank, best first. On a tie, the higher current role wins.
 
     An instance's rank is the clone's score on its node, after adding the promotion priorities and the preferences of
     the resources colocated with the promoted role.
     """
     clone.merging = True
-    hopeful = [
+    candidates = [
         (instance, node)
         for instance in clone.children
         if instance.sort_index >= 0 and (node := sole_node(instance, False)) is not None
     ]
-    for instance, node in hopeful:
+    for instance, node in candidates:
         clone.allowed[node.index] = add_scores(instance.sort_index, clone.allowed.get(node.index, 0))
     for constraint in with_this(clone):
         if constraint.primary_role is Role.PROMOTED and has_influence(constraint):
@@ -221,21 +225,21 @@ def _rank(ws: WorkingSet, clone: Resource) -> None:
         for constraint in clone.tickets
     ):
         clone.allowed = dict.fromkeys(clone.allowed, -INFINITY)  # Nothing is promoted without the ticket.
-    for instance, node in hopeful:
+    for instance, node in candidates:
         instance.sort_index = clone.allowed.get(node.index, 0)
     for instance in clone.children:
         if not instance.managed and instance.next_role is Role.PROMOTED:
             instance.sort_index = INFINITY
 
     def compare(a: Resource, b: Resource) -> int:
-        one, two = (-a.sort_index, -_role(a, True)), (-b.sort_index, -_role(b, True))
-        return (one > two) - (one < two) or compare_instances(ws, a, b)
+        key_a, key_b = (-a.sort_index, -_role(a, True)), (-b.sort_index, -_role(b, True))
+        return (key_a > key_b) - (key_a < key_b) or compare_instances(ws, a, b)
 
     clone.children = sorted(clone.children, key=functools.cmp_to_key(compare))
     clone.merging = False
 
 
-def _may_hold(rsc: Resource, clone: Resource, seats: _Seats) -> bool:
+def _can_promote(rsc: Resource, clone: Resource, slots: _PromotionSlots) -> bool:
     """Return whether the instance and all its members can be promoted on their assigned node.
 
     An unmanaged instance qualifies only if it is promoted already.
@@ -244,12 +248,12 @@ def _may_hold(rsc: Resource, clone: Resource, seats: _Seats) -> bool:
     if (
         node is None
         or node.index not in clone.allowed
-        or not all(_may_hold(part, clone, seats) for part in rsc.children)
+        or not all(_can_promote(part, clone, slots) for part in rsc.children)
     ):
         return False
     if not rsc.managed:
         return _role(rsc, True) is Role.PROMOTED
-    return rsc.priority >= 0 and _can_host(node) and seats.are_left_on(node)
+    return rsc.priority >= 0 and _can_host(node) and slots.has_free_slot(node)
 
 
 def _can_host(node: Node) -> bool:
@@ -265,20 +269,20 @@ def _is_frozen(ws: WorkingSet, instance: Resource) -> bool:
     return instance.role < Role.PROMOTED and not ws.has_quorum and ws.quorum_policy is QuorumPolicy.FREEZE
 
 
-def _settle(rsc: Resource, role: Role, why: str) -> None:
+def _set_instance_role(rsc: Resource, role: Role, reason: str) -> None:
     """Set the next role of an instance and its members. A promotion does not override a next role that was set earlier."""
     if role is not Role.PROMOTED:
         if sole_node(rsc, False) is None:
             set_next_role(rsc, Role.STOPPED, "has no node")
         else:
-            set_next_role(rsc, role, why)
+            set_next_role(rsc, role, reason)
     elif rsc.next_role is Role.UNKNOWN:
-        set_next_role(rsc, role, why)
+        set_next_role(rsc, role, reason)
     for child in rsc.children:
-        _settle(child, role, why)
+        _set_instance_role(child, role, reason)
 
 
-def _in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource, str | None]]:
+def _instances_in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource, str | None]]:
     """Yield each instance that will have the constraint's primary role, with its node's value of the colocation
     attribute.
     """
@@ -288,7 +292,9 @@ def _in_role(clone: Resource, constraint: Colocation) -> Iterator[tuple[Resource
             yield instance, colocation_attribute(node, constraint.node_attribute, clone)
 
 
-def attract(ws: WorkingSet, clone: Resource, dependent: Resource, constraint: Colocation) -> None:
+def apply_role_colocation_to_scores(
+    ws: WorkingSet, clone: Resource, dependent: Resource, constraint: Colocation
+) -> None:
     """Apply a colocation with a role of a promotable clone, before the dependent is assigned.
 
     Nodes that match an instance in that role get the colocation's score. If the colocation is mandatory, all other
@@ -296,29 +302,32 @@ def attract(ws: WorkingSet, clone: Resource, dependent: Resource, constraint: Co
     because it must start before it can be promoted.
     """
     values: dict[str | None, int] = {}
-    for instance, value in _in_role(clone, constraint):
+    for instance, value in _instances_in_role(clone, constraint):
         values.setdefault(value, next((part.assigned_score for part in _primitives(instance) if part.assigned), 0))
     if constraint.score < INFINITY:
-        matches = [value for _, value in _in_role(clone, constraint)]
+        matches = [value for _, value in _instances_in_role(clone, constraint)]
         for index, score in dependent.allowed.items():
             times = matches.count(colocation_attribute(ws.nodes[index], constraint.node_attribute, dependent))
             for _ in range(times):
                 score = add_scores(score, constraint.score)
             dependent.allowed[index] = score
     elif constraint.dependent_role is not Role.PROMOTED or constraint.primary_role is not Role.PROMOTED:
-        keep_matching(ws, dependent, constraint, values)
+        restrict_to_matching_nodes(ws, dependent, constraint, values)
 
 
-def weigh(clone: Resource, dependent: Resource, constraint: Colocation) -> None:
+def apply_role_colocation_to_priority(clone: Resource, dependent: Resource, constraint: Colocation) -> None:
     """Apply a colocation with a role of a promotable clone to the promotion priority of an assigned dependent.
 
     Add the score if the clone has that role on a matching node. Otherwise a mandatory colocation forbids the promotion.
     """
-    here = sole_node(dependent, False)
-    if here is None:
+    node = sole_node(dependent, False)
+    if node is None:
         return
-    mine = colocation_attribute(here, constraint.node_attribute, dependent)
-    if any(value == mine and not is_blocked(instance) for instance, value in _in_role(clone, constraint)):
-        add_to_chance(dependent, constraint.score)
+    dependent_value = colocation_attribute(node, constraint.node_attribute, dependent)
+    if any(
+        value == dependent_value and not is_blocked(instance)
+        for instance, value in _instances_in_role(clone, constraint)
+    ):
+        add_promotion_priority(dependent, constraint.score)
     elif constraint.score >= INFINITY:
-        add_to_chance(dependent, -INFINITY)
+        add_promotion_priority(dependent, -INFINITY)

@@ -7,26 +7,30 @@ from __future__ import annotations
 from quorate.model.values import INFINITY, parse_score
 
 from ..constraints.colocations import this_with, with_this
-from ..working_set import Node, Resource, ResourceVariant, Room, WorkingSet
+from ..working_set import Node, Resource, ResourceVariant, UtilizationRecord, WorkingSet
 from ..working_set.parts import is_colocated
 from .colocations import Effect, effect_of, node_available
 
 
-def _tell(ws: WorkingSet, resource: str | None, node: Node, comment: str, amounts: dict[str, int]) -> None:
+def _record_utilization(
+    ws: WorkingSet, resource: str | None, node: Node, comment: str, amounts: dict[str, int]
+) -> None:
     if ws.rooms is not None:
-        ws.rooms.append(Room(len(ws.score_lines or ()), resource, node.name, comment, tuple(sorted(amounts.items()))))
+        ws.rooms.append(
+            UtilizationRecord(len(ws.score_lines or ()), resource, node.name, comment, tuple(sorted(amounts.items())))
+        )
 
 
-def tell_capacities(ws: WorkingSet, comment: str) -> None:
+def record_capacities(ws: WorkingSet, comment: str) -> None:
     """Record every node's current capacity under the label `comment`, if utilization output was requested."""
     for node in ws.ordered_nodes if ws.rooms is not None else ():
-        _tell(ws, None, node, comment, node.capacity)
+        _record_utilization(ws, None, node, comment, node.capacity)
 
 
-def prepare(ws: WorkingSet) -> None:
+def init_capacities(ws: WorkingSet) -> None:
     for node in ws.nodes:
         node.capacity = {name: parse_score(text, 0) or 0 for name, text in node.utilization.items()}
-    tell_capacities(ws, "Original")
+    record_capacities(ws, "Original")
 
 
 def compare_capacity(a: Node, b: Node) -> int:
@@ -49,7 +53,7 @@ def compare_capacity(a: Node, b: Node) -> int:
 
 def consume_capacity(ws: WorkingSet, node: Node, rsc: Resource) -> None:
     if ws.rooms is not None:
-        _tell(ws, rsc.id, node, "", rsc.utilization)
+        _record_utilization(ws, rsc.id, node, "", rsc.utilization)
     if ws.placement_strategy == "default":
         return
     for name, amount in rsc.utilization.items():
@@ -70,19 +74,19 @@ def _fits(node: Node, needs: dict[str, int]) -> bool:
 
 
 def colocated_resources(
-    rsc: Resource, origin: Resource | None = None, found: list[Resource] | None = None
+    rsc: Resource, origin: Resource | None = None, collected: list[Resource] | None = None
 ) -> list[Resource]:
     """Return `rsc` and all resources that mandatory colocations would put on its node."""
     origin = rsc if origin is None else origin
-    found = [] if found is None else found
-    if rsc in found:
-        return found
+    collected = [] if collected is None else collected
+    if rsc in collected:
+        return collected
     if rsc.kind is ResourceVariant.GROUP and (is_colocated(rsc) or rsc.parent is not None):
-        found.append(rsc)
+        collected.append(rsc)
         for member in rsc.children:
-            colocated_resources(member, origin, found)
-        return found
-    found.append(rsc)
+            colocated_resources(member, origin, collected)
+        return collected
+    collected.append(rsc)
     for constraint in this_with(rsc):
         primary = constraint.primary
         if (
@@ -90,7 +94,7 @@ def colocated_resources(
             and constraint.score >= INFINITY
             and (effect_of(rsc, primary, constraint, True) == Effect.LOCATION)
         ):
-            colocated_resources(primary, origin, found)
+            colocated_resources(primary, origin, collected)
     for constraint in with_this(rsc):
         dependent = constraint.dependent
         if dependent is origin or constraint.score < INFINITY:
@@ -98,11 +102,11 @@ def colocated_resources(
         if rsc.kind is ResourceVariant.CLONE and dependent.kind is not ResourceVariant.CLONE:
             continue  # It is not known which instance the dependent would join.
         if effect_of(dependent, rsc, constraint, True) == Effect.LOCATION:
-            colocated_resources(dependent, origin, found)
-    return found
+            colocated_resources(dependent, origin, collected)
+    return collected
 
 
-def _add_needs(rsc: Resource, listed: list[Resource], needs: dict[str, int]) -> None:
+def _add_needs(rsc: Resource, colocated: list[Resource], needs: dict[str, int]) -> None:
     """Add to `needs` the capacity that `rsc` will use on one node. Skip the members that are in `colocated` themselves."""
     if not rsc.provisional:
         return
@@ -112,19 +116,19 @@ def _add_needs(rsc: Resource, listed: list[Resource], needs: dict[str, int]) -> 
     elif rsc.kind is ResourceVariant.GROUP:
         whole = is_colocated(rsc) or rsc.parent is not None
         for member in rsc.children if whole else rsc.children[:1]:
-            if member not in listed:
-                _add_needs(member, listed, needs)
+            if member not in colocated:
+                _add_needs(member, colocated, needs)
     elif rsc.kind is ResourceVariant.CLONE:
         for child in rsc.children:
-            if child in listed:
+            if child in colocated:
                 return
-            if any(member in listed for member in child.children):
-                _add_needs(child, listed, needs)
+            if any(member in colocated for member in child.children):
+                _add_needs(child, colocated, needs)
                 return
         if rsc.children:
-            _add_needs(rsc.children[0], listed, needs)
+            _add_needs(rsc.children[0], colocated, needs)
     elif rsc.bundle is not None and rsc.bundle.replicas:
-        _add_needs(rsc.bundle.replicas[0].container, listed, needs)
+        _add_needs(rsc.bundle.replicas[0].container, colocated, needs)
 
 
 def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
@@ -135,17 +139,17 @@ def ban_insufficient_capacity(ws: WorkingSet, rsc: Resource) -> Node | None:
     """
     if ws.placement_strategy == "default":
         return None
-    listed = colocated_resources(rsc)
+    colocated = colocated_resources(rsc)
     needs: dict[str, int] = {}
-    for other in listed:
-        _add_needs(other, listed, needs)
+    for other in colocated:
+        _add_needs(other, colocated, needs)
     candidates = [ws.nodes[index] for index, score in rsc.allowed.items() if node_available(ws.nodes[index], score)]
     emptiest: Node | None = None
     for node in candidates:
         if emptiest is None or compare_capacity(node, emptiest) < 0:
             emptiest = node
-    together = any(_fits(node, needs) for node in candidates)
+    fits_together = any(_fits(node, needs) for node in candidates)
     for node in candidates:
-        if not _fits(node, needs if together else rsc.utilization):
+        if not _fits(node, needs if fits_together else rsc.utilization):
             rsc.allowed[node.index] = -INFINITY
-    return None if together else emptiest
+    return None if fits_together else emptiest

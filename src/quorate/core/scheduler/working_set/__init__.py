@@ -355,11 +355,11 @@ class Resource(msgspec.Struct, eq=False):
         parts = (self.agent_class, self.agent_provider, self.agent_type)
         return ":".join(part for part in parts if part)
 
-    def fail(self) -> None:
+    def mark_failed(self) -> None:
         """Mark the resource as failed, so that it is stopped."""
         self.failed = self.stop_on_failure = True
 
-    def leave_alone(self) -> None:
+    def mark_blocked(self) -> None:
         """Mark the resource as blocked and unmanaged, so that no action is scheduled for it."""
         self.managed, self.blocked = False, True
 
@@ -446,7 +446,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     action_by_key: dict[str, list[Action]] = msgspec.field(default_factory=dict)
     score_lines: list[str] | None = None  # None unless scores were requested.
     ledger: Ledger | None = None  # None unless explanations were requested.
-    rooms: list[Room] | None = None  # None unless utilization output was requested.
+    rooms: list[UtilizationRecord] | None = None  # None unless utilization output was requested.
     next_action_id: int = 1
     early_actions: list[tuple[str, Resource | None, Node, str]] = msgspec.field(
         default_factory=list
@@ -460,7 +460,7 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
     # Indexes of the resources that are not started for that reason.
     refused: set[int] = msgspec.field(default_factory=set)
     # (clone, node) pairs where an instance would wait forever (`futility`).
-    vain: tuple[tuple[str, str], ...] = ()
+    futile_bans: tuple[tuple[str, str], ...] = ()
     # The key is (resource ID, "start" or "promote"). See `placement/doubts`.
     holds: Mapping[tuple[str, str], Hold] = msgspec.field(default_factory=dict)
 
@@ -473,13 +473,13 @@ class WorkingSet(msgspec.Struct, eq=False, kw_only=True):
 
     def ticket(self, identifier: str) -> Ticket:
         """Return the ticket with this ID. Create it if it is new, as when only a constraint mentions it."""
-        found = self.tickets.get(identifier)
-        if found is None:
-            found = self.tickets[identifier] = Ticket(id=identifier)
-        return found
+        ticket = self.tickets.get(identifier)
+        if ticket is None:
+            ticket = self.tickets[identifier] = Ticket(id=identifier)
+        return ticket
 
-    def warn(self, code: str, said: Said, place: str | None = None, level: str = "warning") -> None:
-        self.messages.append(Message(level=level, code=code, said=said, place=place))
+    def warn(self, code: str, message: Said, place: str | None = None, level: str = "warning") -> None:
+        self.messages.append(Message(level=level, code=code, said=message, place=place))
 
 
 class Relation(msgspec.Struct, eq=False):
@@ -587,7 +587,7 @@ class TicketConstraint(msgspec.Struct, eq=False):
     loss_policy: str
 
 
-class Room(NamedTuple):
+class UtilizationRecord(NamedTuple):
     """One line of utilization output: a node's capacity, or the amount that a resource uses on the node."""
 
     position: int  # The number of score lines that precede this line.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorate.model.values import whole
+from quorate.model.values import parse_digits
 
 from . import Action, Node, Relation, Resource, WorkingSet
 from .terms import OPTIONAL, PSEUDO
@@ -19,11 +19,11 @@ def notify_key(rsc_id: str, kind: str, task: str) -> str:
 def split_key(key: str) -> tuple[str, str, int]:
     """Split an operation key into (resource ID, task, interval in milliseconds)."""
     head, _, digits = key.rpartition("_")
-    interval = whole(digits) if digits.isdecimal() else 0
+    interval = parse_digits(digits) if digits.isdecimal() else 0
     for marker in ("_confirmed-pre_notify_", "_confirmed-post_notify_", "_pre_notify_", "_post_notify_"):
-        at = head.rfind(marker)
-        if at > 0:
-            return head[:at], head[at + 1 :], interval
+        position = head.rfind(marker)
+        if position > 0:
+            return head[:position], head[position + 1 :], interval
     for task in ("migrate_to", "migrate_from"):
         if head.endswith("_" + task):
             return head[: -len(task) - 1], task, interval
@@ -42,7 +42,7 @@ def split_own_key(key: str, rsc_id: str) -> tuple[str, int]:
     if is_own_key(key, rsc_id):
         task, _, interval = key[len(rsc_id) + 1 :].partition("_")
         if interval.isdecimal():
-            return task, whole(interval)
+            return task, parse_digits(interval)
     _, task, number = split_key(key)
     return task, number
 
@@ -71,13 +71,13 @@ def find_actions(rsc: Resource, key: str, node: Node | None = None) -> list[Acti
     """Return the resource's actions with this key, newest first. If `node` is given, actions without a node are
     assigned to it.
     """
-    found = rsc.action_by_key.get(key)
-    if not found:
+    candidates = rsc.action_by_key.get(key)
+    if not candidates:
         return []
     if node is None:
-        return found[::-1]
+        return candidates[::-1]
     result = []
-    for action in reversed(found):
+    for action in reversed(candidates):
         if action.node is None:
             action.node = node
             result.append(action)
@@ -86,7 +86,7 @@ def find_actions(rsc: Resource, key: str, node: Node | None = None) -> list[Acti
     return result
 
 
-def made_already(candidates: list[Action], node: Node | None) -> Action | None:
+def find_existing_action(candidates: list[Action], node: Node | None) -> Action | None:
     """Return the newest candidate on `node`, or None. A candidate without a node is assigned to `node`, unless it is a
     pseudo-action.
     """
@@ -103,7 +103,7 @@ def made_already(candidates: list[Action], node: Node | None) -> Action | None:
 def cluster_action(ws: WorkingSet, key: str, task: str, node: Node | None, optional: bool) -> Action:
     """Return the action with this key that belongs to no resource. Update an existing one, or create it."""
     candidates = ws.action_by_key.setdefault(key, [])
-    action = made_already(candidates, node) if candidates else None
+    action = find_existing_action(candidates, node) if candidates else None
     if action is None:
         action = Action(ws.next_action_id, task, key, None, node)
         ws.next_action_id += 1
@@ -123,7 +123,7 @@ def change_task(action: Action, task: str) -> None:
     by_task = action.rsc.actions_by_task
     by_task[action.task].remove(action)
     action.task = task
-    by_task[task] = sorted([*by_task.get(task, ()), action], key=lambda one: one.id)
+    by_task[task] = sorted([*by_task.get(task, ()), action], key=lambda other: other.id)
 
 
 def order(first: Action | None, then: Action | None, flags: int) -> bool:

@@ -23,7 +23,7 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
     During a partial migration the current node is the source. A resource that does not require fencing prefers a clean
     node.
     """
-    found: Node | None = None
+    current: Node | None = None
     clean = 0
     running = rsc.running_on
     if rsc.kind is not ResourceVariant.PRIMITIVE:
@@ -33,22 +33,22 @@ def active_node(rsc: Resource) -> tuple[Node | None, int, int]:
                 if node not in running:
                     running.append(node)
     for node in running:
-        happy = node.online and not node.unclean
-        if happy:
+        is_clean = node.online and not node.unclean
+        if is_clean:
             clean += 1
         if rsc.partial_source is not None:
             if node is rsc.partial_source:
-                found = node
+                current = node
         elif rsc.requires < Requires.FENCING:
-            if happy and (found is None or not (found.online and not found.unclean)):
-                found = node
-            elif found is None:
-                found = node
-        elif found is None:
-            found = node
-    if found is None and running:
-        found = running[0]
-    return found, len(running), clean
+            if is_clean and (current is None or not (current.online and not current.unclean)):
+                current = node
+            elif current is None:
+                current = node
+        elif current is None:
+            current = node
+    if current is None and running:
+        current = running[0]
+    return current, len(running), clean
 
 
 def is_active_now(rsc: Resource) -> bool:
@@ -66,16 +66,16 @@ def is_interleaved(rsc: Resource) -> bool:
     return is_true(rsc.meta.get("interleave"))
 
 
-def _nodes_of(rsc: Resource, current: bool, found: list[Node]) -> list[Node]:
+def _nodes_of(rsc: Resource, current: bool, nodes: list[Node]) -> list[Node]:
     """Add to `nodes` each node on which `rsc` or a member is active (if `current`) or assigned, without duplicates."""
     if rsc.children:
         for child in rsc.children:
-            _nodes_of(child, current, found)
+            _nodes_of(child, current, nodes)
     elif current:
-        found += [node for node in rsc.running_on if node not in found]
-    elif rsc.assigned is not None and rsc.assigned not in found:
-        found.append(rsc.assigned)
-    return found
+        nodes += [node for node in rsc.running_on if node not in nodes]
+    elif rsc.assigned is not None and rsc.assigned not in nodes:
+        nodes.append(rsc.assigned)
+    return nodes
 
 
 def sole_node(rsc: Resource, current: bool) -> Node | None:
@@ -88,9 +88,9 @@ def sole_node(rsc: Resource, current: bool) -> Node | None:
     return nodes[0] if len(nodes) == 1 else None
 
 
-def is_within(rsc: Resource, holder: Resource) -> bool:
+def is_within(rsc: Resource, ancestor: Resource) -> bool:
     parent = rsc.parent
-    while parent is not None and parent is not holder:
+    while parent is not None and parent is not ancestor:
         parent = parent.parent
     return parent is not None
 
@@ -150,7 +150,7 @@ def replica_with_container(container: Resource) -> BundleReplica | None:
     return None
 
 
-def inside(container: Resource) -> Resource | None:
+def resource_in_container(container: Resource) -> Resource | None:
     """Return the bundled resource that runs in a replica's container, or None."""
     replica = replica_with_container(container)
     return replica.child if replica is not None else None
@@ -160,7 +160,7 @@ def role_resource(rsc: Resource) -> Resource:
     """Return the resource whose role counts for `rsc`: the bundled resource for a bundle's container, otherwise `rsc`
     itself.
     """
-    return inside(rsc) or rsc
+    return resource_in_container(rsc) or rsc
 
 
 def guest_connection_in(rsc: Resource) -> Resource | None:

@@ -48,7 +48,7 @@ class Cause(enum.IntEnum):
     UNDEFENDED = 32  # A two-node cluster in which nothing prevents an exclusive resource from running twice.
 
 
-class _Placed(Protocol):
+class _ScoredResource(Protocol):
     @property
     def index(self) -> int: ...
     @property
@@ -61,7 +61,7 @@ class Ledger:
     def __init__(self) -> None:
         self._entries: dict[int, dict[tuple[Cause, Any, int], Reason]] = {}
 
-    def note(self, rsc: _Placed, cause: Cause, subject: Any, before: dict[int, int]) -> None:
+    def record_changes(self, rsc: _ScoredResource, cause: Cause, subject: Any, before: dict[int, int]) -> None:
         """Attribute to `subject` every difference between `before` and `rsc.allowed`. If an assignment is retried, the
         last record wins.
         """
@@ -72,7 +72,7 @@ class Ledger:
                 change = score if abs(score) >= INFINITY else score - old
                 entries[cause, subject, index] = Reason(cause, subject, index, change)
 
-    def of(self, rsc: _Placed) -> list[Reason]:
+    def reasons_for(self, rsc: _ScoredResource) -> list[Reason]:
         return list(self._entries.get(rsc.index, {}).values())
 
 

@@ -6,7 +6,7 @@ import errno
 from collections.abc import Sequence
 from typing import Protocol
 
-_NOT_THERE = frozenset({errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.ENODEV, errno.ENOENT, errno.ENXIO})
+_MISSING_ERRNOS = frozenset({errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.ENODEV, errno.ENOENT, errno.ENXIO})
 
 
 class LinkError(Exception):
@@ -18,7 +18,7 @@ class LinkError(Exception):
 
     def __init__(self, text: str, cause: OSError | None = None) -> None:
         super().__init__(text)
-        self.is_missing = cause is not None and cause.errno in _NOT_THERE
+        self.is_missing = cause is not None and cause.errno in _MISSING_ERRNOS
 
 
 class Link(Protocol):

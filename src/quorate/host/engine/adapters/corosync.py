@@ -19,7 +19,7 @@ PACKAGES = "corosync libcpg4 libquorum5 libcmap4"
 _CPG, _QUORUM, _CMAP = "libcpg.so.4", "libquorum.so.5", "libcmap.so.4"
 
 OK, TIMEOUT, TRY_AGAIN, EXIST = 1, 5, 6, 14
-_WORDS = {  # cs_error_t of corotypes.h
+_ERROR_TEXTS = {  # cs_error_t of corotypes.h
     2: "the library lost its connection to Corosync", 3: "wrong version", 4: "cannot be set up", 5: "timeout", 6: "try again",
     7: "invalid parameter", 8: "no memory", 9: "bad handle", 10: "busy", 11: "access denied", 12: "does not exist", 13: "name too long",
     14: "exists", 15: "no space", 16: "interrupted", 17: "name not found", 18: "no resources", 19: "not supported", 20: "bad operation",
@@ -38,7 +38,7 @@ class CorosyncError(Exception):
     """A library call failed. `code` is Corosync's error code."""
 
     def __init__(self, call: str, code: int) -> None:
-        super().__init__(f"{call}: {_WORDS.get(code, f'error {code}')}")
+        super().__init__(f"{call}: {_ERROR_TEXTS.get(code, f'error {code}')}")
         self.code = code
 
 
@@ -118,9 +118,9 @@ class _Handle:
         self._service = service
         self._handle = c_uint64(0)
         self._is_open = False
-        self._gathered: list[Event] = []
+        self._events: list[Event] = []
 
-    def _opened(self) -> None:
+    def _mark_open(self) -> None:
         self._is_open = True
 
     def fileno(self) -> int:
@@ -131,20 +131,20 @@ class _Handle:
         )
         return descriptor.value
 
-    def dispatch(self, most: int) -> tuple[list[Event], bool]:
+    def dispatch(self, limit: int) -> tuple[list[Event], bool]:
         """Dispatch up to `limit` callbacks. Return their events, and whether the queue is now empty. Raises
         CorosyncError if Corosync has exited.
         """
         function = getattr(self._library, f"{self._service}_dispatch")
         emptied = False
-        for _ in range(most):
+        for _ in range(limit):
             code = function(self._handle, _ONE_NONBLOCKING)
             if code == TRY_AGAIN:
                 emptied = True
                 break
             _check(f"{self._service}_dispatch", code)
-        gathered, self._gathered = self._gathered, []
-        return gathered, emptied
+        events, self._events = self._events, []
+        return events, emptied
 
     def close(self) -> None:
         if self._is_open:
@@ -162,7 +162,11 @@ class GroupHandle(_Handle):
             raise ValueError(f"{name}: a group's name has at most {_NAME_MAX - 1} bytes")
         self._name = _Name(len(value), value)
         self._model = _CpgModel(
-            _MODEL_V1, _DeliverFn(self._deliver), _ConfchgFn(self._confchg), _TotemFn(self._totem), _INITIAL_TOTEM_CONF
+            _MODEL_V1,
+            _DeliverFn(self._on_deliver),
+            _ConfchgFn(self._on_confchg),
+            _TotemFn(self._on_totem),
+            _INITIAL_TOTEM_CONF,
         )
         self._library.cpg_fd_get.argtypes = [c_uint64, POINTER(c_int)]
         self._library.cpg_dispatch.argtypes = [c_uint64, c_int]
@@ -177,7 +181,7 @@ class GroupHandle(_Handle):
             "cpg_model_initialize",
             self._library.cpg_model_initialize(byref(self._handle), _MODEL_V1, byref(self._model), None),
         )
-        self._opened()
+        self._mark_open()
 
     def join(self) -> None:
         """Join the process group. Raises CorosyncError. The codes TRY_AGAIN and EXIST are transient: the previous
@@ -203,10 +207,10 @@ class GroupHandle(_Handle):
         _check("cpg_mcast_joined", code)
         return True
 
-    def _deliver(self, _handle: int, _name: Any, node: int, _process: int, data: int, size: int) -> None:
-        self._gathered.append(Received(node=node, data=ctypes.string_at(data, size) if size else b""))
+    def _on_deliver(self, _handle: int, _name: Any, node: int, _process: int, data: int, size: int) -> None:
+        self._events.append(Received(node=node, data=ctypes.string_at(data, size) if size else b""))
 
-    def _confchg(
+    def _on_confchg(
         self,
         _handle: int,
         _name: Any,
@@ -217,7 +221,7 @@ class GroupHandle(_Handle):
         joined: Any,
         joined_count: int,
     ) -> None:
-        self._gathered.append(
+        self._events.append(
             MembersChanged(
                 members=_unique(members[index].node for index in range(count)),
                 left=_unique(left[index].node for index in range(left_count)),
@@ -225,8 +229,8 @@ class GroupHandle(_Handle):
             )
         )
 
-    def _totem(self, _handle: int, ring: _RingId, count: int, nodes: Any) -> None:
-        self._gathered.append(TotemChanged(ring=_ring(ring), nodes=_unique(nodes[index] for index in range(count))))
+    def _on_totem(self, _handle: int, ring: _RingId, count: int, nodes: Any) -> None:
+        self._events.append(TotemChanged(ring=_ring(ring), nodes=_unique(nodes[index] for index in range(count))))
 
 
 class QuorumHandle(_Handle):
@@ -234,7 +238,7 @@ class QuorumHandle(_Handle):
 
     def __init__(self) -> None:
         super().__init__(load(_QUORUM), "quorum")
-        self._model = _QuorumModel(_MODEL_V1, _QuorumFn(self._quorum), _NodelistFn(self._nodelist))
+        self._model = _QuorumModel(_MODEL_V1, _QuorumFn(self._on_quorum), _NodelistFn(self._on_nodelist))
         self._library.quorum_fd_get.argtypes = [c_uint64, POINTER(c_int)]
         self._library.quorum_dispatch.argtypes = [c_uint64, c_int]
         self._library.quorum_finalize.argtypes = [c_uint64]
@@ -255,14 +259,14 @@ class QuorumHandle(_Handle):
                 byref(self._handle), _MODEL_V1, byref(self._model), byref(kind), None
             ),
         )
-        self._opened()
+        self._mark_open()
         _check("quorum_trackstart", self._library.quorum_trackstart(self._handle, _TRACK_CURRENT_AND_CHANGES))
 
-    def _quorum(self, _handle: int, quorate: int, ring: _RingId, count: int, nodes: Any) -> None:
+    def _on_quorum(self, _handle: int, quorate: int, ring: _RingId, count: int, nodes: Any) -> None:
         members = _unique(nodes[index] for index in range(count))
-        self._gathered.append(QuorumChanged(ring=_ring(ring), nodes=members, quorate=bool(quorate)))
+        self._events.append(QuorumChanged(ring=_ring(ring), nodes=members, quorate=bool(quorate)))
 
-    def _nodelist(self, *_: Any) -> None:
+    def _on_nodelist(self, *_: Any) -> None:
         """Ignore the callback. The quorum callback also comes for every ring, with the same data and more."""
 
 
@@ -283,7 +287,7 @@ class MapHandle:
 
     def read(self, prefix: str) -> dict[str, int | float | str]:
         """Return all values whose keys start with `prefix`. Raises CorosyncError."""
-        found: dict[str, int | float | str] = {}
+        values: dict[str, int | float | str] = {}
         iterator = c_uint64(0)
         library = self._library
         _check("cmap_iter_init", library.cmap_iter_init(self._handle, prefix.encode(), byref(iterator)))
@@ -294,15 +298,15 @@ class MapHandle:
                 key = name.value
                 value = self._value(key, size.value, kind.value)
                 if value is not None:
-                    found[key.decode(errors="replace")] = value
+                    values[key.decode(errors="replace")] = value
         finally:
             library.cmap_iter_finalize(self._handle, iterator)
-        return found
+        return values
 
     def _value(self, key: bytes, size: int, kind: int) -> int | float | str | None:
         buffer = ctypes.create_string_buffer(max(size, 8) + 1)
-        length, found_kind = c_size_t(len(buffer)), c_int(0)
-        code = self._library.cmap_get(self._handle, key, buffer, byref(length), byref(found_kind))
+        length, actual_kind = c_size_t(len(buffer)), c_int(0)
+        code = self._library.cmap_get(self._handle, key, buffer, byref(length), byref(actual_kind))
         if code != OK:
             return None  # the key was deleted after it was listed
         raw = buffer.raw[: length.value]

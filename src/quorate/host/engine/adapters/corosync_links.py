@@ -18,7 +18,7 @@ from .corosync import MapHandle
 _PREFIX = "stats.knet."
 
 
-class _Card(msgspec.Struct):
+class _LocalEnd(msgspec.Struct):
     """This node's end of a link."""
 
     name: str
@@ -33,28 +33,28 @@ class LinkWatch:
     number.
     """
 
-    def __init__(self, chosen: settings.Settings) -> None:
-        self._links = [(link.number, link) for link in chosen.links if isinstance(link, settings.UdpLink)]
-        self._peers = [node for node in chosen.nodes if node.name != chosen.node]
+    def __init__(self, node_settings: settings.Settings) -> None:
+        self._links = [(link.number, link) for link in node_settings.links if isinstance(link, settings.UdpLink)]
+        self._peers = [node for node in node_settings.nodes if node.name != node_settings.node]
         self._map: MapHandle | None = None
         self._up: dict[tuple[int, int], bool] = {}
-        self._carriers = Carriers(_Card(link.name, link.addresses[chosen.node]) for _, link in self._links)
-        self._told_at: dict[str, int] = {}  # when a NIC fault was last reported, by link
+        self._carriers = Carriers(_LocalEnd(link.name, link.addresses[node_settings.node]) for _, link in self._links)
+        self._reported_at: dict[str, int] = {}  # when a NIC fault was last reported, by link
 
     def faults(self, now: int) -> list[group.Diagnosis]:
         """Return the faults of this node's NICs. A lasting fault is reported again periodically.
 
         Two nodes use these reports to decide which of them fences first.
         """
-        found = []
+        diagnoses = []
         for link, cause in self._carriers.faults(now):
-            if link not in self._told_at or now - self._told_at[link] >= group.DIAGNOSIS_GAP_NS:
-                self._told_at[link] = now
-                found.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
+            if link not in self._reported_at or now - self._reported_at[link] >= group.DIAGNOSIS_GAP_NS:
+                self._reported_at[link] = now
+                diagnoses.append(group.Diagnosis(code="send-error", peer=None, link=link, fields={"cause": cause}))
         self._carriers.turns()  # discard the carrier changes: only quorate's own engine uses them
-        return found
+        return diagnoses
 
-    def look(self) -> list[group.LinkChanged]:
+    def poll(self) -> list[group.LinkChanged]:
         """Return the link changes since the last call. Raises CorosyncError."""
         changes: list[group.LinkChanged] = []
         for status, number in self._read():
@@ -63,7 +63,7 @@ class LinkWatch:
             self._up[key] = status.up
             if before is not None and before != status.up:
                 if status.up:  # the manager now considers the NIC repaired, so report the next fault at once
-                    self._told_at.pop(status.link, None)
+                    self._reported_at.pop(status.link, None)
                 cause = "heard again" if status.up else "not heard any more"
                 changes.append(
                     group.LinkChanged(peer=status.peer, link=status.link, up=status.up, cause=f"{cause} by Corosync")
@@ -84,25 +84,25 @@ class LinkWatch:
         """Return (status, link number) for every peer and link."""
         if self._map is None:
             self._map = MapHandle(statistics=True)
-        found: list[tuple[group.LinkStatus, int]] = []
-        facts = self._map.read(_PREFIX)
+        statuses: list[tuple[group.LinkStatus, int]] = []
+        statistics = self._map.read(_PREFIX)
         for peer in self._peers:
             for number, link in self._links:
-                at = f"{_PREFIX}node{peer.id}.link{number}."
-                latency = int(facts.get(at + "latency_ave", 0))
-                found.append(
+                prefix = f"{_PREFIX}node{peer.id}.link{number}."
+                latency = int(statistics.get(prefix + "latency_ave", 0))
+                statuses.append(
                     (
                         group.LinkStatus(
                             peer=NodeId(peer.id),
                             link=link.name,
-                            up=facts.get(at + "connected") == 1,
+                            up=statistics.get(prefix + "connected") == 1,
                             kind="udp",
                             address=f"{link.addresses[peer.name]}:{link.port}",
-                            received=int(facts.get(at + "rx_total_packets", 0)),
-                            lost=int(facts.get(at + "tx_total_errors", 0)),
+                            received=int(statistics.get(prefix + "rx_total_packets", 0)),
+                            lost=int(statistics.get(prefix + "tx_total_errors", 0)),
                             rtt_us=latency or None,
                         ),
                         number,
                     )
                 )
-        return found
+        return statuses

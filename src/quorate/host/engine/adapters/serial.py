@@ -50,15 +50,15 @@ def cobs_encode(payload: bytes) -> bytes:
 def cobs_decode(frame: bytes) -> bytes | None:
     """Decode the bytes between two delimiters. Return the payload, or None if the frame is damaged."""
     out = bytearray()
-    at, end = 0, len(frame)
-    while at < end:
-        code = frame[at]
-        stop = at + code
+    offset, end = 0, len(frame)
+    while offset < end:
+        code = frame[offset]
+        stop = offset + code
         if code == 0 or stop > end:
             return None
-        out += frame[at + 1 : stop]
-        at = stop
-        if code != 255 and at < end:
+        out += frame[offset + 1 : stop]
+        offset = stop
+        if code != 255 and offset < end:
             out.append(0)
     if len(out) < _CHECK_BYTES or zlib.crc32(out[:-_CHECK_BYTES]).to_bytes(_CHECK_BYTES, "big") != out[-_CHECK_BYTES:]:
         return None
@@ -77,8 +77,8 @@ class CobsDecoder:
 
     def feed(self, data: bytes) -> list[bytes]:
         payloads: list[bytes] = []
-        *whole, rest = bytes(self._buffer + data).split(b"\0")
-        for piece in whole:
+        *complete, rest = bytes(self._buffer + data).split(b"\0")
+        for piece in complete:
             if not piece:
                 continue
             payload = cobs_decode(piece) if len(piece) <= self._limit else None
@@ -125,11 +125,11 @@ class SerialLink:
         self._device = device
         self._peer = peer
         self._baud = baud
-        self._ahead = max(_AHEAD_BYTES_MIN, int(baud / 10 * _AHEAD_SECONDS))
+        self._kernel_bytes_max = max(_AHEAD_BYTES_MIN, int(baud / 10 * _AHEAD_SECONDS))
         self._descriptor = -1
         self._decoder = CobsDecoder(_PACKET_BYTES_MAX)
         self._queues: list[deque[bytes]] = [deque() for _ in range(_PRIORITIES)]
-        self._waiting = 0  # bytes in the queues
+        self._queued_bytes = 0  # bytes in the queues
         self._rest = b""  # the unsent rest of a partly written frame
 
     @property
@@ -142,14 +142,14 @@ class SerialLink:
         try:
             descriptor = os.open(self._device, os.O_RDWR | os.O_NOCTTY | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as error:
-            raise LinkError(self._explain(error), error) from None
+            raise LinkError(self._format_open_error(error), error) from None
         try:
             self._configure(descriptor)
         except (termios.error, OSError) as error:
             os.close(descriptor)
             text = error.args[-1] if error.args else error
-            place = f"link {self.name}: {self._device}"
-            raise LinkError(f"{place} is not a serial line ({text}); correct `devices`") from None
+            location = f"link {self.name}: {self._device}"
+            raise LinkError(f"{location} is not a serial line ({text}); correct `devices`") from None
         self._descriptor = descriptor
         self._decoder = CobsDecoder(_PACKET_BYTES_MAX)
 
@@ -158,7 +158,7 @@ class SerialLink:
             os.close(self._descriptor)
         self._descriptor = -1
         self._rest = b""
-        self._waiting = 0
+        self._queued_bytes = 0
         for queue in self._queues:
             queue.clear()
 
@@ -167,7 +167,7 @@ class SerialLink:
 
     @property
     def wants_write(self) -> bool:
-        return bool(self._waiting or self._rest)
+        return bool(self._queued_bytes or self._rest)
 
     def address_of(self, peer: int) -> str:
         return self._device
@@ -208,18 +208,18 @@ class SerialLink:
         for datagram in datagrams:
             frame = cobs_encode(datagram)
             self._queues[min(priority, _PRIORITIES - 1)].append(frame)
-            self._waiting += len(frame)
-        while self._waiting > _QUEUE_BYTES_MAX:
+            self._queued_bytes += len(frame)
+        while self._queued_bytes > _QUEUE_BYTES_MAX:
             queue = next(queue for queue in reversed(self._queues) if queue)
-            self._waiting -= len(queue.popleft())
+            self._queued_bytes -= len(queue.popleft())
             self.dropped += 1
         return self.flush()
 
     def flush(self) -> str | None:
         """Write as much as the kernel will send in the next moment. If the device has disappeared, return the cause."""
         try:
-            while self._descriptor >= 0 and (self._rest or self._waiting):
-                if self._queued_in_kernel() > self._ahead:
+            while self._descriptor >= 0 and (self._rest or self._queued_bytes):
+                if self._queued_in_kernel() > self._kernel_bytes_max:
                     return None
                 if not self._rest:
                     self._rest = self._next_frame()
@@ -233,7 +233,7 @@ class SerialLink:
 
     def _next_frame(self) -> bytes:
         frame = next(queue for queue in self._queues if queue).popleft()
-        self._waiting -= len(frame)
+        self._queued_bytes -= len(frame)
         return frame
 
     def _queued_in_kernel(self) -> int:
@@ -246,12 +246,12 @@ class SerialLink:
         fcntl.ioctl(descriptor, termios.TIOCEXCL)
         termios.tcflush(descriptor, termios.TCIOFLUSH)
 
-    def _explain(self, error: OSError) -> str:
-        place = f"link {self.name}: {self._device}"
+    def _format_open_error(self, error: OSError) -> str:
+        location = f"link {self.name}: {self._device}"
         if error.errno == errno.ENOENT:
-            return f"{place} does not exist; plug the adapter in or correct `devices`"
+            return f"{location} does not exist; plug the adapter in or correct `devices`"
         if error.errno == errno.EBUSY:
-            return f"{place} is used by another program (see `fuser -v {self._device}`, or a getty); stop it"
+            return f"{location} is used by another program (see `fuser -v {self._device}`, or a getty); stop it"
         if error.errno in (errno.EACCES, errno.EPERM):
-            return f"{place} may not be opened by this user; run as root"
-        return f"{place} cannot be opened: {error.strerror}"
+            return f"{location} may not be opened by this user; run as root"
+        return f"{location} cannot be opened: {error.strerror}"

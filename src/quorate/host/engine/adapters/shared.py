@@ -19,7 +19,7 @@ import struct
 from collections.abc import Mapping, Sequence
 
 from . import LinkError
-from .udp import UdpLink, enlarge, mark_urgent, read_datagrams
+from .udp import UdpLink, enlarge_buffers, mark_urgent, read_datagrams
 
 _IP_MULTICAST_ALL = 49  # linux/in.h; the socket module does not define it
 _INTERFACES_6 = "/proc/net/if_inet6"
@@ -43,44 +43,44 @@ class SharedLink(UdpLink):
         self.kind = kind
         self._target = target
         self._ttl = ttl
-        self._common: socket.socket | None = None
-        self._both: select.epoll | None = None
+        self._group_socket: socket.socket | None = None
+        self._epoll: select.epoll | None = None
         self._is_stale = False  # a send has failed, so the sockets must be set up again
 
     def open(self) -> None:
         """Open the sockets. Raises LinkError with a message for the operator."""
         super().open()
         try:
-            self._common = self._open_common()
+            self._group_socket = self._open_group_socket()
             self._prepare()
         except OSError as error:
             self.close()
-            raise LinkError(self._explain_common(error), error) from None
-        self._both = select.epoll()
-        for each in (self._socket, self._common):
-            assert each is not None
-            self._both.register(each.fileno(), select.EPOLLIN)
+            raise LinkError(self._format_group_error(error), error) from None
+        self._epoll = select.epoll()
+        for sock in (self._socket, self._group_socket):
+            assert sock is not None
+            self._epoll.register(sock.fileno(), select.EPOLLIN)
 
-    def _open_common(self) -> socket.socket:
+    def _open_group_socket(self) -> socket.socket:
         assert self._socket is not None
-        made = socket.socket(self._socket.family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+        sock = socket.socket(self._socket.family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
         try:
             # other nodes on this machine bind the same address
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            if made.family == socket.AF_INET6:
-                made.bind((self._target, self._port, 0, self._interface_6()))
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if sock.family == socket.AF_INET6:
+                sock.bind((self._target, self._port, 0, self._interface_6()))
             else:
-                made.bind((self._target, self._port))
+                sock.bind((self._target, self._port))
         except OSError:
-            made.close()
+            sock.close()
             raise
-        enlarge(made)
-        mark_urgent(made)
-        return made
+        enlarge_buffers(sock)
+        mark_urgent(sock)
+        return sock
 
     def _prepare(self) -> None:
         """Set up the sockets for broadcast or multicast, on the interface that has this node's address. Raises OSError."""
-        assert self._socket is not None and self._common is not None
+        assert self._socket is not None and self._group_socket is not None
         if self.kind == "broadcast":
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
             return
@@ -97,53 +97,53 @@ class SharedLink(UdpLink):
             self._socket.setsockopt(level, socket.IP_MULTICAST_IF, own)
             self._socket.setsockopt(level, socket.IP_MULTICAST_TTL, self._ttl)
             self._socket.setsockopt(level, socket.IP_MULTICAST_LOOP, 1)
-            self._common.setsockopt(level, _IP_MULTICAST_ALL, 0)
+            self._group_socket.setsockopt(level, _IP_MULTICAST_ALL, 0)
             membership = socket.inet_aton(self._target) + own
         try:
-            self._common.setsockopt(level, join, membership)
+            self._group_socket.setsockopt(level, join, membership)
         except OSError as error:
             if error.errno != errno.EADDRINUSE:  # already a member
                 raise
 
     def _interface_6(self) -> int:
         """Return the index of the interface that has this node's IPv6 address. Raises OSError."""
-        wanted = socket.inet_pton(socket.AF_INET6, self._own).hex()
+        address_hex = socket.inet_pton(socket.AF_INET6, self._own).hex()
         with open(_INTERFACES_6, errors="replace") as table:
             for line in table:
-                words = line.split()
-                if words and words[0] == wanted:
-                    return int(words[1], 16)
+                columns = line.split()
+                if columns and columns[0] == address_hex:
+                    return int(columns[1], 16)
         raise OSError(errno.EADDRNOTAVAIL, "no interface has this address")
 
     def close(self) -> None:
         super().close()
-        if self._both is not None:
-            self._both.close()
-            self._both = None
-        if self._common is not None:
-            self._common.close()
-            self._common = None
+        if self._epoll is not None:
+            self._epoll.close()
+            self._epoll = None
+        if self._group_socket is not None:
+            self._group_socket.close()
+            self._group_socket = None
 
     def fileno(self) -> int:
-        return -1 if self._both is None else self._both.fileno()
+        return -1 if self._epoll is None else self._epoll.fileno()
 
     def address_of(self, peer: int) -> str:
         return f"{super().address_of(peer)} by {self._target}"
 
-    def _socket_of(self) -> tuple[object, ...]:
-        return (*super()._socket_of(), self._target, self._ttl)
+    def _socket_settings(self) -> tuple[object, ...]:
+        return (*super()._socket_settings(), self._target, self._ttl)
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams from each of the two sockets, and drop those that this node sent."""
         received: list[tuple[bytes, str]] = []
-        for each in (self._common, self._socket):
-            if each is not None:
-                received += (pair for pair in read_datagrams(each, limit, self._others) if pair[1] != self._own)
+        for sock in (self._group_socket, self._socket):
+            if sock is not None:
+                received += (pair for pair in read_datagrams(sock, limit, self._port_limiter) if pair[1] != self._own)
         return received
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
-        if self._socket is None or self._ways.keys() != frozenset(peers):
+        if self._socket is None or self._destinations.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:
             if self._is_stale:
@@ -156,12 +156,14 @@ class SharedLink(UdpLink):
             return f"sending to {self._target} port {self._port} from {self._own} failed: {error.strerror}"
         return None
 
-    def _explain_common(self, error: OSError) -> str:
-        place = f"link {self.name}: {self.kind} {self._target} port {self._port} by the interface of {self._own}"
+    def _format_group_error(self, error: OSError) -> str:
+        location = f"link {self.name}: {self.kind} {self._target} port {self._port} by the interface of {self._own}"
         if error.errno == errno.EADDRINUSE:
-            return f"{place} is in use by another program (see `ss -ulpn`); stop it or choose another port for the link"
+            return (
+                f"{location} is in use by another program (see `ss -ulpn`); stop it or choose another port for the link"
+            )
         if error.errno in (errno.EADDRNOTAVAIL, errno.ENODEV) and self.kind == "broadcast":
-            return f"{place}: {self._target} is no broadcast address here (see `ip address`); correct `broadcast`"
+            return f"{location}: {self._target} is no broadcast address here (see `ip address`); correct `broadcast`"
         if error.errno in (errno.EADDRNOTAVAIL, errno.ENODEV):
-            return f"{place}: no interface has this address (see `ip address`); correct `addresses`"
-        return f"{place} cannot be opened: {error.strerror}"
+            return f"{location}: no interface has this address (see `ip address`); correct `addresses`"
+        return f"{location} cannot be opened: {error.strerror}"

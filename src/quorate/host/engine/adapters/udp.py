@@ -28,22 +28,22 @@ from . import Link, LinkError
 
 
 _UDP_SEGMENT = 103  # linux/udp.h; the socket module does not define it
-_NO_RUNS = (errno.EIO, errno.EINVAL, errno.EMSGSIZE, errno.EOPNOTSUPP)
+_RUN_UNSUPPORTED_ERRNOS = (errno.EIO, errno.EINVAL, errno.EMSGSIZE, errno.EOPNOTSUPP)
 _RUN_DATAGRAMS_MAX = 40
 # the kernel treats a run as one packet, which is limited to 65,535 bytes including all headers
 _RUN_BYTES_MAX = 60_000
 
 
-def _takes_runs(made: socket.socket) -> bool:
+def _supports_runs(sock: socket.socket) -> bool:
     """Return whether the kernel supports UDP_SEGMENT. A kernel without it would send a run as one large datagram."""
     try:
-        made.getsockopt(socket.IPPROTO_UDP, _UDP_SEGMENT)
+        sock.getsockopt(socket.IPPROTO_UDP, _UDP_SEGMENT)
     except OSError:
         return False
     return True
 
 
-def joined_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
+def join_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
     """Group datagrams into runs, keeping their order. Return (run, datagram size) pairs, with size 0 for a single
     datagram.
     """
@@ -53,27 +53,27 @@ def joined_runs(datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
     start = 0
     while start < len(datagrams):
         size = len(datagrams[start])
-        most = start + max(1, min(_RUN_DATAGRAMS_MAX, _RUN_BYTES_MAX // max(1, size)))
+        end_max = start + max(1, min(_RUN_DATAGRAMS_MAX, _RUN_BYTES_MAX // max(1, size)))
         end = start + 1
-        while end < min(most, len(datagrams)) and len(datagrams[end]) == size:
+        while end < min(end_max, len(datagrams)) and len(datagrams[end]) == size:
             end += 1
-        if end < min(most, len(datagrams)) and 0 < len(datagrams[end]) < size:
+        if end < min(end_max, len(datagrams)) and 0 < len(datagrams[end]) < size:
             end += 1
         parts.append((b"".join(datagrams[start:end]), size) if end > start + 1 else (datagrams[start], 0))
         start = end
     return parts
 
 
-def send_run(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -> bool:
+def send_run(sock: socket.socket, run: bytes, size: int, destination: tuple[str, int]) -> bool:
     """Send a run of datagrams in one call. Return False if the route does not support runs, for example through a
     tunnel.
 
     Raises OSError for any other failure.
     """
     try:
-        by.sendmsg((run,), ((socket.IPPROTO_UDP, _UDP_SEGMENT, struct.pack("=H", size)),), 0, place)
+        sock.sendmsg((run,), ((socket.IPPROTO_UDP, _UDP_SEGMENT, struct.pack("=H", size)),), 0, destination)
     except OSError as error:
-        if error.errno in _NO_RUNS:
+        if error.errno in _RUN_UNSUPPORTED_ERRNOS:
             return False
         raise
     return True
@@ -82,7 +82,7 @@ def send_run(by: socket.socket, run: bytes, size: int, place: tuple[str, int]) -
 _RECEIVE_BUFFER = 4 * 1024 * 1024
 _SEND_BUFFER = 2 * 1024 * 1024
 _DATAGRAM_MAX = 65_535
-OTHERS_PER_SECOND = 1000  # datagrams accepted from source ports other than the link's
+OTHER_PORTS_PER_SECOND = 1000  # datagrams accepted from source ports other than the link's
 _SO_RCVBUFFORCE, _SO_SNDBUFFORCE = 33, 32  # asm-generic/socket.h; the socket module does not define them
 _TOS_NETWORK_CONTROL = 0xC0  # DSCP CS6: routing and other control traffic
 
@@ -101,32 +101,32 @@ class UdpLink:
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
         # by peer: the current (address, port), then previous ones
-        self._ways: dict[int, tuple[tuple[str, int], ...]] = {}
+        self._destinations: dict[int, tuple[tuple[str, int], ...]] = {}
         self.settle()
         self._socket: socket.socket | None = None
-        self._takes_runs = False
-        self._others = Others(port)
+        self._sends_runs = False
+        self._port_limiter = OtherPortLimiter(port)
         self.dropped = 0  # datagrams lost because the kernel's send buffer was full
 
     def open(self) -> None:
         """Open the socket. Raises LinkError with a message for the operator."""
         family = socket.AF_INET6 if ":" in self._own else socket.AF_INET
         try:
-            made = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
+            sock = socket.socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
         except OSError as error:  # the kernel has no IPv6, for example
-            raise LinkError(self._explain(error), error) from None
+            raise LinkError(self._format_open_error(error), error) from None
         try:
-            listening.share(made)  # share the port with the supervisor's guard socket
-            made.bind((self._own, self._port))
-            if listening.is_divided(made):
+            listening.share(sock)  # share the port with the supervisor's guard socket
+            sock.bind((self._own, self._port))
+            if listening.is_divided(sock):
                 raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
         except OSError as error:
-            made.close()
-            raise LinkError(self._explain(error), error) from None
-        enlarge(made)
-        mark_urgent(made)
-        self._takes_runs = _takes_runs(made)
-        self._socket = made
+            sock.close()
+            raise LinkError(self._format_open_error(error), error) from None
+        enlarge_buffers(sock)
+        mark_urgent(sock)
+        self._sends_runs = _supports_runs(sock)
+        self._socket = sock
 
     def close(self) -> None:
         if self._socket is not None:
@@ -141,9 +141,9 @@ class UdpLink:
         return False
 
     def address_of(self, peer: int) -> str:
-        if peer not in self._ways:
+        if peer not in self._destinations:
             return "none"
-        address, port = self._ways[peer][0]
+        address, port = self._destinations[peer][0]
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
     def own_address(self) -> str:
@@ -154,32 +154,34 @@ class UdpLink:
         """Return the peer that has this address. Until `settle` is called, previous addresses count too."""
         peer = self._senders.get(address)
         return (
-            peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
+            peer
+            if peer is not None
+            else next((former for former in self._destinations if self.is_from(former, address)), None)
         )
 
     def is_from(self, peer: int, address: str) -> bool:
-        return any(address == place for place, _ in self._ways.get(peer, ()))
+        return any(address == peer_address for peer_address, _ in self._destinations.get(peer, ()))
 
     def adopt(self, following: Link) -> bool:
-        if not isinstance(following, UdpLink) or self._socket_of() != following._socket_of():
+        if not isinstance(following, UdpLink) or self._socket_settings() != following._socket_settings():
             return False
         self.name = following.name
         self._peers, self._senders = following._peers, following._senders
-        for peer, place in following._peers.items():
-            before = self._ways.get(peer, ())
-            self._ways[peer] = (place, *(other for other in before if other != place))
+        for peer, destination in following._peers.items():
+            previous = self._destinations.get(peer, ())
+            self._destinations[peer] = (destination, *(other for other in previous if other != destination))
         return True
 
-    def _socket_of(self) -> tuple[object, ...]:
+    def _socket_settings(self) -> tuple[object, ...]:
         """Return the settings that the open socket depends on."""
         return (self.kind, self._own, self._port)
 
     def settle(self) -> None:
-        self._ways = {peer: (place,) for peer, place in self._peers.items()}
+        self._destinations = {peer: (destination,) for peer, destination in self._peers.items()}
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams with their sender's address."""
-        return [] if self._socket is None else read_datagrams(self._socket, limit, self._others)
+        return [] if self._socket is None else read_datagrams(self._socket, limit, self._port_limiter)
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams to each peer. Return the cause if the kernel refused a send; a full buffer only counts as
@@ -190,47 +192,51 @@ class UdpLink:
         parts = self._parts_of(datagrams)
         cause = None
         for peer in peers:
-            for place in self._ways.get(peer, ()):
+            for destination in self._destinations.get(peer, ()):
                 try:
                     for data, size in parts:
-                        self._send_part(self._socket, data, size, place)
+                        self._send_part(self._socket, data, size, destination)
                 except OSError as error:
                     cause = f"sending to {self.address_of(peer)} failed: {error.strerror}"
         return cause
 
     def _parts_of(self, datagrams: Sequence[bytes]) -> list[tuple[bytes, int]]:
         """Split the datagrams into the (data, size) pairs that `_send_part` sends in one call each."""
-        return joined_runs(datagrams) if self._takes_runs else [(datagram, 0) for datagram in datagrams]
+        return join_runs(datagrams) if self._sends_runs else [(datagram, 0) for datagram in datagrams]
 
-    def _send_part(self, by: socket.socket, data: bytes, size: int, place: tuple[str, int]) -> None:
+    def _send_part(self, sock: socket.socket, data: bytes, size: int, destination: tuple[str, int]) -> None:
         """Send one datagram or, if `size` is not 0, a run of datagrams of that size. Raises OSError if the kernel
         refuses.
         """
         try:
             if not size:
-                by.sendto(data, place)
-            elif not send_run(by, data, size, place):
-                self._takes_runs = False
+                sock.sendto(data, destination)
+            elif not send_run(sock, data, size, destination):
+                self._sends_runs = False
                 for start in range(0, len(data), size):
-                    by.sendto(data[start : start + size], place)
+                    sock.sendto(data[start : start + size], destination)
         except BlockingIOError:
             self.dropped += -(-len(data) // size) if size else 1
 
     def flush(self) -> str | None:
         return None
 
-    def _explain(self, error: OSError) -> str:
-        place = f"link {self.name}: {self._own} port {self._port}"
+    def _format_open_error(self, error: OSError) -> str:
+        location = f"link {self.name}: {self._own} port {self._port}"
         if error.errno == errno.EADDRINUSE:
-            return f"{place} is in use by another program (see `ss -ulpn`); stop it or choose another port for the link"
+            return (
+                f"{location} is in use by another program (see `ss -ulpn`); stop it or choose another port for the link"
+            )
         if error.errno == errno.EADDRNOTAVAIL:
-            return f"{place}: this address is on no interface of this machine (see `ip address`); correct `addresses`"
+            return (
+                f"{location}: this address is on no interface of this machine (see `ip address`); correct `addresses`"
+            )
         if error.errno == errno.EACCES:
-            return f"{place} may not be used by this user; choose a port above 1023 or run as root"
-        return f"{place} cannot be opened: {error.strerror}"
+            return f"{location} may not be used by this user; choose a port above 1023 or run as root"
+        return f"{location} cannot be opened: {error.strerror}"
 
 
-class Others:
+class OtherPortLimiter:
     """Rate-limits datagrams whose source port is not the link's port."""
 
     def __init__(self, port: int) -> None:
@@ -245,10 +251,10 @@ class Others:
         if second != self._second:
             self._second, self._count = second, 0
         self._count += 1
-        return self._count <= OTHERS_PER_SECOND
+        return self._count <= OTHER_PORTS_PER_SECOND
 
 
-def read_datagrams(source: socket.socket, limit: int, others: Others) -> list[tuple[bytes, str]]:
+def read_datagrams(source: socket.socket, limit: int, limiter: OtherPortLimiter) -> list[tuple[bytes, str]]:
     """Read at most `limit` pending datagrams, each with its sender's address."""
     received: list[tuple[bytes, str]] = []
     for _ in range(limit):
@@ -258,26 +264,26 @@ def read_datagrams(source: socket.socket, limit: int, others: Others) -> list[tu
             break
         except OSError:
             continue  # an ICMP error for an earlier datagram; the send path reports such faults
-        if others.may_send(sender[1]):
+        if limiter.may_send(sender[1]):
             received.append((data, sender[0]))
     return received
 
 
-def enlarge(made: socket.socket) -> None:
+def enlarge_buffers(sock: socket.socket) -> None:
     """Enlarge the socket's buffers, beyond the system limit if this process has the privilege."""
     for forced, plain, size in (
         (_SO_RCVBUFFORCE, socket.SO_RCVBUF, _RECEIVE_BUFFER),
         (_SO_SNDBUFFORCE, socket.SO_SNDBUF, _SEND_BUFFER),
     ):
         try:
-            made.setsockopt(socket.SOL_SOCKET, forced, size)
+            sock.setsockopt(socket.SOL_SOCKET, forced, size)
         except PermissionError:
-            made.setsockopt(socket.SOL_SOCKET, plain, size)
+            sock.setsockopt(socket.SOL_SOCKET, plain, size)
 
 
-def mark_urgent(made: socket.socket) -> None:
+def mark_urgent(sock: socket.socket) -> None:
     """Mark the socket's packets as network control traffic (DSCP CS6)."""
-    if made.family == socket.AF_INET:
-        made.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _TOS_NETWORK_CONTROL)
+    if sock.family == socket.AF_INET:
+        sock.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _TOS_NETWORK_CONTROL)
     else:
-        made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_TCLASS, _TOS_NETWORK_CONTROL)
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_TCLASS, _TOS_NETWORK_CONTROL)

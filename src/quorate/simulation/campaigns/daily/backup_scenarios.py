@@ -13,7 +13,7 @@ from quorate.simulation import idle
 from quorate.simulation.world import Violation
 
 from .run import Day
-from .scenarios import Act, move, standby, stop_and_start
+from .scenarios import DailyScenario, move, standby, stop_and_start
 
 ANSWER_NS = 30 * SECOND
 QUIET_NS = 100 * SECOND  # Enough for two slow starts in a row.
@@ -23,45 +23,46 @@ def backup(day: Day) -> str:
     """Save the CIB, make a change, and restore the saved CIB. Its admin_epoch is raised, because an older document
     would be refused.
     """
-    was_well = day.is_well()
-    saved = _saved(day)
+    was_healthy = day.wait_healthy()
+    saved = _save_cib(day)
     if saved is None:
         return ""
-    between = day.luck.choice((move, standby, stop_and_start))(day)
+    change = day.rng.choice((move, standby, stop_and_start))(day)
     day.wait(0, 6_000)
-    return _brought_back(day, saved, was_well, f"after {between}")
+    return _restore_cib(day, saved, was_healthy, f"after {change}")
 
 
 def same_backup(day: Day) -> str:
     """Restore a CIB right after saving it. Nothing has changed, so no service may be touched."""
-    was_well = day.is_well()
-    saved = _saved(day)
-    return "" if saved is None else _brought_back(day, saved, was_well, "at once")
+    was_healthy = day.wait_healthy()
+    saved = _save_cib(day)
+    return "" if saved is None else _restore_cib(day, saved, was_healthy, "at once")
 
 
-def _saved(day: Day) -> bytes | None:
+def _save_cib(day: Day) -> bytes | None:
     name = day.pick(joined=True)
     manager = day.cluster.nodes[name].manager if name is not None else None
     return None if manager is None else manager.state.cib.serialize()
 
 
-def _brought_back(day: Day, saved: bytes, was_well: bool, when: str) -> str:
+def _restore_cib(day: Day, saved: bytes, was_healthy: bool, when: str) -> str:
     name = day.pick(joined=True)
     if name is None:
         return ""
     serial, request = day.cluster.new_request("backup")
-    newer = re.sub(rb'admin_epoch="(\d+)"', lambda found: b'admin_epoch="%d"' % (int(found[1]) + 1), saved, count=1)
+    newer = re.sub(rb'admin_epoch="(\d+)"', lambda match: b'admin_epoch="%d"' % (int(match[1]) + 1), saved, count=1)
     answers: list[protocol.Answer] = []
     day.cluster.ask(name, protocol.CibChange(serial=serial, request=request, kind="replace", xml=newer), answers.append)
     end = day.world.now + ANSWER_NS
     while not answers and day.world.now < end:  # Wait for the answer, as the command does.
         day.wait(10, 10)
-    if not day.rests(QUIET_NS) and was_well:
+    if not day.wait_idle(QUIET_NS) and was_healthy:
         raise Violation(
-            "late-rest", f"a backup was brought back {when}, and {QUIET_NS // SECOND} s later: {idle.busy(day.cluster)}"
+            "late-rest",
+            f"a backup was brought back {when}, and {QUIET_NS // SECOND} s later: {idle.busy_reason(day.cluster)}",
         )
     return f"a backup is brought back {when}: {answers}"
 
 
-ACTS: dict[str, Act] = {"backup": backup, "same-backup": same_backup}
-HARMLESS = {"same-backup"}
+SCENARIOS: dict[str, DailyScenario] = {"backup": backup, "same-backup": same_backup}
+NON_DISRUPTIVE = {"same-backup"}

@@ -13,14 +13,14 @@ from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.runner import (
     Bug,
     Totals,
-    asked_for,
-    caught,
-    counted,
     first_caught,
+    format_counts,
     outcomes,
+    parse_options,
     planted,
     print_violation,
     replay_options,
+    run_mutants,
 )
 from quorate.simulation.faults.table import FAULTS, Campaign
 
@@ -39,41 +39,46 @@ from . import (
 )
 from .run import Day, DayOutcome, Playbook, Shell
 
-FAULT_ACTS = {
-    name: functools.partial(Day.suffer, kind=row.fault)
+FAULT_SCENARIOS = {
+    name: functools.partial(Day.inject_fault, kind=row.fault)
     for name, row in FAULTS.items()
     if Campaign.DAILY in row.drawn_by
 }
 # Scenarios that are drawn only when they are requested by name.
-NAMED = update_scenarios.ACTS | bundle_scenarios.ACTS | fencing_scenarios.ACTS | strangers.NAMED
-ACTS = (
+NAMED = update_scenarios.SCENARIOS | bundle_scenarios.SCENARIOS | fencing_scenarios.SCENARIOS | strangers.NAMED
+SCENARIOS = (
     scenarios.ACTS
-    | defences.ACTS
-    | backup_scenarios.ACTS
-    | strangers.STRANGERS
-    | late_scenarios.ACTS
-    | drill_scenarios.ACTS
+    | defences.SCENARIOS
+    | backup_scenarios.SCENARIOS
+    | strangers.WRITER_SCENARIOS
+    | late_scenarios.SCENARIOS
+    | drill_scenarios.SCENARIOS
     | NAMED
 )
-ACTS |= FAULT_ACTS
+SCENARIOS |= FAULT_SCENARIOS
 
 
-def _put_right(day: Day) -> None:
-    reload_scenarios.put_right(day)
-    remote_scenarios.put_right(day)
-    defences.with_defence(day)
-    defences.without_letter(day)
+def _restore(day: Day) -> None:
+    reload_scenarios.clear_marks(day)
+    remote_scenarios.restore(day)
+    defences.restore_protection(day)
+    defences.remove_sbd_device(day)
     strangers.lift_ban(day)
 
 
-HARMLESS = scenarios.HARMLESS | backup_scenarios.HARMLESS | strangers.HARMLESS
-BOOK = Playbook(
-    acts=ACTS, harmless=HARMLESS, remote=remote_scenarios.REMOTE, named=NAMED, faults=FAULT_ACTS, put_right=_put_right
+NON_DISRUPTIVE = scenarios.HARMLESS | backup_scenarios.NON_DISRUPTIVE | strangers.NON_DISRUPTIVE
+PLAYBOOK = Playbook(
+    scenarios=SCENARIOS,
+    non_disruptive=NON_DISRUPTIVE,
+    remote=remote_scenarios.REMOTE,
+    named=NAMED,
+    faults=FAULT_SCENARIOS,
+    restore=_restore,
 )
 
 
 def play(day: Day) -> DayOutcome:
-    return day.run(BOOK)
+    return day.run(PLAYBOOK)
 
 
 def run_seed(
@@ -89,29 +94,29 @@ def hunt(bug: Bug, seeds: Sequence[int], shell: Shell, jobs: int) -> DayOutcome 
     return first_caught(functools.partial(run_seed, shell=shell, pieces=bug.pieces), bug, seeds, jobs)
 
 
-def tell(outcome: DayOutcome, lines: int, chosen: str) -> None:
-    print_violation(outcome, lines, f"--daily{chosen}", f", {outcome.nodes} nodes")
+def report_violation(outcome: DayOutcome, lines: int, replay_flags: str) -> None:
+    print_violation(outcome, lines, f"--daily{replay_flags}", f", {outcome.nodes} nodes")
 
 
 def main(arguments: Sequence[str], shell: Shell, bugs: Mapping[str, Bug]) -> int:
     description = "An administrator's daily work in virtual time: commands, maintenance, upgrades and small troubles, drawn from seeds."
-    options, kinds = asked_for(arguments, "--daily", description, ACTS, bugs)
+    options, kinds = parse_options(arguments, "--daily", description, SCENARIOS, bugs)
     seeds = range(options.first, options.first + options.seeds)
     if options.mutants:
-        return caught(bugs, seeds, lambda bug: hunt(bug, seeds, shell, options.jobs))
+        return run_mutants(bugs, seeds, lambda bug: hunt(bug, seeds, shell, options.jobs))
     bug = bugs.get(options.mutant)
     kinds = kinds or (bug.acts if bug is not None else ())
     pieces = bug.pieces if bug is not None else ()
     run = functools.partial(run_seed, shell=shell, kinds=kinds, pieces=pieces, bug=bug)
-    chosen = replay_options(options)
+    replay_flags = replay_options(options)
     if options.replay is not None:
-        return _replay(run(options.replay), options.trace, chosen)
-    return _campaign(run, seeds, options.jobs, options.trace, chosen)
+        return _replay(run(options.replay), options.trace, replay_flags)
+    return _campaign(run, seeds, options.jobs, options.trace, replay_flags)
 
 
-def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
+def _replay(outcome: DayOutcome, lines: int, replay_flags: str) -> int:
     if outcome.violation:
-        tell(outcome, lines, chosen)
+        report_violation(outcome, lines, replay_flags)
         return 1
     print(
         f"seed {outcome.seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}"
@@ -119,20 +124,20 @@ def _replay(outcome: DayOutcome, lines: int, chosen: str) -> int:
     return 0
 
 
-def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, chosen: str) -> int:
-    began = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+def _campaign(run: Callable[[int], DayOutcome], seeds: Sequence[int], jobs: int, lines: int, replay_flags: str) -> int:
+    start_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
     totals = Totals()
     for outcome in outcomes(run, seeds, jobs):
         is_first = totals.add(outcome)
         if outcome.violation:
-            tell(outcome, lines if is_first else 0, chosen)
+            report_violation(outcome, lines if is_first else 0, replay_flags)
         if sys.stderr.isatty() and totals.seeds % 10 == 0:
             sys.stderr.buffer.write(b"\r%d/%d seeds, %d violations" % (totals.seeds, len(seeds), len(totals.bad_seeds)))
             sys.stderr.flush()
-    wall = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - began) / SECOND
+    wall = (time.clock_gettime_ns(time.CLOCK_BOOTTIME) - start_ns) / SECOND
     print(f"{totals.headline()} in {wall:.0f} s, digest {totals.digest:08x}")
-    print(f"acts: {counted(totals.acts)}")
+    print(f"acts: {format_counts(totals.acts)}")
     if totals.bad_seeds:
-        print(f"violations: {counted(totals.violations)}")
+        print(f"violations: {format_counts(totals.violations)}")
         print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
     return 1 if totals.bad_seeds else 0

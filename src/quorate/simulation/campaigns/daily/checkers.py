@@ -12,7 +12,7 @@ from quorate.core import effects as fx
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.simulation.containers import ContainerNode
-from quorate.simulation.expected import expected, is_in_standby
+from quorate.simulation.expected import expected_resources, is_in_standby
 from quorate.simulation.observers import Observer
 from quorate.simulation.remotes import SimulatedRemote
 from quorate.simulation.world import Violation
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 SETTLED_NS = 5 * SECOND  # The cluster has noticed a fault after this long.
 LOOP_NS = 30 * SECOND
 RACE_NS = 8 * SECOND
-SHOT_NS = 5 * SECOND  # Longer than a fence device takes.
+FENCING_NS = 5 * SECOND  # Longer than a fence device takes.
 LOOP_TRANSITIONS = 40
-WATCHED_NS = 25 * SECOND  # More than the longest monitor interval.
+MONITOR_GAP_NS = 25 * SECOND  # More than the longest monitor interval.
 
 
 def is_shared(configuration: Any, resource: str) -> bool:
@@ -43,13 +43,13 @@ def is_shared(configuration: Any, resource: str) -> bool:
 
 def _manager(cluster: SimulatedCluster, node: str) -> Manager | None:
     """Return the manager of a node or, for a remote node, of the node that hosts its connection."""
-    place = cluster.places[node]
-    if isinstance(place, SimulatedRemote) and place.daemon is not None and place.daemon.host:
-        return cluster.nodes[place.daemon.host].manager
-    return place.manager
+    simulated_node = cluster.all_nodes[node]
+    if isinstance(simulated_node, SimulatedRemote) and simulated_node.daemon is not None and simulated_node.daemon.host:
+        return cluster.nodes[simulated_node.daemon.host].manager
+    return simulated_node.manager
 
 
-class Owners(Observer):
+class OwnerChecker(Observer):
     """Checks that an exclusive resource is active on only one node, and that a promotable clone has only one promoted
     instance.
     """
@@ -60,7 +60,7 @@ class Owners(Observer):
         self.was_shared: set[str] = set()
         self.may_be_two = False  # The operator has explicitly accepted the risk of split brain.
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         owners = self._cluster.owners(resource)
         if len(owners) < 2 or resource in self.was_shared or self.may_be_two:
             return
@@ -70,17 +70,17 @@ class Owners(Observer):
             return
         raise Violation("two-owners", f"{resource} is active on {' and '.join(owners)}")
 
-    def promoted(self, node: str, resource: str) -> None:
+    def on_promoted(self, node: str, resource: str) -> None:
         promoted = [
             name
-            for name, other in self._cluster.places.items()
-            if (life := other.machine.services.get(resource)) is not None and life.is_promoted
+            for name, other in self._cluster.all_nodes.items()
+            if (service := other.machine.services.get(resource)) is not None and service.is_promoted
         ]
         if len(promoted) > 1 and not self.may_be_two:
             raise Violation("two-promoted", f"{resource} is promoted on {' and '.join(promoted)}")
 
 
-class Order(Observer):
+class OrderChecker(Observer):
     """Checks that a resource ordered after a start or a promotion starts only when that has really finished, whoever
     requested it.
 
@@ -91,15 +91,15 @@ class Order(Observer):
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation != "start":
             return
         manager = _manager(self._cluster, node)
         if manager is None:
             return
-        for first, action, is_near in before_start_of(manager.state.cib.configuration, effect.resource):
-            for name, other in self._cluster.places.items():
-                if (is_near and name != node) or manager.state.presence(name) is Presence.LAPSED:
+        for first, action, is_same_node in start_prerequisites(manager.state.cib.configuration, effect.resource):
+            for name, other in self._cluster.all_nodes.items():
+                if (is_same_node and name != node) or manager.state.presence(name) is Presence.LAPSED:
                     continue
                 for running in other.machine.agents.values():
                     if running.operation == action and running.resource.partition(":")[0] in first:
@@ -109,18 +109,18 @@ class Order(Observer):
                         )
 
 
-def before_start_of(configuration: Any, resource: str) -> list[tuple[set[str], str, bool]]:
+def start_prerequisites(configuration: Any, resource: str) -> list[tuple[set[str], str, bool]]:
     """Return the actions that must finish before this primitive starts, as (primitives, action, on the same node only).
 
     These are the start of its predecessor in a group, and mandatory order constraints. For clones, only promotions
     count.
     """
     name = resource.partition(":")[0]
-    found: list[tuple[set[str], str, bool]] = []
+    prerequisites: list[tuple[set[str], str, bool]] = []
     for group in configuration.iterfind("resources//group"):
         members = [member.get("id") for member in group.iterfind("primitive")]
         if name in members and members.index(name):
-            found.append(({members[members.index(name) - 1]}, "start", group.getparent().tag != "resources"))
+            prerequisites.append(({members[members.index(name) - 1]}, "start", group.getparent().tag != "resources"))
     for rule in configuration.iterfind("constraints/rsc_order"):
         if rule.get("kind", "Mandatory") != "Mandatory" or rule.get("then-action", "start") != "start":
             continue
@@ -128,9 +128,11 @@ def before_start_of(configuration: Any, resource: str) -> list[tuple[set[str], s
             continue
         action = rule.get("first-action", "start")
         first = _members(configuration, rule.get("first"))
-        if action == "promote" or (action == "start" and not any(is_shared(configuration, each) for each in first)):
-            found.append((first, action, False))
-    return found
+        if action == "promote" or (
+            action == "start" and not any(is_shared(configuration, primitive) for primitive in first)
+        ):
+            prerequisites.append((first, action, False))
+    return prerequisites
 
 
 def _members(configuration: Any, id: str | None) -> set[str]:
@@ -140,7 +142,7 @@ def _members(configuration: Any, id: str | None) -> set[str]:
     return set()
 
 
-class Health(Observer):
+class FencingChecker(Observer):
     """Checks that no healthy node is fenced or self-fences. Call `excuse` for a node that has had a fault for which it
     may be fenced.
     """
@@ -165,16 +167,16 @@ class Health(Observer):
         """Clear all excuses, because the cluster is healthy again."""
         self._excused.clear()
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         """Excuse a node that has lost power. An old fencing request may cause that after recovery, and the other nodes
         do not know why.
         """
         if not isinstance(
-            self._cluster.places.get(node), ContainerNode
+            self._cluster.all_nodes.get(node), ContainerNode
         ):  # A node that was renamed is not found under this name.
             self.excuse(node)
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         """Track forgotten nodes: a cluster that restarts knows nothing of a missing node, and fences it
         (`startup-fencing`).
         """
@@ -183,27 +185,28 @@ class Health(Observer):
         nodes = self._cluster.nodes
         self._forgotten.discard(node)
         if not any(
-            each.manager is not None and each.manager.situation.synced and not each.departed for each in nodes.values()
+            member.manager is not None and member.manager.situation.synced and not member.departed
+            for member in nodes.values()
         ):
-            self._forgotten.update(name for name, each in nodes.items() if each.departed)
+            self._forgotten.update(name for name, member in nodes.items() if member.departed)
 
-    def self_fenced(self, node: str, cause: str) -> None:
-        self.ended_itself(node, cause)
+    def on_self_fenced(self, node: str, cause: str) -> None:
+        self.on_self_shutdown(node, cause)
 
-    def ended_itself(self, node: str, cause: str) -> None:
+    def on_self_shutdown(self, node: str, cause: str) -> None:
         if not self._excused:
             raise Violation("ended-itself", f"nothing was wrong, and {node} ended itself: {cause}")
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         if (
             effect.operation in ("stop", "demote")
             and rc
-            and effect.resource in self._cluster.places[node].machine.services
+            and effect.resource in self._cluster.all_nodes[node].machine.services
         ):
             if self._cluster.agents.is_made_to_fail(node, effect):
                 self.excuse(node)
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         # No node may be left to host its connection.
         is_orphan = target in self._cluster.remotes and bool(self._excused)
         # The nodes that saw it leave may have lost power since, and must then assume that it may be running services.
@@ -218,7 +221,7 @@ class Health(Observer):
             )
 
 
-class Calm(Observer):
+class StopChecker(Observer):
     """Checks that no service is stopped by a non-disruptive scenario.
 
     Examples are a restart of the cluster's own processes, an upgrade, or adding a resource that never runs. `expected`
@@ -228,66 +231,68 @@ class Calm(Observer):
     def __init__(self) -> None:
         self.expected = ""
 
-    def ended_life(self, node: str, resource: str) -> None:
+    def on_service_stopped(self, node: str, resource: str) -> None:
         if self.expected:
             raise Violation(
                 "stopped-in-vain", f"{resource} is stopped on {node}, and all that happened was: {self.expected}"
             )
 
 
-class Restless(Observer):
+class TransitionLoopChecker(Observer):
     """Checks that there is no endless loop of transitions.
 
     The check is off while split brain is accepted, because two partitions that both continue keep taking a remote node
     from each other.
     """
 
-    def __init__(self, cluster: SimulatedCluster, owners: Owners) -> None:
+    def __init__(self, cluster: SimulatedCluster, owners: OwnerChecker) -> None:
         self._cluster = cluster
         self._owners = owners
-        self._begun: deque[int] = deque(maxlen=LOOP_TRANSITIONS)
+        self._start_times: deque[int] = deque(maxlen=LOOP_TRANSITIONS)
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         if report.code != "transition-begun":
             return
         if self._owners.may_be_two:
-            self._begun.clear()
+            self._start_times.clear()
             return
         now = self._cluster.world.now
-        self._begun.append(now)
-        if len(self._begun) == LOOP_TRANSITIONS and now - self._begun[0] < LOOP_NS:
-            raise Violation("restless", f"{LOOP_TRANSITIONS} transitions in {(now - self._begun[0]) / SECOND:.0f} s")
+        self._start_times.append(now)
+        if len(self._start_times) == LOOP_TRANSITIONS and now - self._start_times[0] < LOOP_NS:
+            raise Violation(
+                "restless", f"{LOOP_TRANSITIONS} transitions in {(now - self._start_times[0]) / SECOND:.0f} s"
+            )
 
 
-class Races(Observer):
+class FenceRaceChecker(Observer):
     """Checks that one of two nodes survives when they lose contact with each other."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._shooters: dict[str, tuple[int, str]] = {}  # Target -> (time of the request, requester).
-        self._shots: dict[str, tuple[int, str]] = {}  # Fenced node -> (time of the power cut, requester).
+        self._requests: dict[str, tuple[int, str]] = {}  # Target -> (time of the request, requester).
+        self._fenced: dict[str, tuple[int, str]] = {}  # Fenced node -> (time of the power cut, requester).
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         if effect.action != "on":
-            self._shooters[target] = (self._cluster.world.now, by)
+            self._requests[target] = (self._cluster.world.now, by)
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         """Check for mutual fencing.
 
         A request that the device did not execute promptly has failed, and one that was made after the next boot has a
         different cause. Neither counts.
         """
         now = self._cluster.world.now
-        ordered, by = self._shooters.pop(node, (0, ""))
-        if len(self._cluster.nodes) != 2 or not by or now - ordered > SHOT_NS:
+        requested_at, by = self._requests.pop(node, (0, ""))
+        if len(self._cluster.nodes) != 2 or not by or now - requested_at > FENCING_NS:
             return
-        self._shots[node] = (now, by)
-        at, shooter = self._shots.get(by, (-(10**18), ""))
-        if shooter == node and ordered <= at and now - at < RACE_NS:
+        self._fenced[node] = (now, by)
+        at, shooter = self._fenced.get(by, (-(10**18), ""))
+        if shooter == node and requested_at <= at and now - at < RACE_NS:
             raise Violation("shot-each-other", f"{by} and {node} switch each other off")
 
 
-class Frozen(Observer):
+class FreezePolicyChecker(Observer):
     """Checks no-quorum-policy=freeze, in any letter case: a node without quorum stops nothing that runs as configured.
 
     A node in standby is still evacuated, because an operator has asked for that.
@@ -296,38 +301,38 @@ class Frozen(Observer):
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
-        manager = self._cluster.places[node].manager
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
+        manager = self._cluster.all_nodes[node].manager
         if effect.operation != "stop" or manager is None or manager.leaving:
             return
         if not manager.situation.synced or manager.situation.rights.quorate:
             return
         configuration = manager.state.cib.configuration
-        found = configuration.find("crm_config//nvpair[@name='no-quorum-policy']")
-        policy = "" if found is None else str(found.get("value"))
-        life = self._cluster.nodes[node].machine.services.get(effect.resource)
-        wanted = expected(configuration, len(self._cluster.nodes)).get(effect.resource.partition(":")[0])
+        pair = configuration.find("crm_config//nvpair[@name='no-quorum-policy']")
+        policy = "" if pair is None else str(pair.get("value"))
+        service = self._cluster.nodes[node].machine.services.get(effect.resource)
+        expectation = expected_resources(configuration, len(self._cluster.nodes)).get(effect.resource.partition(":")[0])
         if (
-            life is None
-            or wanted is None
-            or not wanted.active
-            or not wanted.parameters.items() <= life.parameters.items()
+            service is None
+            or expectation is None
+            or not expectation.active
+            or not expectation.parameters.items() <= service.parameters.items()
         ):
             return
         if policy.lower() == "freeze" and not is_in_standby(configuration, node):
             raise Violation("not-frozen", f"{node} has no quorum, and stops {effect.resource} in spite of {policy}")
 
 
-class Watched(Observer):
+class MonitorChecker(Observer):
     """Checks that every running resource is monitored as often as configured."""
 
     def __init__(self, cluster: SimulatedCluster) -> None:
         self._cluster = cluster
-        self._looked: dict[tuple[str, str], int] = {}
+        self._last_monitor_at: dict[tuple[str, str], int] = {}
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation == "monitor":
-            self._looked[node, effect.resource] = self._cluster.world.now
+            self._last_monitor_at[node, effect.resource] = self._cluster.world.now
 
     def check(self, configuration: Any) -> None:
         """Run the check. The cluster must have been idle for longer than `MONITOR_GAP_NS`."""
@@ -335,10 +340,11 @@ class Watched(Observer):
             op.getparent().getparent().get("id")
             for op in configuration.iterfind("resources//operations/op[@name='monitor']")
         }
-        for name, place in self._cluster.places.items():
-            for resource in sorted(place.machine.services):
-                is_old = self._looked.get((name, resource), 0) < self._cluster.world.now - WATCHED_NS
+        for name, node in self._cluster.all_nodes.items():
+            for resource in sorted(node.machine.services):
+                is_old = self._last_monitor_at.get((name, resource), 0) < self._cluster.world.now - MONITOR_GAP_NS
                 if is_old and resource.partition(":")[0] in monitored:
                     raise Violation(
-                        "not-watched", f"{resource} runs on {name}, and no monitor has run for {WATCHED_NS // SECOND} s"
+                        "not-watched",
+                        f"{resource} runs on {name}, and no monitor has run for {MONITOR_GAP_NS // SECOND} s",
                     )

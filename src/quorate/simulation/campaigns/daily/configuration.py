@@ -46,83 +46,83 @@ def primitive(
     operations: str = "",
     **monitor: str,
 ) -> str:
-    watched = operation(id, "monitor", monitor_s, 20, **monitor) if monitor_s else ""
+    monitor_op = operation(id, "monitor", monitor_s, 20, **monitor) if monitor_s else ""
     return (
         f'<primitive id="{id}" class="ocf" provider="simulated" type="{agent}">'
         f"{pairs(id, 'instance_attributes', parameters or {})}{pairs(id, 'meta_attributes', meta or {})}"
-        f"<operations>{watched}{operations}</operations></primitive>"
+        f"<operations>{monitor_op}{operations}</operations></primitive>"
     )
 
 
-def web(names: Sequence[str], luck: random.Random) -> Piece:
+def web(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a group of an IP address, which needs its parameter, and a server that listens on it."""
     members = primitive("vip", "Address", {"ip": "10.0.0.100"}) + primitive(
-        "httpd", luck.choice(("Service", "Reloads")), {"setting": "a"}
+        "httpd", rng.choice(("Service", "Reloads")), {"setting": "a"}
     )
     return Piece(id="web", xml=f'<group id="web">{members}</group>')
 
 
-def database(names: Sequence[str], luck: random.Random) -> Piece:
+def database(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a replicated database and, usually, an application that is ordered after its promotion."""
-    watched = operation("db", "monitor", 11, 20, role="Promoted") + operation("db", "promote", 0, 30)
+    operations = operation("db", "monitor", 11, 20, role="Promoted") + operation("db", "promote", 0, 30)
     meta = {"promotable": "true", "notify": "true", "interleave": "true"}
-    xml = f'<clone id="ms">{pairs("ms", "meta_attributes", meta)}{primitive("db", "Database", operations=watched)}</clone>'
-    if luck.random() < 0.3:
+    xml = f'<clone id="ms">{pairs("ms", "meta_attributes", meta)}{primitive("db", "Database", operations=operations)}</clone>'
+    if rng.random() < 0.3:
         return Piece(id="ms", xml=xml)
     order = (
         '<rsc_order id="db-first" first="ms" first-action="promote" then="app" then-action="start" kind="Mandatory"/>'
     )
-    with_it = '<rsc_colocation id="app-with-db" rsc="app" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>'
-    return Piece(id="ms", xml=xml + primitive("app", "Service"), constraints=order + with_it)
+    colocation = '<rsc_colocation id="app-with-db" rsc="app" with-rsc="ms" with-rsc-role="Promoted" score="INFINITY"/>'
+    return Piece(id="ms", xml=xml + primitive("app", "Service"), constraints=order + colocation)
 
 
-def everywhere(names: Sequence[str], luck: random.Random) -> Piece:
+def everywhere(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a clone that runs on every node."""
     return Piece(id="all", xml=f'<clone id="all">{primitive("agent", "Service")}</clone>')
 
 
-def layers(names: Sequence[str], luck: random.Random) -> Piece:
+def layers(names: Sequence[str], rng: random.Random) -> Piece:
     """Return layered storage on every node (a cloned group) and, sometimes, a resource that depends on it."""
-    members = primitive("volumes", "Service") + primitive("files", luck.choice(("Service", "Heavy")), {"setting": "a"})
+    members = primitive("volumes", "Service") + primitive("files", rng.choice(("Service", "Heavy")), {"setting": "a"})
     xml = f'<clone id="storage">{pairs("storage", "meta_attributes", {"interleave": "true"})}<group id="layers">{members}</group></clone>'
-    if luck.random() < 0.5:
+    if rng.random() < 0.5:
         return Piece(id="storage", xml=xml)
     order = '<rsc_order id="storage-first" first="storage" then="mount"/>'
-    with_it = '<rsc_colocation id="mount-with-storage" rsc="mount" with-rsc="storage" score="INFINITY"/>'
-    return Piece(id="storage", xml=xml + primitive("mount", "Service"), constraints=order + with_it)
+    colocation = '<rsc_colocation id="mount-with-storage" rsc="mount" with-rsc="storage" score="INFINITY"/>'
+    return Piece(id="storage", xml=xml + primitive("mount", "Service"), constraints=order + colocation)
 
 
-def slow(names: Sequence[str], luck: random.Random) -> Piece:
+def slow(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a service whose start takes most of a minute."""
     return Piece(id="big", xml=primitive("big", "Slow", operations=operation("big", "start", 0, 120)))
 
 
-def guest(names: Sequence[str], luck: random.Random) -> Piece:
+def guest(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a virtual machine that live-migrates."""
     return Piece(id="vm", xml=primitive("vm", "Guest", meta={"allow-migrate": "true"}))
 
 
-def strict(names: Sequence[str], luck: random.Random) -> Piece:
+def strict(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a service that leaves a node after one failure, until that failure expires."""
     meta = {"migration-threshold": "1", "failure-timeout": "20s"}
     return Piece(id="mail", xml=primitive("mail", "Service", meta=meta, monitor_s=5))
 
 
-def blocking(names: Sequence[str], luck: random.Random) -> Piece:
+def blocking(names: Sequence[str], rng: random.Random) -> Piece:
     """Return a service with on-fail=block, so that a failure waits for an operator."""
     return Piece(id="bank", xml=primitive("bank", "Service", monitor_s=5, on_fail="block"))
 
 
-def chain(names: Sequence[str], luck: random.Random) -> Piece:
+def chain(names: Sequence[str], rng: random.Random) -> Piece:
     """Return two services that start one after the other, on any nodes."""
     order = '<rsc_order id="store-first" first="store" then="shop"/>'
-    apart = '<rsc_colocation id="shop-apart" rsc="shop" with-rsc="store" score="-100"/>' if luck.random() < 0.7 else ""
+    apart = '<rsc_colocation id="shop-apart" rsc="shop" with-rsc="store" score="-100"/>' if rng.random() < 0.7 else ""
     xml = primitive("store", "Service") + primitive("shop", "Heavy")
     return Piece(id="store", xml=xml, constraints=order + apart)
 
 
-def plain(names: Sequence[str], luck: random.Random) -> Piece:
-    agent = luck.choice(("Service", "Reloads", "ReloadsOld", "Address", "Heavy"))
+def plain(names: Sequence[str], rng: random.Random) -> Piece:
+    agent = rng.choice(("Service", "Reloads", "ReloadsOld", "Address", "Heavy"))
     return Piece(id="one", xml=primitive("one", agent, {"ip": "10.0.0.7"} if agent == "Address" else {"setting": "a"}))
 
 
@@ -141,15 +141,15 @@ PIECES: tuple[Callable[[Sequence[str], random.Random], Piece], ...] = (
 REMOTE = "edge"  # The name of the remote node.
 
 
-def remote_site(luck: random.Random) -> Piece:
+def remote_site(rng: random.Random) -> Piece:
     """Return a remote node, and a service that prefers it."""
     operations = operation(REMOTE, "monitor", INTERVAL_S, 30) + operation(REMOTE, "start", 0, 120)
     agent = 'class="ocf" provider="pacemaker" type="remote"'
     connection = f'<primitive id="{REMOTE}" {agent}><operations>{operations}</operations></primitive>'
-    home = f'<rsc_location id="site-home" rsc="site" node="{REMOTE}" score="{luck.choice((50, 500))}"/>'
+    home = f'<rsc_location id="site-home" rsc="site" node="{REMOTE}" score="{rng.choice((50, 500))}"/>'
     return Piece(
         id="site",
-        xml=connection + primitive("site", luck.choice(("Service", "Heavy")), {"setting": "a"}),
+        xml=connection + primitive("site", rng.choice(("Service", "Heavy")), {"setting": "a"}),
         constraints=home,
     )
 
@@ -157,16 +157,16 @@ def remote_site(luck: random.Random) -> Piece:
 INSIDE = "ledger"  # The id of the database inside the bundle.
 
 
-def bundle(luck: random.Random) -> Piece:
+def bundle(rng: random.Random) -> Piece:
     """Return a replicated database in two containers.
 
     The containers may have their own addresses, and the promotion scores are set either on the hosts or in the
     containers.
     """
-    watched = operation(INSIDE, "monitor", 11, 20, role="Promoted") + operation(INSIDE, "promote", 0, 30)
-    network = luck.choice(('control-port="3124"', 'ip-range-start="10.0.1.1"'))
-    meta = pairs("box", "meta_attributes", luck.choice(({}, {"container-attribute-target": "host"})))
-    inside = primitive(INSIDE, "Database", operations=watched)
+    operations = operation(INSIDE, "monitor", 11, 20, role="Promoted") + operation(INSIDE, "promote", 0, 30)
+    network = rng.choice(('control-port="3124"', 'ip-range-start="10.0.1.1"'))
+    meta = pairs("box", "meta_attributes", rng.choice(({}, {"container-attribute-target": "host"})))
+    inside = primitive(INSIDE, "Database", operations=operations)
     runtime = '<podman image="ledger" replicas="2" promoted-max="1"/>'
     return Piece(id="box", xml=f'<bundle id="box">{runtime}<network {network}/>{meta}{inside}</bundle>')
 
@@ -182,11 +182,11 @@ def power(names: Sequence[str]) -> str:
 
 def in_capitals(cib: bytes) -> bytes:
     """Return the CIB with the fence device's host list in upper case, as some hypervisors have it."""
-    return re.sub(rb'(name="pcmk_host_list" value=")([^"]*)', lambda found: found[1] + found[2].upper(), cib)
+    return re.sub(rb'(name="pcmk_host_list" value=")([^"]*)', lambda match: match[1] + match[2].upper(), cib)
 
 
 # The options that every new quorate cluster starts with.
-BIRTH = {
+INITIAL_OPTIONS = {
     "have-watchdog": "false",
     "dc-version": "quorate-0.1.0",
     "cluster-infrastructure": "quorate",
@@ -202,24 +202,24 @@ def document(
     defaults = pairs("rsc", "meta_attributes", {"resource-stickiness": str(stickiness)})
     return (
         '<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">'
-        f"<configuration><crm_config>{pairs('cib-bootstrap-options', 'cluster_property_set', BIRTH | options)}</crm_config>"
+        f"<configuration><crm_config>{pairs('cib-bootstrap-options', 'cluster_property_set', INITIAL_OPTIONS | options)}</crm_config>"
         f"<nodes>{nodes}</nodes><resources>{power([*names, *remotes])}{''.join(piece.xml for piece in pieces)}</resources>"
         f"<constraints>{''.join(piece.constraints for piece in pieces)}</constraints><rsc_defaults>{defaults}</rsc_defaults>"
         "</configuration><status/></cib>"
     ).encode()
 
 
-def draw(names: Sequence[str], luck: random.Random, needed: Sequence[str] = (), has_remote: bool = False) -> bytes:
+def draw(names: Sequence[str], rng: random.Random, needed: Sequence[str] = (), has_remote: bool = False) -> bytes:
     """Draw the configuration for a seed. `needed` names pieces that must be included."""
-    chosen = luck.sample(PIECES, luck.choice((2, 2, 3)))
-    wanted = [make for make in PIECES if make.__name__ in needed and make not in chosen]
-    pieces = [make(names, luck) for make in [*wanted, *chosen][:3]]
+    sampled = rng.sample(PIECES, rng.choice((2, 2, 3)))
+    required = [make for make in PIECES if make.__name__ in needed and make not in sampled]
+    pieces = [make(names, rng) for make in [*required, *sampled][:3]]
     if "bundle" in needed:
-        pieces = [pieces[0], bundle(luck)]
-    options = {"stonith-enabled": luck.choice(FENCING), "no-quorum-policy": luck.choice(POLICIES), "dc-deadtime": "10s"}
-    if len(names) == 2 and luck.random() < 0.7:
+        pieces = [pieces[0], bundle(rng)]
+    options = {"stonith-enabled": rng.choice(FENCING), "no-quorum-policy": rng.choice(POLICIES), "dc-deadtime": "10s"}
+    if len(names) == 2 and rng.random() < 0.7:
         options["priority-fencing-delay"] = "2s"
-    stickiness = luck.choice((0, 100, 100))
+    stickiness = rng.choice((0, 100, 100))
     if has_remote:
-        return document(names, [*pieces, remote_site(luck)], options, stickiness, [REMOTE])
+        return document(names, [*pieces, remote_site(rng)], options, stickiness, [REMOTE])
     return document(names, pieces, options, stickiness)

@@ -15,22 +15,22 @@ from quorate.simulation.faults.surroundings import DeviceTrouble
 
 from .configuration import pairs
 from .run import Day
-from .scenarios import BACK_S, Act, configuration_of, cut_off, heal, returns
+from .scenarios import BACK_S, DailyScenario, check_recovers, configuration_of, cut_off, heal
 
-LETTER = "sbd"
+SBD_DEVICE = "sbd"
 FENCED_S = 30  # A node with a failed stop is fenced within this time, which includes its other stops.
 ATTEMPT_S = 65  # The longest that one attempt with a hanging device takes.
-COPIED = {"no-quorum-policy": "ignore", "stonith-enabled": "false"}
-INSISTING = "two-nodes-without-defence"
+UNSAFE_OPTIONS = {"no-quorum-policy": "ignore", "stonith-enabled": "false"}
+ACCEPT_RISK_OPTION = "two-nodes-without-defence"
 
 
-def _alone(day: Day, *names: str) -> list[str]:
-    return [each for each in names if len(day.cluster.owners(each)) == 1]
+def _with_one_owner(day: Day, *names: str) -> list[str]:
+    return [resource for resource in names if len(day.cluster.owners(resource)) == 1]
 
 
-def _until(day: Day, is_so: Callable[[], bool], seconds: int) -> bool:
+def _wait_until(day: Day, condition: Callable[[], bool], seconds: int) -> bool:
     end = day.world.now + seconds * SECOND
-    while not is_so():
+    while not condition():
         if day.world.now >= end:
             return False
         day.world.run_until(day.world.now + 200 * MILLISECOND)
@@ -39,52 +39,54 @@ def _until(day: Day, is_so: Callable[[], bool], seconds: int) -> bool:
 
 def stop_that_fails(day: Day) -> str:
     """Make a stop fail. The node must be fenced exactly once, and the resource must then run elsewhere."""
-    if not day.is_well():
+    if not day.wait_healthy():
         return ""
-    resource = day.luck.choice(_alone(day, "one", "httpd", "store", "shop", "mail") or [""])
+    resource = day.rng.choice(_with_one_owner(day, "one", "httpd", "store", "shop", "mail") or [""])
     if not resource:
         return ""
     owner = day.cluster.owners(resource)[0]
-    machine, boot = day.cluster.places[owner].machine, day.cluster.places[owner].machine.boot
-    trouble = ActionsFail(node=owner, resource=resource, operations=("stop",))
-    trouble.inject(day.cluster)
+    machine, boot = day.cluster.all_nodes[owner].machine, day.cluster.all_nodes[owner].machine.boot
+    fault = ActionsFail(node=owner, resource=resource, operations=("stop",))
+    fault.inject(day.cluster)
     day.crm(f"node standby {owner}")
-    if not _until(day, lambda: not machine.is_on or machine.boot > boot, FENCED_S):
-        day.must(
+    if not _wait_until(day, lambda: not machine.is_on or machine.boot > boot, FENCED_S):
+        day.fail(
             f"{resource} could not be stopped on {owner}", f"the node is not fenced after {FENCED_S} s", "not-fenced"
         )
-    trouble.mend(day.cluster)
-    returns(day, resource, BACK_S, f"could not be stopped on {owner}, which was fenced")
-    _until(day, lambda: machine.is_on and day.rests(0), 40)
+    fault.repair(day.cluster)
+    check_recovers(day, resource, BACK_S, f"could not be stopped on {owner}, which was fenced")
+    _wait_until(day, lambda: machine.is_on and day.wait_idle(0), 40)
     day.wait(5_000, 5_000)
     if machine.boot > boot + 1 or not machine.is_on:
-        day.must(f"{resource} could not be stopped on {owner}", "the node is fenced more than once", "fenced-again")
+        day.fail(f"{resource} could not be stopped on {owner}", "the node is fenced more than once", "fenced-again")
     day.crm(f"node online {owner}")
     return f"{resource} cannot be stopped on {owner}"
 
 
 def device_fails(day: Day) -> str:
     """Lose a node while its fence device is broken. No other node may start its services until the device works again."""
-    if not day.is_well():
+    if not day.wait_healthy():
         return ""
-    resource = day.luck.choice(_alone(day, "one", "vip", "vm", "mail", "app") or [""])
+    resource = day.rng.choice(_with_one_owner(day, "one", "vip", "vm", "mail", "app") or [""])
     if not resource:
         return ""
     owner = day.cluster.owners(resource)[0]
-    hangs, is_cut, broken = day.luck.random() < 0.3, day.luck.random() < 0.5, day.luck.randint(3, 30)
-    trouble = DeviceTrouble(hang=1.0) if hangs else DeviceTrouble(fail=1.0)
-    trouble.inject(day.cluster)
+    hangs, is_cut, broken = day.rng.random() < 0.3, day.rng.random() < 0.5, day.rng.randint(3, 30)
+    fault = DeviceTrouble(hang=1.0) if hangs else DeviceTrouble(fail=1.0)
+    fault.inject(day.cluster)
     if is_cut:
         cut_off(day, owner)
     else:
         day.health.excuse(owner)
         PowerCut(node=owner).inject(day.cluster)
     day.wait(broken * 1_000, broken * 1_000)
-    if not is_cut and not day.cluster.places[owner].machine.is_on and (others := day.cluster.owners(resource)):
-        day.must(f"{owner} is lost and could not be fenced", f"{resource} is active on {others[0]}", "not-awaited")
-    trouble.mend(day.cluster)
+    if not is_cut and not day.cluster.all_nodes[owner].machine.is_on and (others := day.cluster.owners(resource)):
+        day.fail(f"{owner} is lost and could not be fenced", f"{resource} is active on {others[0]}", "not-awaited")
+    fault.repair(day.cluster)
     # Each pause between two attempts is as long as all earlier ones together.
-    returns(day, resource, broken + BACK_S + hangs * ATTEMPT_S, f"was on {owner}, whose power switch works again")
+    check_recovers(
+        day, resource, broken + BACK_S + hangs * ATTEMPT_S, f"was on {owner}, whose power switch works again"
+    )
     heal(day)
     return f"{owner} is {'cut off' if is_cut else 'without power'}, and its power switch {'hangs' if hangs else 'fails'} for {broken} s"
 
@@ -95,60 +97,60 @@ def feigned_fencing(day: Day) -> str:
     A node is cut off while the real fence device is broken. No other node may start its services until that device
     works again.
     """
-    resource = day.luck.choice(_alone(day, "one", "vip", "vm", "mail", "app") or [""]) if day.is_well() else ""
-    hosts = pairs(LETTER, "instance_attributes", {"pcmk_host_list": " ".join(day.names), "devices": "/dev/sbd"})
+    resource = (
+        day.rng.choice(_with_one_owner(day, "one", "vip", "vm", "mail", "app") or [""]) if day.wait_healthy() else ""
+    )
+    hosts = pairs(SBD_DEVICE, "instance_attributes", {"pcmk_host_list": " ".join(day.names), "devices": "/dev/sbd"})
     if not resource or not day.write(
-        "resources", f'<primitive id="{LETTER}" class="stonith" type="fence_sbd">{hosts}</primitive>'
+        "resources", f'<primitive id="{SBD_DEVICE}" class="stonith" type="fence_sbd">{hosts}</primitive>'
     ):
         return ""
-    day.rests()
+    day.wait_idle()
     owners = day.cluster.owners(resource)
-    day.cluster.devices[LETTER], trouble = FenceDevice(feigns=True), DeviceTrouble(fail=1.0)
-    broken = day.luck.randint(5, 20)
+    day.cluster.devices[SBD_DEVICE], fault = FenceDevice(feigns=True), DeviceTrouble(fail=1.0)
+    broken = day.rng.randint(5, 20)
     if len(owners) == 1:
-        trouble.inject(day.cluster)
+        fault.inject(day.cluster)
         cut_off(day, owners[0])
         day.wait(broken * 1_000, broken * 1_000)
-        trouble.mend(day.cluster)
-        returns(day, resource, broken + BACK_S, f"was on {owners[0]}, whose power switch works again")
+        fault.repair(day.cluster)
+        check_recovers(day, resource, broken + BACK_S, f"was on {owners[0]}, whose power switch works again")
         heal(day)
-    without_letter(day)
-    return (
-        f"{' '.join(owners)} is cut off, the power switch fails for {broken} s, and {LETTER} says that it has done it"
-    )
+    remove_sbd_device(day)
+    return f"{' '.join(owners)} is cut off, the power switch fails for {broken} s, and {SBD_DEVICE} says that it has done it"
 
 
-def without_letter(day: Day) -> None:
+def remove_sbd_device(day: Day) -> None:
     configuration = configuration_of(day)
-    if configuration is not None and configuration.find(f"resources/primitive[@id='{LETTER}']") is not None:
-        day.crm(f"-F configure delete {LETTER}")
+    if configuration is not None and configuration.find(f"resources/primitive[@id='{SBD_DEVICE}']") is not None:
+        day.crm(f"-F configure delete {SBD_DEVICE}")
 
 
 def dies_meanwhile(day: Day) -> str:
     """Crash a service while the fencing of an unrelated lost node hangs. Its recovery must not wait for that fencing."""
     if (
-        day.cluster.remotes or not day.is_well()
+        day.cluster.remotes or not day.wait_healthy()
     ):  # The service may belong on the remote node, whose new host waits for the fencing.
         return ""
     configuration = configuration_of(day)
-    stays = configuration is not None and configuration.xpath(
+    is_sticky = configuration is not None and configuration.xpath(
         "rsc_defaults//nvpair[@name='resource-stickiness' and @value > 0]"
     )
-    resource = day.luck.choice(_alone(day, "one", "vip", "httpd", "vm") or [""])
-    if not stays or not resource:
+    resource = day.rng.choice(_with_one_owner(day, "one", "vip", "httpd", "vm") or [""])
+    if not is_sticky or not resource:
         return ""
     (owner,) = day.cluster.owners(resource)
-    lost = day.luck.choice([name for name in day.names if name != owner])
-    machine, trouble = day.cluster.nodes[lost].machine, DeviceTrouble(hang=1.0)
-    trouble.inject(day.cluster)
+    lost = day.rng.choice([name for name in day.names if name != owner])
+    machine, fault = day.cluster.nodes[lost].machine, DeviceTrouble(hang=1.0)
+    fault.inject(day.cluster)
     day.health.excuse(lost)
     PowerCut(node=lost).inject(day.cluster)
     day.wait(4_000, 15_000)
     if day.cluster.owners(resource) == [owner]:
         ServiceDies(node=owner, resource=resource).inject(day.cluster)
-        returns(day, resource, BACK_S, f"died on {owner} while the power switch of {lost} hangs")
-    trouble.mend(day.cluster)
-    _until(day, lambda: machine.is_on and day.rests(0), 2 * ATTEMPT_S)
+        check_recovers(day, resource, BACK_S, f"died on {owner} while the power switch of {lost} hangs")
+    fault.repair(day.cluster)
+    _wait_until(day, lambda: machine.is_on and day.wait_idle(0), 2 * ATTEMPT_S)
     return f"{resource} died on {owner} while {lost} is lost and its power switch hangs"
 
 
@@ -157,23 +159,23 @@ def without_defence(day: Day) -> str:
 
     Nothing may run twice, unless the operator has explicitly accepted that risk.
     """
-    if not day.is_well() or day.crm(
-        "-F configure property " + " ".join(f"{name}={value}" for name, value in COPIED.items())
+    if not day.wait_healthy() or day.crm(
+        "-F configure property " + " ".join(f"{name}={value}" for name, value in UNSAFE_OPTIONS.items())
     ):
         return ""
-    insists = day.luck.random() < 0.2 and day.crm(f"-F configure property {INSISTING}=accepted") == 0
-    day.owners.may_be_two = insists
-    day.rests(10 * SECOND)
-    name = day.luck.choice(day.names)
+    insists = day.rng.random() < 0.2 and day.crm(f"-F configure property {ACCEPT_RISK_OPTION}=accepted") == 0
+    day.owner_checker.may_be_two = insists
+    day.wait_idle(10 * SECOND)
+    name = day.rng.choice(day.names)
     cut_off(day, name)
     day.wait(3_000, 20_000)
     heal(day)
-    day.rests()
-    with_defence(day)
+    day.wait_idle()
+    restore_protection(day)
     return f"nothing keeps the nodes apart{', as the operator insists' if insists else ''}, and {name} is cut off"
 
 
-def with_defence(day: Day) -> None:
+def restore_protection(day: Day) -> None:
     """Turn fencing and the quorum policy back on, and withdraw the acceptance of the risk."""
     configuration = configuration_of(day)
     options = (
@@ -181,13 +183,13 @@ def with_defence(day: Day) -> None:
         if configuration is None
         else {pair.get("name"): pair.get("value") for pair in configuration.iterfind("crm_config//nvpair")}
     )
-    if any(options.get(name) == value for name, value in COPIED.items()):
+    if any(options.get(name) == value for name, value in UNSAFE_OPTIONS.items()):
         day.crm("-F configure property stonith-enabled=true no-quorum-policy=stop")
-    if options.get(INSISTING) == "accepted":
-        day.crm(f"-F configure property {INSISTING}=refused")
+    if options.get(ACCEPT_RISK_OPTION) == "accepted":
+        day.crm(f"-F configure property {ACCEPT_RISK_OPTION}=refused")
 
 
-ACTS: dict[str, Act] = {
+SCENARIOS: dict[str, DailyScenario] = {
     run.__name__.replace("_", "-"): run
     for run in (stop_that_fails, device_fails, feigned_fencing, dies_meanwhile, without_defence)
 }

@@ -12,9 +12,9 @@ from quorate.simulation.faults.nodes import ActionsFail
 from quorate.simulation.faults.surroundings import Partition
 from quorate.simulation.ground_truth import RunningService
 
-from .late_scenarios import JOINS_S, NEEDED
+from .late_scenarios import FAILING_OPERATIONS, JOINS_S
 from .run import Day
-from .scenarios import Act, _resources, lose_power, returns
+from .scenarios import DailyScenario, _resources, check_recovers, lose_power
 
 # Counted from the partition. The loss is noticed after a second, so one to five requests are refused.
 REFUSES_MS = (1_200, 2_500)
@@ -27,13 +27,13 @@ def refused_fencing(day: Day) -> str:
     """Partition two nodes while the fence device refuses the first requests. The node that runs the services must
     survive.
     """
-    if len(day.names) != 2 or day.cluster.remotes or not day.is_well():
+    if len(day.names) != 2 or day.cluster.remotes or not day.wait_healthy():
         return ""
     counts = {name: len(node.machine.services) for name, node in day.cluster.nodes.items()}
     standby, serving = sorted(counts, key=counts.__getitem__)
     if day.crm("-F configure property priority-fencing-delay=12s") or day.crm(f"node standby {standby}"):
         return ""
-    dc = idle.dc_of(day.cluster) if day.rests(120 * SECOND) else None
+    dc = idle.dc_of(day.cluster) if day.wait_idle(120 * SECOND) else None
     if dc is None or day.cluster.nodes[standby].machine.services or not day.cluster.nodes[serving].machine.services:
         return ""
     day.wait(2_000, 2_000)
@@ -46,8 +46,8 @@ def refused_fencing(day: Day) -> str:
     device.fail = 0.0
     day.wait(RACE_S * 1_000, RACE_S * 1_000)
     if machine.boot != boot or not machine.is_on:
-        day.must("the fence device refused for a moment", f"{serving}, which served, was fenced", "serving-node-fenced")
-    cut.mend(day.cluster)
+        day.fail("the fence device refused for a moment", f"{serving}, which served, was fenced", "serving-node-fenced")
+    cut.repair(day.cluster)
     day.crm(f"node online {standby}")
     return f"the nodes lose each other, and the fence device refuses the first orders of {serving}"
 
@@ -58,13 +58,13 @@ def started_at_boot(day: Day) -> str:
     The cluster must start no further instance, whatever happens to the healthy one, and must stop the stray one.
     """
     cluster = day.cluster
-    if cluster.remotes or not day.is_sticky or not day.is_well() or len(cluster.owners("one")) != 1:
+    if cluster.remotes or not day.is_sticky or not day.wait_healthy() or len(cluster.owners("one")) != 1:
         return ""
     (owner,) = cluster.owners("one")
-    stray = day.luck.choice([name for name in day.names if name != owner])
+    stray = day.rng.choice([name for name in day.names if name != owner])
     machine, healthy = cluster.nodes[stray].machine, cluster.nodes[owner].machine.services["one"]
-    trouble = ActionsFail(node=stray, resource="one", operations=NEEDED)
-    trouble.inject(cluster)
+    fault = ActionsFail(node=stray, resource="one", operations=FAILING_OPERATIONS)
+    fault.inject(cluster)
     lose_power(day, stray, 10, 15)
     while not machine.is_on:
         day.wait(10, 10)
@@ -73,17 +73,17 @@ def started_at_boot(day: Day) -> str:
         since=day.world.now, agent=healthy.agent, parameters=dict(healthy.parameters)
     )
     day.wait(5_000, 20_000)
-    event = day.luck.choice(("nothing happens", "it fails", "its node is emptied"))
+    event = day.rng.choice(("nothing happens", "it fails", "its node is emptied"))
     if event == "it fails":
-        cluster.dies(owner, "one")
+        cluster.crash_service(owner, "one")
     elif event == "its node is emptied":
         day.crm(f"node standby {owner}")
     while machine.is_on and machine.boot == boot and day.world.now < end and cluster.owners("one") != [stray]:
         day.wait(100, 100)
     if len(cluster.owners("one")) > 1:
-        day.must(f"{stray} has started one by itself", "it still runs on two nodes", "two-owners")
+        day.fail(f"{stray} has started one by itself", "it still runs on two nodes", "two-owners")
     day.wait(15_000, 15_000)
-    trouble.mend(cluster)
+    fault.repair(cluster)
     day.crm(f"node online {owner}")
     return f"{stray} starts one by itself and its agent fails there; to the healthy instance: {event}"
 
@@ -92,40 +92,40 @@ def unfenced_loss(day: Day) -> str:
     """Cut a node's power while the fence device fails. A service with `requires=quorum` must fail over, and one with
     the default must wait.
     """
-    if day.cluster.remotes or not day.is_well() or len(day.cluster.owners("one")) != 1:
+    if day.cluster.remotes or not day.wait_healthy() or len(day.cluster.owners("one")) != 1:
         return ""
     if "light" not in _resources(day) and day.crm("-F configure primitive light ocf:simulated:Service"):
         return ""
-    told = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)
+    description = "" if day.crm("resource meta light set requires quorum") else _lose_owner_unfenced(day)
     day.crm(
         "resource meta light delete requires"
     )  # Otherwise the faults of other scenarios could legitimately make it run twice.
-    return told
+    return description
 
 
 def _lose_owner_unfenced(day: Day) -> str:
     cluster = day.cluster
-    owner = next(iter(cluster.owners("one")), None) if day.rests() else None
+    owner = next(iter(cluster.owners("one")), None) if day.wait_idle() else None
     if (
         owner is None
         or day.crm(f"-F resource move light {owner}")
-        or not day.rests()
+        or not day.wait_idle()
         or day.crm("resource clear light")
     ):
         return ""
-    if not day.rests() or not cluster.owners("one") == cluster.owners("light") == [owner]:
+    if not day.wait_idle() or not cluster.owners("one") == cluster.owners("light") == [owner]:
         return ""
     cluster.power_switch.fail = 1.0
     lose_power(day, owner, UNFENCED_S + 5, UNFENCED_S + 10)
-    returns(day, "light", UNFENCED_S, "requires only quorum, and its node was lost")
+    check_recovers(day, "light", UNFENCED_S, "requires only quorum, and its node was lost")
     day.wait(2_000, 2_000)
     if cluster.owners("one"):
-        day.must(f"{owner} is lost and not fenced", "one was started all the same", "started-unfenced")
+        day.fail(f"{owner} is lost and not fenced", "one was started all the same", "started-unfenced")
     cluster.power_switch.fail = 0.0
     return f"{owner} loses its power while the fence device fails"
 
 
-ACTS: dict[str, Act] = {
+SCENARIOS: dict[str, DailyScenario] = {
     "refused-fencing": refused_fencing,
     "started-at-boot": started_at_boot,
     "unfenced-loss": unfenced_loss,

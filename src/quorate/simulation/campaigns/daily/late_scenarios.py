@@ -10,41 +10,41 @@ from quorate.model.ids import SECOND
 from quorate.simulation.faults.nodes import ActionsFail, Blackout
 
 from .run import Day
-from .scenarios import Act, lose_power, returns
+from .scenarios import DailyScenario, check_recovers, lose_power
 
-NEEDED = ("monitor", "stop", "start")
+FAILING_OPERATIONS = ("monitor", "stop", "start")
 JOINS_S = 40
-PATIENCE_S = 170  # Time for a probe, a stop, two more probes with their pauses, a fencing and a start.
-LOOK_MS = 200
+RECOVERY_S = 170  # Time for a probe, a stop, two more probes with their pauses, a fencing and a start.
+POLL_MS = 200
 
 
 def late_daemon(day: Day) -> str:
     """Make an agent fail for a while on a rebooted node. The service was never seen running there, so it must not be
     stopped elsewhere.
     """
-    if not day.is_sticky or not day.is_well():
+    if not day.is_sticky or not day.wait_healthy():
         return ""
-    resource = day.luck.choice(
-        [each for each in ("one", "vip", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""]
+    resource = day.rng.choice(
+        [candidate for candidate in ("one", "vip", "mail", "vm") if len(day.cluster.owners(candidate)) == 1] or [""]
     )
     if not resource or day.cluster.owners(resource)[0] not in day.cluster.nodes:
         return ""
     (owner,) = day.cluster.owners(resource)
-    late = day.luck.choice([name for name in day.names if name != owner])
-    hangs, seconds = day.luck.random() < 0.5, day.luck.randint(5, 40)
-    trouble = ActionsFail(node=late, resource=resource, operations=NEEDED, hangs=hangs)
-    trouble.inject(day.cluster)
+    late = day.rng.choice([name for name in day.names if name != owner])
+    hangs, seconds = day.rng.random() < 0.5, day.rng.randint(5, 40)
+    fault = ActionsFail(node=late, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
+    fault.inject(day.cluster)
     lose_power(day, late, 3, 10)
     end = day.world.now + (JOINS_S + seconds) * SECOND
     until = 0
     while day.world.now < (until or end):
         if day.cluster.owners(resource) != [owner]:
-            what = f"{late} has booted, and its agent for {resource} {'hangs' if hangs else 'fails'}"
-            day.must(what, f"{resource} was stopped on {owner}", "good-one-stopped")
+            context = f"{late} has booted, and its agent for {resource} {'hangs' if hangs else 'fails'}"
+            day.fail(context, f"{resource} was stopped on {owner}", "good-one-stopped")
         if not until and day.has_joined(late):
             until = day.world.now + seconds * SECOND
-        day.wait(LOOK_MS, LOOK_MS)
-    trouble.mend(day.cluster)
+        day.wait(POLL_MS, POLL_MS)
+    fault.repair(day.cluster)
     day.crm(f"resource cleanup {resource}")
     return f"the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for {seconds} s after it has booted"
 
@@ -54,25 +54,27 @@ def never_ready(day: Day) -> str:
 
     It is unknown whether the service runs there, but another node must still start it eventually.
     """
-    resource = day.luck.choice([each for each in ("one", "mail", "vm") if len(day.cluster.owners(each)) == 1] or [""])
-    if not resource or day.cluster.remotes or not day.is_well():
+    resource = day.rng.choice(
+        [candidate for candidate in ("one", "mail", "vm") if len(day.cluster.owners(candidate)) == 1] or [""]
+    )
+    if not resource or day.cluster.remotes or not day.wait_healthy():
         return ""
-    late, hangs = day.luck.choice(day.names), day.luck.random() < 0.5
-    trouble = ActionsFail(node=late, resource=resource, operations=NEEDED, hangs=hangs)
-    trouble.inject(day.cluster)
+    late, hangs = day.rng.choice(day.names), day.rng.random() < 0.5
+    fault = ActionsFail(node=late, resource=resource, operations=FAILING_OPERATIONS, hangs=hangs)
+    fault.inject(day.cluster)
     day.health.excuse()
-    Blackout(off_ns=tuple(day.luck.randint(3, 10) * SECOND for _ in day.names)).inject(day.cluster)
-    returns(
+    Blackout(off_ns=tuple(day.rng.randint(3, 10) * SECOND for _ in day.names)).inject(day.cluster)
+    check_recovers(
         day,
         resource,
-        JOINS_S + PATIENCE_S,
+        JOINS_S + RECOVERY_S,
         f"was lost with all nodes, and its agent {'hangs' if hangs else 'fails'} on {late}",
     )
-    trouble.mend(day.cluster)
+    fault.repair(day.cluster)
     day.crm(f"resource cleanup {resource}")
     return (
         f"all nodes lose their power, and the agent for {resource} {'hangs' if hangs else 'fails'} on {late} for good"
     )
 
 
-ACTS: dict[str, Act] = {"late-daemon": late_daemon, "never-ready": never_ready}
+SCENARIOS: dict[str, DailyScenario] = {"late-daemon": late_daemon, "never-ready": never_ready}

@@ -26,7 +26,7 @@ from quorate.core.fencing import last_owners, plan, race
 from quorate.core.fencing.turns import Turns
 from quorate.core.manager.engine_restarts import EngineRestarts
 from quorate.core.manager.updating import Updating
-from quorate.core.remotes import Absent, Hosts
+from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
 from quorate.core.replication import apply as log
 from quorate.core.replication import establish, guard, saving, unseen
 from quorate.core.scheduler import graph, pipeline
@@ -57,21 +57,21 @@ bug = functools.partial(register, BUGS)
 @bug("each write makes a new plan, also one that changes nothing", "write-the-same", "database")
 def every_write_counts() -> list[Any]:
     """Treat every CIB write as a change, so that even a no-op triggers a new transition."""
-    original = log._change
+    original = log._apply_change
 
     def change(state: Any, entry: Any, rules: Any) -> Any:
         return msgspec.structs.replace(original(state, entry, rules), changed=True)
 
-    return [mock.patch.object(log, "_change", change)]
+    return [mock.patch.object(log, "_apply_change", change)]
 
 
 @bug("an agent that sets an attribute to the value that it has makes a new plan", "writing-agent")
 def same_attribute_counts() -> list[Any]:
     """Treat setting an attribute to its current value as a change."""
-    original = log._attribute
+    original = log._apply_attribute
     return [
         mock.patch.object(
-            log, "_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True)
+            log, "_apply_attribute", lambda *arguments: msgspec.structs.replace(original(*arguments), changed=True)
         )
     ]
 
@@ -79,13 +79,13 @@ def same_attribute_counts() -> list[Any]:
 @bug("of several orders in one call of crm_ticket the last one counts", "booth")
 def last_order_counts() -> list[Any]:
     """Apply only the last of several changes in one call of crm_ticket."""
-    original = crm_ticket.order_of
+    original = crm_ticket.parse_update
 
     def order_of(parsed: Any) -> Any:
         order = original(parsed)
         return msgspec.structs.replace(order, values=dict(list(order.values.items())[-1:]))
 
-    return [mock.patch.object(crm_ticket, "order_of", order_of)]
+    return [mock.patch.object(crm_ticket, "parse_update", order_of)]
 
 
 @bug("tickets are lost when all nodes are upgraded in maintenance mode", "upgrade-with-ticket", "plain")
@@ -117,7 +117,7 @@ def unreadable_date_bans() -> list[Any]:
     """Treat a location rule with an invalid date as satisfied."""
     return [
         mock.patch.object(
-            locations, "evaluate_rule", lambda rule, given: evaluate_rule(rule, given) or bool(given.problems)
+            locations, "evaluate_rule", lambda rule, args: evaluate_rule(rule, args) or bool(args.problems)
         )
     ]
 
@@ -135,7 +135,7 @@ def no_way_back() -> list[Any]:
     """Omit the return from the constraint of a drill (a test failover)."""
     return [
         mock.patch.object(
-            drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=turn, end=turn, **more)
+            drill_scenarios, "detour", lambda *args, turn, end, **kwargs: detour(*args, turn=turn, end=turn, **kwargs)
         )
     ]
 
@@ -145,7 +145,7 @@ def drill_without_end() -> list[Any]:
     """Never end the outbound phase of a drill's constraint."""
     return [
         mock.patch.object(
-            drill_scenarios, "detour", lambda *given, turn, end, **more: detour(*given, turn=end, end=end + 1, **more)
+            drill_scenarios, "detour", lambda *args, turn, end, **kwargs: detour(*args, turn=end, end=end + 1, **kwargs)
         )
     ]
 
@@ -154,39 +154,39 @@ def drill_without_end() -> list[Any]:
 def hard_drill_stays() -> list[Any]:
     """Omit the preference for the target from the constraint of a hard drill."""
 
-    def way(resource: str, home: str, target: str, *, mark: str, **times: Any) -> bytes:
+    def constraint(resource: str, home: str, target: str, *, mark: str, **times: Any) -> bytes:
         return detour(resource, home, None if mark else target, **times)
 
-    return [mock.patch.object(drill_scenarios, "detour", way)]
+    return [mock.patch.object(drill_scenarios, "detour", constraint)]
 
 
 @bug("a hard drill moves the service before the power is cut", "left-drill", "plain")
 def hard_drill_moves_first() -> list[Any]:
     """Apply the constraint of a hard drill without waiting for the power cut."""
-    return [mock.patch.object(drill_scenarios, "detour", lambda *given, mark, **times: detour(*given, **times))]
+    return [mock.patch.object(drill_scenarios, "detour", lambda *args, mark, **times: detour(*args, **times))]
 
 
 @bug("an updater acts on a step that is not committed", "update", "plain")
 def update_before_commit() -> list[Any]:
     """Let a node's updater act on an update step before it is committed."""
-    return [mock.patch.object(Updating, "stands", property(lambda self: self._cluster.situation.rights.write))]
+    return [mock.patch.object(Updating, "is_actionable", property(lambda self: self._cluster.situation.rights.write))]
 
 
 @bug("a step of an update counts, from whichever state it was decided", "update", "plain")
 def update_twice_begun() -> list[Any]:
     """Accept an update step even if it was decided from an outdated state."""
-    return [mock.patch.object(guard, "follows", lambda cib, operation: True)]
+    return [mock.patch.object(guard, "is_valid_update_step", lambda cib, operation: True)]
 
 
 @bug("the mark that empties a node goes when the node leaves", "update", "everywhere")
 def update_mark_dropped() -> list[Any]:
     """Clear the marker that keeps services off a node as soon as the node starts installing."""
-    enter = steps.enter
+    enter = steps.enter_step
 
-    def entered(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
+    def enter_step(run: UpdateRun, step: UpdateStep, wall: int, **changes: Any) -> UpdateRun:
         return enter(run, step, wall, **changes | ({"emptied": ""} if step is UpdateStep.INSTALLING else {}))
 
-    return [mock.patch.object(steps, "enter", entered)]
+    return [mock.patch.object(steps, "enter_step", enter_step)]
 
 
 @bug("a node installs while it is a member", "update", "plain")
@@ -198,8 +198,10 @@ def update_as_member() -> list[Any]:
 @bug("a node that is late takes services when it comes after all", "bad-update", "everywhere")
 def update_late_forgiven() -> list[Any]:
     """Let a node that missed its update deadline take services when it returns."""
-    late = steps.late
-    return [mock.patch.object(steps, "late", lambda run, seen: msgspec.structs.replace(late(run, seen), emptied=""))]
+    late = steps.stop_as_late
+    return [
+        mock.patch.object(steps, "stop_as_late", lambda run, seen: msgspec.structs.replace(late(run, seen), emptied=""))
+    ]
 
 
 @bug("an update does not look at failures of services", "bad-update", "plain")
@@ -221,7 +223,7 @@ def reboot_out_of_turn() -> list[Any]:
 @bug("who leaves cleanly counts as empty, whatever runs there", "maintenance-ends-too-early unmanaged-upgrade")
 def leaver_is_empty() -> list[Any]:
     """Assume that a node that leaves cleanly runs no resources."""
-    return [mock.patch.object(log, "held", lambda cib, node: ())]
+    return [mock.patch.object(log, "possibly_active", lambda cib, node: ())]
 
 
 @bug(
@@ -244,7 +246,7 @@ def probes_not_awaited() -> list[Any]:
     """Let new transitions and their stops proceed without waiting for probes."""
     return [
         mock.patch.object(Transition, "has_probes", False),
-        mock.patch.object(probe_orders, "_doubt_stops_nobody", lambda ws, doubted: None),
+        mock.patch.object(probe_orders, "_order_refresh_probes", lambda ws, doubted: None),
     ]
 
 
@@ -257,7 +259,7 @@ def ended_monitor_stays() -> list[Any]:
 @bug("a backup that is brought back tells what runs where", "backup")
 def status_of_the_backup() -> list[Any]:
     """Accept the status section of a restored backup."""
-    return [mock.patch.object(guard, "brings_a_status", lambda operation: False)]
+    return [mock.patch.object(guard, "replaces_status", lambda operation: False)]
 
 
 @bug(
@@ -277,7 +279,7 @@ def instances_forgotten() -> list[Any]:
 @bug("a resource that is no longer configured is stopped without its parameters", "delete rename address-then-clone")
 def orphan_without_parameters() -> list[Any]:
     """Stop a removed resource without the parameters that it was started with."""
-    return [mock.patch.object(activity, "as_it_runs", lambda request, began, seen: request)]
+    return [mock.patch.object(activity, "with_running_parameters", lambda request, began, seen: request)]
 
 
 @bug("an agent that only fails on a node since its boot has the service running there", "late-daemon", "plain")
@@ -289,7 +291,7 @@ def failed_probe_condemns() -> list[Any]:
 @bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")
 def waits_for_the_agent() -> list[Any]:
     """Wait forever for an agent whose probes keep failing."""
-    return [mock.patch.object(pipeline, "give_up_waiting", lambda ws: None)]
+    return [mock.patch.object(pipeline, "fence_for_unseen_resources", lambda ws: None)]
 
 
 @bug("a service is started although another node is in doubt about it", "started-at-boot", "plain")
@@ -303,19 +305,19 @@ def starts_despite_doubt() -> list[Any]:
 )
 def doubt_never_ends() -> list[Any]:
     """Never resolve a resource's unknown state on a node while it runs elsewhere."""
-    return [mock.patch.object(doubts, "PATIENCE", 1_000)]
+    return [mock.patch.object(doubts, "REPROBES_BEFORE_FENCING", 1_000)]
 
 
 @bug("each start needs the right to take over, whatever its resource requires", "unfenced-loss", "plain")
 def requires_ignored() -> list[Any]:
     """Ignore `requires`, so that every start needs the full permission to fail over."""
-    return [mock.patch.object(graph, "lower_start_right", lambda ws, rsc, task: "")]
+    return [mock.patch.object(graph, "relaxed_start_requirement", lambda ws, rsc, task: "")]
 
 
 @bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")
 def promotion_is_done() -> list[Any]:
     """Treat a promotion in flight as complete when a new transition is computed."""
-    return [mock.patch.object(under_way, "lasting", lambda ws: frozenset())]
+    return [mock.patch.object(under_way, "lasting_activations", lambda ws: frozenset())]
 
 
 @bug("what follows a promotion is told without saying who was promoted", "turmoil-while-promoting", "database")
@@ -325,8 +327,8 @@ def notifications_say_nothing() -> list[Any]:
 
     def action_request(action: Any, key: str) -> Any:
         request = original(action, key)
-        told = {name: value for name, value in request.meta.items() if not name.startswith("notify_promote_")}
-        return msgspec.structs.replace(request, meta=told)
+        meta = {name: value for name, value in request.meta.items() if not name.startswith("notify_promote_")}
+        return msgspec.structs.replace(request, meta=meta)
 
     return [mock.patch.object(asking, "action_request", action_request)]
 
@@ -334,7 +336,7 @@ def notifications_say_nothing() -> list[Any]:
 @bug("what a former DC did not tell is told by nobody", "turmoil-while-promoting", "database")
 def nobody_tells_it() -> list[Any]:
     """Drop the notifications that a previous DC did not send."""
-    return [mock.patch.object(firing, "belated", lambda *known: iter(()))]
+    return [mock.patch.object(firing, "overdue_notifications", lambda *args: iter(()))]
 
 
 @bug(
@@ -345,8 +347,8 @@ def option_read_twice() -> list[Any]:
     original = Controller.options
 
     def options(self: Controller, state: Any) -> Any:
-        said = state.cib.configuration.find("crm_config//nvpair[@name='stonith-enabled']")
-        enabled = said is None or said.get("value", "").lower() in TRUE
+        pair = state.cib.configuration.find("crm_config//nvpair[@name='stonith-enabled']")
+        enabled = pair is None or pair.get("value", "").lower() in TRUE
         return msgspec.structs.replace(original(self, state), stonith_enabled=enabled)
 
     return [mock.patch.object(Controller, "options", options)]
@@ -365,22 +367,25 @@ def members_left_out() -> list[Any]:
 )
 def cleanup_leaves_it_failing() -> list[Any]:
     """Make cleanup ignore monitors that are still failing, so that the failure is reported again."""
-    return [mock.patch.object(resource_changes, "_failing", lambda *asked: [])]
+    return [mock.patch.object(resource_changes, "_failing_resources", lambda *args: [])]
 
 
 @bug("an agent that cannot take over parameters is asked to, and its refusal counts as done", "set-parameter")
 def reload_of_what_cannot() -> list[Any]:
     """Reload an agent that does not support it, and treat its refusal as success."""
-    facts, outcome = results.read_facts, results.outcome
+    facts, outcome = results.read_facts, results.exit_outcome
 
     def read_facts(xml: bytes) -> Any:
-        found = facts(xml)
-        return found if found is None else msgspec.structs.replace(found, restart=())
+        agent_facts = facts(xml)
+        return agent_facts if agent_facts is None else msgspec.structs.replace(agent_facts, restart=())
 
-    def told(event: Any, request: Any) -> results.Outcome:
+    def patched_outcome(event: Any, request: Any) -> results.Outcome:
         return (0, 0, "") if request.operation in ("reload", "reload-agent") else outcome(event, request)
 
-    return [mock.patch.object(results, "read_facts", read_facts), mock.patch.object(results, "outcome", told)]
+    return [
+        mock.patch.object(results, "read_facts", read_facts),
+        mock.patch.object(results, "exit_outcome", patched_outcome),
+    ]
 
 
 @bug(
@@ -397,19 +402,19 @@ def looks_too_early() -> list[Any]:
 @bug("a new plan waits for everything that is under way", "recovery", "slow plain")
 def waits_for_the_slow() -> list[Any]:
     """Make a new transition wait for all actions in flight."""
-    return [mock.patch.object(Controller, "_awaits_a_moment", lambda self, transition, now: transition.is_blocked)]
+    return [mock.patch.object(Controller, "_wait_for_in_flight", lambda self, transition, now: transition.is_blocked)]
 
 
 @bug("what fails again and again is tried at full speed", "endless")
 def no_pause() -> list[Any]:
     """Retry failing actions without backoff."""
-    return [mock.patch.object(Backoff, "until", lambda self, action, now: 0)]
+    return [mock.patch.object(Backoff, "paused_until", lambda self, action, now: 0)]
 
 
 @bug("the node of a killed engine is fenced at once", "restart-engine")
 def engine_not_awaited() -> list[Any]:
     """Fence a node at once instead of waiting for its engine to restart."""
-    return [mock.patch.object(EngineRestarts, "look", lambda self, presences, patience_ns, now: None)]
+    return [mock.patch.object(EngineRestarts, "refresh", lambda self, presences, patience_ns, now: None)]
 
 
 @bug(
@@ -417,13 +422,13 @@ def engine_not_awaited() -> list[Any]:
 )
 def stops_before_fencing() -> list[Any]:
     """Stop the resources that are ordered after a lost node's resources while its fencing is still held back."""
-    return [mock.patch.object(Absence, "_now_spared", lambda self, situation, now, state: frozenset())]
+    return [mock.patch.object(Absence, "_spared_nodes", lambda self, situation, now, state: frozenset())]
 
 
 @bug("of two nodes that lose each other neither gives the other a head start", "cut")
 def no_head_start() -> list[Any]:
     """Remove the fencing delay that decides a fence race between two nodes."""
-    return [mock.patch.object(race, "head_start_ms", lambda *facts, **named: 0)]
+    return [mock.patch.object(race, "fencing_delay_ms", lambda *facts, **named: 0)]
 
 
 @bug("the serving node waits for its next turn after one refused order", "refused-fencing", "plain")
@@ -438,20 +443,20 @@ def no_retry_in_turn() -> list[Any]:
 @bug("what has failed is tried as if for the first time", "stubborn")
 def each_failure_is_new() -> list[Any]:
     """Reset the backoff after every failure."""
-    original = Controller._count
+    original = Controller._update_backoff
 
     def count(self: Controller, event: Any, now: int, state: Any) -> None:
         original(self, event, now, state)
         if isinstance(event.entry, ActionResult) and event.entry.rc:
             self._backoff.forget(HistoryCleared(request="", node=None, resource=None))
 
-    return [mock.patch.object(Controller, "_count", count)]
+    return [mock.patch.object(Controller, "_update_backoff", count)]
 
 
 @bug("without any defence all is started that can be", "without-defence")
 def undefended_all_the_same() -> list[Any]:
     """Start resources although the cluster has no protection against split brain."""
-    return [mock.patch.object(pipeline, "note_refused", lambda ws: None)]
+    return [mock.patch.object(pipeline, "mark_refused", lambda ws: None)]
 
 
 @bug("what restarts where it was waits for every fencing", "dies-meanwhile", "plain")
@@ -493,7 +498,7 @@ def guests_do_not_count() -> list[Any]:
 @bug("when quorate remote was started again, nobody looks what runs there", "remote-restart-and-death", "remote")
 def remote_not_looked_into() -> list[Any]:
     """Do not probe a remote node after `quorate remote` has restarted on it."""
-    return [mock.patch.object(Hosts, "_begun_anew", lambda self, found, here, now: found.open.clear())]
+    return [mock.patch.object(RemoteHosts, "_on_restart", lambda self, remote, here, now: remote.open.clear())]
 
 
 @bug("a remote node decides which attributes are private on members", "remote-private", "remote")
@@ -505,7 +510,7 @@ def remote_decides_privacy() -> list[Any]:
 @bug("nobody calls a remote node that was rebooted", "remote-reboot", "remote")
 def remote_not_called() -> list[Any]:
     """Never reconnect to a remote node that was rebooted."""
-    return [mock.patch.object(Absent, "_look", lambda self, now, cib: [])]
+    return [mock.patch.object(OfflineRemotePoller, "_poll", lambda self, now, cib: [])]
 
 
 @bug("a container whose daemon is silent counts as stopped, and nobody stops it", "bundle-container-hangs")
@@ -514,8 +519,10 @@ def container_not_stopped() -> list[Any]:
     original = graph._Builder.render
 
     def render(self: Any, action: Any) -> Any:
-        drawn = original(self, action)
-        is_it = drawn.operation == "stop" and drawn.resource_type == "podman" and action.rsc.failed
-        return msgspec.structs.replace(drawn, kind=ActionKind.PSEUDO) if is_it else drawn
+        rendered = original(self, action)
+        is_failed_container_stop = (
+            rendered.operation == "stop" and rendered.resource_type == "podman" and action.rsc.failed
+        )
+        return msgspec.structs.replace(rendered, kind=ActionKind.PSEUDO) if is_failed_container_stop else rendered
 
     return [mock.patch.object(graph._Builder, "render", render)]

@@ -18,95 +18,104 @@ from quorate.simulation.remotes import SimulatedRemote
 
 from . import scenarios
 from .run import Day
-from .scenarios import Act, act, harmless, returns
+from .scenarios import DailyScenario, act, check_recovers, harmless
 
 REMOTE: set[str] = set()  # The names of these scenarios.
 NOTICED_S = 40  # Time for the loss of the connection, the next monitor, a stop and a start.
 LEAVES_S = 30  # Time to stop its services.
 RACE_S = 30  # By then one of two partitioned nodes has been fenced.
-BACK_S = 40  # Time for its daemon to start, and for the cluster to call it and start the connection.
+RECONNECT_S = 40  # Time for its daemon to start, and for the cluster to call it and start the connection.
 
 
-def remote(run: Act) -> Act:
+def remote(run: DailyScenario) -> DailyScenario:
     """Mark a scenario as one that needs a remote node."""
     REMOTE.add(run.__name__.replace("_", "-"))
     return run
 
 
-def _one(day: Day) -> SimulatedRemote | None:
-    return next((far for far in day.cluster.remotes.values() if far.machine.is_on and far.is_plugged), None)
+def _reachable_remote(day: Day) -> SimulatedRemote | None:
+    return next(
+        (
+            remote_node
+            for remote_node in day.cluster.remotes.values()
+            if remote_node.machine.is_on and remote_node.is_plugged
+        ),
+        None,
+    )
 
 
 @remote
 @harmless
 def remote_restart(day: Day) -> str:
-    far = _one(day)
-    if far is None:
+    remote_node = _reachable_remote(day)
+    if remote_node is None:
         return ""
-    KillRemoteDaemon(node=far.name).inject(day.cluster)
-    return f"the daemon of {far.name} is killed, and started again"
+    KillRemoteDaemon(node=remote_node.name).inject(day.cluster)
+    return f"the daemon of {remote_node.name} is killed, and started again"
 
 
 @remote
 @harmless
 def remote_moves(day: Day) -> str:
     """Move the connection of a remote node to another cluster node while its services run."""
-    far, target = _one(day), day.pick(joined=True)
-    if far is None or target is None or day.crm(f"resource move {far.name} {target}"):
+    remote_node, target = _reachable_remote(day), day.pick(joined=True)
+    if remote_node is None or target is None or day.crm(f"resource move {remote_node.name} {target}"):
         return ""
-    day.rests()
-    day.crm(f"resource clear {far.name}")
-    return f"{far.name} is served by {target}"
+    day.wait_idle()
+    day.crm(f"resource clear {remote_node.name}")
+    return f"{remote_node.name} is served by {target}"
 
 
 @remote
 @act
 def remote_cut(day: Day) -> str:
     """Make a remote node unreachable, either briefly or for so long that it is fenced."""
-    far = _one(day)
-    if far is None:
+    remote_node = _reachable_remote(day)
+    if remote_node is None:
         return ""
-    day.health.excuse(far.name)
-    seconds = day.luck.choice((2, 6, 14, 30))
-    RemoteCut(node=far.name, ns=seconds * SECOND).inject(day.cluster)
+    day.health.excuse(remote_node.name)
+    seconds = day.rng.choice((2, 6, 14, 30))
+    RemoteCut(node=remote_node.name, ns=seconds * SECOND).inject(day.cluster)
     if seconds > 20:
         day.wait(22_000, 29_000)  # Otherwise the end of the day would heal it before the cluster has reacted.
-    return f"{far.name} is out of reach for {seconds} s"
+    return f"{remote_node.name} is out of reach for {seconds} s"
 
 
 @remote
 @act
 def remote_power(day: Day) -> str:
-    far = _one(day)
-    if far is None:
+    remote_node = _reachable_remote(day)
+    if remote_node is None:
         return ""
-    scenarios.lose_power(day, far.name, 3, 30)
-    return f"{far.name} loses power"
+    scenarios.lose_power(day, remote_node.name, 3, 30)
+    return f"{remote_node.name} loses power"
 
 
 @remote
 @act
 def remote_restart_and_death(day: Day) -> str:
     """Restart the remote daemon, then crash a service. Monitoring must have resumed, so the crash must be noticed."""
-    far = _one(day)
-    if far is None or not day.is_well():
+    remote_node = _reachable_remote(day)
+    if remote_node is None or not day.wait_healthy():
         return ""
     configuration = scenarios.configuration_of(day)
     running = [
-        each for each in sorted(far.machine.services) if configuration is not None and returns_soon(configuration, each)
+        candidate
+        for candidate in sorted(remote_node.machine.services)
+        if configuration is not None and returns_soon(configuration, candidate)
     ]
     if not running:
         return ""
-    KillRemoteDaemon(node=far.name).inject(day.cluster)
+    KillRemoteDaemon(node=remote_node.name).inject(day.cluster)
     day.wait(3_000, 5_000)
-    day.rests()
-    running = [each for each in running if each in far.machine.services]
+    day.wait_idle()
+    running = [candidate for candidate in running if candidate in remote_node.machine.services]
     if not running:
         return "the daemon is restarted"
-    resource = day.luck.choice(running)
-    ServiceDies(node=far.name, resource=resource).inject(day.cluster)
-    returns(day, resource, NOTICED_S, f"died on {far.name} after its daemon was restarted")
-    return f"{resource} dies on {far.name}, whose daemon was restarted"
+    resource = day.rng.choice(running)
+    ServiceDies(node=remote_node.name, resource=resource).inject(day.cluster)
+    check_recovers(day, resource, NOTICED_S, f"died on {remote_node.name} after its daemon was restarted")
+    return f"{resource} dies on {remote_node.name}, whose daemon was restarted"
 
 
 @remote
@@ -115,33 +124,33 @@ def remote_reboot(day: Day) -> str:
     """Reboot a remote node, possibly for longer than any cluster node keeps trying to connect. It must be reconnected
     once it is back.
     """
-    far = _one(day)
-    if far is None or not day.is_well():
+    remote_node = _reachable_remote(day)
+    if remote_node is None or not day.wait_healthy():
         return ""
-    day.health.excuse(far.name)
-    off_s = day.luck.choice((20, 100, 500))
-    far.reboot(off_s * SECOND)
+    day.health.excuse(remote_node.name)
+    off_s = day.rng.choice((20, 100, 500))
+    remote_node.reboot(off_s * SECOND)
     day.wait(1_000 * (off_s + LEAVES_S), 1_000 * (off_s + LEAVES_S))
-    _must_be_connected(day, far, f"{far.name} was rebooted")
-    return f"{far.name} is rebooted, and is off for {off_s} s"
+    _check_reconnects(day, remote_node, f"{remote_node.name} was rebooted")
+    return f"{remote_node.name} is rebooted, and is off for {off_s} s"
 
 
 @remote
 @act
 def remote_gone(day: Day) -> str:
     """Make a remote node unreachable for so long that every cluster node has failed to connect to it."""
-    far = _one(day)
-    if far is None or not day.is_well():
+    remote_node = _reachable_remote(day)
+    if remote_node is None or not day.wait_healthy():
         return ""
-    day.health.excuse(far.name)
-    cut = RemoteCut(node=far.name)
+    day.health.excuse(remote_node.name)
+    cut = RemoteCut(node=remote_node.name)
     cut.inject(day.cluster)
     day.wait(400_000, 700_000)
-    day.health.excuse(far.name)
-    cut.mend(day.cluster)
-    far.boot()
-    _must_be_connected(day, far, f"{far.name} can be reached again")
-    return f"{far.name} was out of reach for long"
+    day.health.excuse(remote_node.name)
+    cut.repair(day.cluster)
+    remote_node.boot()
+    _check_reconnects(day, remote_node, f"{remote_node.name} can be reached again")
+    return f"{remote_node.name} was out of reach for long"
 
 
 @remote
@@ -150,39 +159,48 @@ def remote_decides(day: Day) -> str:
     """Partition two nodes. The services on a remote node count toward the priority of its host, so that host must
     survive.
     """
-    far = _one(day)
+    remote_node = _reachable_remote(day)
     if (
-        far is None
+        remote_node is None
         or len(day.names) != 2
-        or not day.is_well()
-        or "site" not in far.machine.services
-        or far.daemon is None
+        or not day.wait_healthy()
+        or "site" not in remote_node.machine.services
+        or remote_node.daemon is None
     ):
         return ""
-    host = far.daemon.host
+    host = remote_node.daemon.host
     other = next(name for name in day.names if name != host)
     day.crm("resource meta site set priority 100")
-    day.rests()
-    rivals = [each for each in sorted(day.cluster.nodes[other].machine.services) if len(day.cluster.owners(each)) == 1]
-    rival = day.luck.choice(rivals or [""])
+    day.wait_idle()
+    rivals = [
+        candidate
+        for candidate in sorted(day.cluster.nodes[other].machine.services)
+        if len(day.cluster.owners(candidate)) == 1
+    ]
+    rival = day.rng.choice(rivals or [""])
     if rival:
         day.crm(f"resource meta {rival} set priority 50")
-    ends = {name: day.cluster.nodes[name].machine for name in day.names}
-    boots = {name: machine.boot for name, machine in ends.items()}
-    if day.is_well() and far.daemon is not None and far.daemon.host == host and "site" in far.machine.services:
+    machines = {name: day.cluster.nodes[name].machine for name in day.names}
+    boots = {name: machine.boot for name, machine in machines.items()}
+    if (
+        day.wait_healthy()
+        and remote_node.daemon is not None
+        and remote_node.daemon.host == host
+        and "site" in remote_node.machine.services
+    ):
         scenarios.cut_off(day, host)
         end = day.world.now + RACE_S * SECOND
         while day.world.now < end and all(
-            machine.is_on and machine.boot == boots[name] for name, machine in ends.items()
+            machine.is_on and machine.boot == boots[name] for name, machine in machines.items()
         ):
             day.wait(100, 100)
-        if not ends[host].is_on or ends[host].boot != boots[host]:
-            what = f"site on {far.name} has the highest priority, and {host} is connected to it"
-            day.must(what, f"{other} fences {host}", "wrong-one-fenced")
+        if not machines[host].is_on or machines[host].boot != boots[host]:
+            context = f"site on {remote_node.name} has the highest priority, and {host} is connected to it"
+            day.fail(context, f"{other} fences {host}", "wrong-one-fenced")
         scenarios.heal(day)
     for resource in ("site", rival) if rival else ("site",):
         day.crm(f"resource meta {resource} delete priority")
-    return f"{host} and {other} lose each other, and {far.name} decides"
+    return f"{host} and {other} lose each other, and {remote_node.name} decides"
 
 
 @remote
@@ -191,14 +209,16 @@ def remote_private(day: Day) -> str:
     """Let root on a remote node set a private attribute. When a member sets one of the same name, the scheduler must
     still see that one.
     """
-    far, member = _one(day), day.pick(joined=True)
-    if far is None or far.daemon is None or member is None or not day.is_well():
+    remote_node, member = _reachable_remote(day), day.pick(joined=True)
+    if remote_node is None or remote_node.daemon is None or member is None or not day.wait_healthy():
         return ""
     serial, request = day.cluster.new_request("private")
     name = f"pingd-{serial}"
-    private = protocol.AttributeSet(serial=serial, request=request, node=far.name, name=name, value="1", private=True)
-    day.cluster.nodes[far.daemon.host].learns(
-        ev.Asked(client=serial, uid=0, user="root", request=private, remote=far.name)
+    private = protocol.AttributeSet(
+        serial=serial, request=request, node=remote_node.name, name=name, value="1", private=True
+    )
+    day.cluster.nodes[remote_node.daemon.host].deliver(
+        ev.Asked(client=serial, uid=0, user="root", request=private, remote=remote_node.name)
     )
     day.wait(500, 2_000)
     serial, request = day.cluster.new_request("public")
@@ -208,28 +228,29 @@ def remote_private(day: Day) -> str:
     if manager is not None and known_attribute(manager.state.cib, member, name) != status.get_attribute(
         manager.state.cib, member, name
     ):
-        day.must(
-            f"{far.name} has set {name} as private",
+        day.fail(
+            f"{remote_node.name} has set {name} as private",
             f"the scheduler does not see {name} of {member}",
             "remote-hides-attribute",
         )
-    return f"{far.name} sets {name} as private, and {member} sets it, too"
+    return f"{remote_node.name} sets {name} as private, and {member} sets it, too"
 
 
-def _must_be_connected(day: Day, far: SimulatedRemote, what: str) -> None:
+def _check_reconnects(day: Day, remote_node: SimulatedRemote, context: str) -> None:
     """Check that the remote node is reconnected soon, without any action by the administrator."""
-    end = day.world.now + BACK_S * SECOND
+    end = day.world.now + RECONNECT_S * SECOND
     while not any(
-        node.manager is not None and host_of(node.manager.state.cib, far.name) for node in day.cluster.nodes.values()
+        node.manager is not None and host_of(node.manager.state.cib, remote_node.name)
+        for node in day.cluster.nodes.values()
     ):
         if day.world.now >= end:
-            day.must(what, f"it is not connected after {BACK_S} s", "remote-stays-away")
+            day.fail(context, f"it is not connected after {RECONNECT_S} s", "remote-stays-away")
         day.wait(500, 500)
 
 
-def put_right(day: Day) -> None:
+def restore(day: Day) -> None:
     """Plug in and boot the remote nodes, then call `scenarios.restore`."""
-    for far in day.cluster.remotes.values():
-        far.is_plugged = True
-        far.boot()
+    for remote_node in day.cluster.remotes.values():
+        remote_node.is_plugged = True
+        remote_node.boot()
     scenarios.put_right(day)

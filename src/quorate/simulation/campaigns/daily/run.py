@@ -22,19 +22,30 @@ from quorate.model.messages import protocol
 from quorate.simulation import idle
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.containers import add_containers
-from quorate.simulation.expected import left_alone
+from quorate.simulation.expected import has_unmanaged
 from quorate.simulation.faults import Fault
 from quorate.simulation.standstill import Standstill
-from quorate.simulation.world import Violation, World, violation_of
+from quorate.simulation.world import Violation, World, format_violation
 
 from . import configuration
-from .checkers import SETTLED_NS, WATCHED_NS, Calm, Frozen, Health, Order, Owners, Races, Restless, Watched
-from .untold import Untold
+from .checkers import (
+    MONITOR_GAP_NS,
+    SETTLED_NS,
+    FenceRaceChecker,
+    FencingChecker,
+    FreezePolicyChecker,
+    MonitorChecker,
+    OrderChecker,
+    OwnerChecker,
+    StopChecker,
+    TransitionLoopChecker,
+)
+from .untold import UnexplainedOutageChecker
 
 FORM_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
-PAUSE_NS = 30 * SECOND
-PEACE_NS = 240 * SECOND
-LOOK_NS = 500 * MILLISECOND
+IDLE_TIMEOUT_NS = 30 * SECOND
+RECOVERY_NS = 240 * SECOND
+POLL_NS = 500 * MILLISECOND
 ANSWER_NS = 30 * SECOND
 WITH_FAULTS = 0.25  # The share of days that also draw from the fault table.
 
@@ -62,21 +73,21 @@ class Playbook(msgspec.Struct, frozen=True, kw_only=True):
     """The scenarios that a day can draw from."""
 
     # By name. Each returns a description of what it did, or "" if it did nothing.
-    acts: Mapping[str, Callable[[Day], str]]
-    harmless: Collection[str]  # These must not stop any service.
+    scenarios: Mapping[str, Callable[[Day], str]]
+    non_disruptive: Collection[str]  # These must not stop any service.
     remote: Collection[str] = ()  # These need a remote node.
     named: Collection[str] = ()  # These are drawn only when they are requested by name.
     faults: Collection[str] = ()  # These come from the fault table, and only some days draw them.
-    put_right: Callable[[Day], None]  # Undoes the administrator's temporary changes.
+    restore: Callable[[Day], None]  # Undoes the administrator's temporary changes.
 
 
-def _busy_machine(luck: random.Random) -> Callable[[str, fx.RunAgent], int | None]:
+def _busy_machine(rng: random.Random) -> Callable[[str, fx.RunAgent], int | None]:
     """Return a timing function that makes some monitors slow, so that commands arrive while they run."""
 
-    def takes(node: str, effect: fx.RunAgent) -> int | None:
-        return luck.randint(200, 1_500) * MILLISECOND if effect.operation == "monitor" and luck.random() < 0.1 else None
+    def duration_ns(node: str, effect: fx.RunAgent) -> int | None:
+        return rng.randint(200, 1_500) * MILLISECOND if effect.operation == "monitor" and rng.random() < 0.1 else None
 
-    return takes
+    return duration_ns
 
 
 class Day:
@@ -88,7 +99,7 @@ class Day:
         shell: Shell,
         kinds: tuple[str, ...] = (),
         pieces: tuple[str, ...] = (),
-        given: bytes | None = None,
+        fixed_cib: bytes | None = None,
     ) -> None:
         """Set up the cluster.
 
@@ -96,15 +107,15 @@ class Day:
         random configuration.
         """
         self.seed = seed
-        self.luck = random.Random(f"{seed}/day")
+        self.rng = random.Random(f"{seed}/day")
         self.world = World(seed)
-        size = self.luck.choice((2, 3, 3, 3)) if given is None else given.count(b"<node ")
+        size = self.rng.choice((2, 3, 3, 3)) if fixed_cib is None else fixed_cib.count(b"<node ")
         names = [f"n{i + 1}" for i in range(size)]
         settings = [
             ManagerConfiguration(
                 cluster="daily",
                 node=name,
-                nodes=tuple((each, i + 1, 1) for i, each in enumerate(names)),
+                nodes=tuple((node_name, i + 1, 1) for i, node_name in enumerate(names)),
                 two_node=size == 2,
                 wait_for_all=size == 2,
                 settings_digest="daily",
@@ -113,10 +124,10 @@ class Day:
         ]
         # A separate random stream, so that this choice does not change other days.
         is_wanted = "remote" in pieces or any(kind.startswith("remote-") for kind in kinds)
-        has_remote = given is None and (is_wanted or not kinds and random.Random(f"{seed}/remote").random() < 0.2)
+        has_remote = fixed_cib is None and (is_wanted or not kinds and random.Random(f"{seed}/remote").random() < 0.2)
         pieces += ("bundle",) if any(kind.startswith("bundle-") for kind in kinds) else ()
-        cib = given or configuration.draw(names, self.luck, pieces, has_remote)
-        if "capitals" in pieces or given is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
+        cib = fixed_cib or configuration.draw(names, self.rng, pieces, has_remote)
+        if "capitals" in pieces or fixed_cib is None and not kinds and random.Random(f"{seed}/letters").random() < 0.3:
             cib = configuration.in_capitals(cib)
         self.is_sticky = (
             b'name="resource-stickiness" value="0"' not in cib
@@ -125,29 +136,29 @@ class Day:
         if has_remote:
             self.cluster.add_remote(configuration.REMOTE)
         add_containers(self.cluster, parse_fragment(cib))
-        self.owners, self.health, self.calm, self.watched = (
-            Owners(self.cluster),
-            Health(self.cluster),
-            Calm(),
-            Watched(self.cluster),
+        self.owner_checker, self.health, self.stop_checker, self.monitor_checker = (
+            OwnerChecker(self.cluster),
+            FencingChecker(self.cluster),
+            StopChecker(),
+            MonitorChecker(self.cluster),
         )
         cluster = self.cluster
         self.cluster.observers += [
-            self.owners,
-            Order(cluster),
+            self.owner_checker,
+            OrderChecker(cluster),
             self.health,
-            self.calm,
-            Restless(cluster, self.owners),
-            Races(cluster),
-            Frozen(cluster),
-            self.watched,
+            self.stop_checker,
+            TransitionLoopChecker(cluster, self.owner_checker),
+            FenceRaceChecker(cluster),
+            FreezePolicyChecker(cluster),
+            self.monitor_checker,
         ]
         Standstill(cluster).watch()
-        Untold(cluster, self._explained).watch()
+        UnexplainedOutageChecker(cluster, self._explain).watch()
         self.cluster.agents.times = _busy_machine(random.Random(f"{seed}/monitors"))
         self._shell = shell
         self._kinds = kinds
-        self._lasting: list[Fault] = []  # Faults from the table that have not ended yet.
+        self._active_faults: list[Fault] = []  # Faults from the table that have not ended yet.
         self.outcome = DayOutcome(seed=seed, nodes=size)
 
     @property
@@ -156,14 +167,14 @@ class Day:
 
     def pick(self, *, joined: bool = False) -> str | None:
         """Return a random node that is on, or None. With `joined`, its manager must also have joined the cluster."""
-        fitting = [
+        candidates = [
             name
             for name, node in self.cluster.nodes.items()
             if node.machine.is_on
             and not node.departed
             and (not joined or node.manager is not None and node.manager.situation.synced)
         ]
-        return self.luck.choice(fitting) if fitting else None
+        return self.rng.choice(candidates) if candidates else None
 
     def crm(self, text: str, program: str = "crm") -> int:
         """Run `crm TEXT`, or another program, on a random node and return its exit code."""
@@ -171,17 +182,17 @@ class Day:
         if node is None:
             return 1
         self.world.note("admin", f"on {node}: {program} {text}")
-        code, said = self._shell(self.cluster, node, text, program)
+        code, output = self._shell(self.cluster, node, text, program)
         if code:
-            self.world.note("admin", f"it ends with {code}: {said.strip()[:200]}")
+            self.world.note("admin", f"it ends with {code}: {output.strip()[:200]}")
         return code
 
-    def _explained(self, resource: str) -> str:
+    def _explain(self, resource: str) -> str:
         dc = idle.dc_of(self.cluster)
-        code, said = (
+        code, output = (
             self._shell(self.cluster, dc.configuration.node, resource, "explain") if dc is not None else (1, "")
         )
-        return said if code == 0 else ""
+        return output if code == 0 else ""
 
     def write(self, section: str, inner: str) -> bool:
         """Write XML into a section of the configuration as a program would, without the shell's checks. Return whether
@@ -203,143 +214,149 @@ class Day:
             self.world.run_until(self.world.now + 10 * MILLISECOND)
         return bool(answers) and not getattr(answers[0], "rc", 1)
 
-    def suffer(self, kind: type[Fault]) -> str:
+    def inject_fault(self, kind: type[Fault]) -> str:
         """Draw and inject a fault from the table. It lasts while the next scenarios run. Return its description, or ""
         if it is impossible.
         """
-        fault = kind.draw(self.cluster, self.luck)
+        fault = kind.draw(self.cluster, self.rng)
         if fault is None:
             return ""
         fault.begin(self.cluster)
         self._excuse_for(fault)
         if fault.ns is not None:
-            self._lasting.append(fault)
-            self.world.after(fault.ns, lambda: self._mend(fault))
+            self._active_faults.append(fault)
+            self.world.after(fault.ns, lambda: self._end_fault(fault))
         return fault.text()
 
-    def _mend(self, fault: Fault) -> None:
-        if fault in self._lasting:
-            self._lasting.remove(fault)
+    def _end_fault(self, fault: Fault) -> None:
+        if fault in self._active_faults:
+            self._active_faults.remove(fault)
             fault.end(self.cluster)
             self._excuse_for(fault)
 
     def _excuse_for(self, fault: Fault) -> None:
-        if nodes := fault.hits(self.cluster):
+        if nodes := fault.fenceable_nodes(self.cluster):
             self.health.excuse(*nodes)
 
     def wait(self, low_ms: int, high_ms: int) -> None:
         """Advance virtual time by a random duration from `low_ms` to `high_ms`."""
-        self.world.run_until(self.world.now + self.luck.randint(low_ms, high_ms) * MILLISECOND)
+        self.world.run_until(self.world.now + self.rng.randint(low_ms, high_ms) * MILLISECOND)
 
-    def rests(self, longest: int = PAUSE_NS) -> bool:
+    def wait_idle(self, timeout_ns: int = IDLE_TIMEOUT_NS) -> bool:
         """Wait up to `timeout_ns` for the cluster to become idle, and return whether it did."""
-        end = self.world.now + longest
-        while idle.busy(self.cluster):
+        end = self.world.now + timeout_ns
+        while idle.busy_reason(self.cluster):
             if self.world.now >= end:
                 return False
-            self.world.run_until(self.world.now + LOOK_NS)
+            self.world.run_until(self.world.now + POLL_NS)
         return True
 
     def has_joined(self, name: str) -> bool:
         manager = self.cluster.nodes[name].manager
         return manager is not None and manager.situation.synced
 
-    def is_whole(self) -> bool:
+    def is_healthy(self) -> bool:
         """Return whether all nodes are up and connected, none has had a recent fault, and all services are running."""
-        everybody = not self._lasting and all(
+        all_up = not self._active_faults and all(
             node.machine.is_on and not node.departed for node in self.cluster.nodes.values()
         )
-        everybody = everybody and all(far.machine.is_on and far.is_plugged for far in self.cluster.remotes.values())
+        all_up = all_up and all(remote.machine.is_on and remote.is_plugged for remote in self.cluster.remotes.values())
         return (
-            everybody
+            all_up
             and self.health.is_settled
             and not self.cluster.network.has_cuts()
-            and not idle.missing(self.cluster)
+            and not idle.missing_service(self.cluster)
         )
 
-    def is_well(self) -> bool:
+    def wait_healthy(self) -> bool:
         """Wait for the cluster to become idle. Return whether it is healthy and allowed to manage all its services."""
         if not self.health.is_settled:
             self.world.run_until(self.world.now + SETTLED_NS)
-        dc = idle.dc_of(self.cluster) if self.rests() and self.is_whole() else None
-        return dc is not None and not left_alone(dc.state.cib.configuration)
+        dc = idle.dc_of(self.cluster) if self.wait_idle() and self.is_healthy() else None
+        return dc is not None and not has_unmanaged(dc.state.cib.configuration)
 
-    def must(self, after: str, seen: str, code: str) -> None:
+    def fail(self, context: str, observation: str, code: str) -> None:
         """Raise a Violation with `code`: after `context` happened, `observation` contradicts what was expected."""
-        raise Violation(code, f"{after}, and {seen}")
+        raise Violation(code, f"{context}, and {observation}")
 
-    def run(self, book: Playbook) -> DayOutcome:
+    def run(self, playbook: Playbook) -> DayOutcome:
         try:
-            self._form()
-            self._work(book)
-            self._peace(book)
+            self._start_cluster()
+            self._run_scenarios(playbook)
+            self._recover(playbook)
         except Exception as error:
-            self.outcome.violation = violation_of(error)
+            self.outcome.violation = format_violation(error)
         outcome, world = self.outcome, self.world
         outcome.virtual_s, outcome.steps, outcome.digest = world.now / SECOND, world.steps, world.digest
         if outcome.violation:
             outcome.trace = tuple(world.trace)
         return outcome
 
-    def _form(self) -> None:
+    def _start_cluster(self) -> None:
         for i, node in enumerate(self.cluster.nodes.values()):
             self.world.after(i * MILLISECOND, node.boot)
-        for far in self.cluster.remotes.values():
-            far.boot()
+        for remote in self.cluster.remotes.values():
+            remote.boot()
         end = self.world.now + FORM_NS
         self.world.run_until(2 * SECOND)
-        while why := idle.busy(self.cluster) or idle.missing(self.cluster):
+        while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
             if self.world.now > end:
-                raise Violation("no-start", f"the cluster does not come up: {why}")
-            self.world.run_until(self.world.now + LOOK_NS)
+                raise Violation("no-start", f"the cluster does not come up: {reason}")
+            self.world.run_until(self.world.now + POLL_NS)
 
-    def _work(self, book: Playbook) -> None:
-        drawn = (each for each in book.acts if each not in book.named and each not in book.faults)
-        kinds = self._kinds or tuple(each for each in drawn if self.cluster.remotes or each not in book.remote)
-        chosen = self.luck.sample(kinds, min(len(kinds), 8))
+    def _run_scenarios(self, playbook: Playbook) -> None:
+        regular = (
+            scenario
+            for scenario in playbook.scenarios
+            if scenario not in playbook.named and scenario not in playbook.faults
+        )
+        kinds = self._kinds or tuple(
+            scenario for scenario in regular if self.cluster.remotes or scenario not in playbook.remote
+        )
+        selection = self.rng.sample(kinds, min(len(kinds), 8))
         if (
             not self._kinds and random.Random(f"{self.seed}/faults").random() < WITH_FAULTS
         ):  # A separate random stream, so that other days are unchanged.
-            chosen += 2 * list(book.faults)
-        for _ in range(self.luck.randint(3, 5)):
-            is_calm = self.luck.random() < 0.6 and self.rests()
-            if is_calm:
+            selection += 2 * list(playbook.faults)
+        for _ in range(self.rng.randint(3, 5)):
+            is_idle = self.rng.random() < 0.6 and self.wait_idle()
+            if is_idle:
                 idle.check_known(self.cluster)
-            name = self.luck.choice(chosen)
-            self.calm.expected = ""
-            if is_calm and name in book.harmless and self.is_whole():
+            name = self.rng.choice(selection)
+            self.stop_checker.expected = ""
+            if is_idle and name in playbook.non_disruptive and self.is_healthy():
                 self.health.forgive()
-                self.calm.expected = name if self.is_sticky else ""
-            told = book.acts[name](self)
-            if told:
+                self.stop_checker.expected = name if self.is_sticky else ""
+            description = playbook.scenarios[name](self)
+            if description:
                 self.outcome.acts[name] += 1
-                self.world.note("act", f"{name}: {told}")
-            if self.calm.expected:
-                self.rests()
+                self.world.note("act", f"{name}: {description}")
+            if self.stop_checker.expected:
+                self.wait_idle()
             else:
                 self.wait(0, 3_000)
-        self.calm.expected = ""
+        self.stop_checker.expected = ""
 
-    def _peace(self, book: Playbook) -> None:
+    def _recover(self, playbook: Playbook) -> None:
         """End all faults, undo the temporary changes, and check that the cluster recovers completely."""
         self.world.note("peace", "all troubles end")
-        for fault in tuple(self._lasting):
-            self._mend(fault)
-        book.put_right(self)
-        self.owners.may_be_two = False
-        end, again = self.world.now + PEACE_NS, self.world.now + 40 * SECOND
-        while why := idle.busy(self.cluster) or idle.missing(self.cluster):
+        for fault in tuple(self._active_faults):
+            self._end_fault(fault)
+        playbook.restore(self)
+        self.owner_checker.may_be_two = False
+        end, next_restore_at = self.world.now + RECOVERY_NS, self.world.now + 40 * SECOND
+        while reason := idle.busy_reason(self.cluster) or idle.missing_service(self.cluster):
             if self.world.now > end:
-                raise Violation("no-rest", f"at the end not all is well: {why}")
-            if self.world.now > again:
-                again = self.world.now + 40 * SECOND
-                book.put_right(self)
-            self.world.run_until(self.world.now + LOOK_NS)
+                raise Violation("no-rest", f"at the end not all is well: {reason}")
+            if self.world.now > next_restore_at:
+                next_restore_at = self.world.now + 40 * SECOND
+                playbook.restore(self)
+            self.world.run_until(self.world.now + POLL_NS)
         idle.check(self.cluster)
-        self._check_watched()
+        self._check_monitors()
 
-    def _check_watched(self) -> None:
-        self.world.run_until(self.world.now + WATCHED_NS + SECOND)
+    def _check_monitors(self) -> None:
+        self.world.run_until(self.world.now + MONITOR_GAP_NS + SECOND)
         dc = idle.dc_of(self.cluster)
-        if dc is not None and not idle.busy(self.cluster):
-            self.watched.check(dc.state.cib.configuration)
+        if dc is not None and not idle.busy_reason(self.cluster):
+            self.monitor_checker.check(dc.state.cib.configuration)

@@ -12,24 +12,24 @@ from typing import Any
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.simulation import idle
-from quorate.simulation.expected import is_hopeless, left_alone, meta_of
+from quorate.simulation.expected import always_fails, has_unmanaged, meta_of
 from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, ServiceDies
 from quorate.simulation.faults.surroundings import Partition, RemoteCut
 
 from .run import Day
 
-Act = Callable[[Day], str]
-ACTS: dict[str, Act] = {}
+DailyScenario = Callable[[Day], str]
+ACTS: dict[str, DailyScenario] = {}
 HARMLESS: set[str] = set()  # The scenarios that must not stop any service.
 
 
-def act(run: Act) -> Act:
+def act(run: DailyScenario) -> DailyScenario:
     """Register a scenario under the name of its function. This is used as a decorator."""
     ACTS[run.__name__.replace("_", "-")] = run
     return run
 
 
-def harmless(run: Act) -> Act:
+def harmless(run: DailyScenario) -> DailyScenario:
     """Register a scenario that must not stop any service."""
     HARMLESS.add(run.__name__.replace("_", "-"))
     return act(run)
@@ -50,21 +50,24 @@ def _resources(day: Day, *tags: str) -> list[str]:
     if configuration is None:
         return []
     top = [
-        each
-        for each in configuration.find("resources")
-        if each.get("class") != "stonith" and each.get("id") not in day.cluster.remotes
+        element
+        for element in configuration.find("resources")
+        if element.get("class") != "stonith" and element.get("id") not in day.cluster.remotes
     ]
-    found = [each.get("id") for each in top if not tags or each.tag in tags]
+    ids = [element.get("id") for element in top if not tags or element.tag in tags]
     if "member" in tags:
-        found += [
-            member.get("id") for each in top for group in each.iter("group") for member in group.iterfind("primitive")
+        ids += [
+            member.get("id")
+            for element in top
+            for group in element.iter("group")
+            for member in group.iterfind("primitive")
         ]
-    return found
+    return ids
 
 
 def _one(day: Day, *tags: str) -> str | None:
     found = _resources(day, *tags)
-    return day.luck.choice(found) if found else None
+    return day.rng.choice(found) if found else None
 
 
 WRITES_NS = 60 * SECOND  # Longer than it takes to stop anything.
@@ -90,10 +93,10 @@ def _upgrade(day: Day, name: str) -> None:
         node.start_software()
 
 
-def _ends_maintenance(day: Day, names: Sequence[str], command: str) -> None:
+def _end_maintenance(day: Day, names: Sequence[str], command: str) -> None:
     """End maintenance with `command`. The cluster may then fence those of `names` that have not rejoined."""
-    if away := [name for name in names if not day.has_joined(name)]:
-        day.health.excuse(*away)
+    if offline := [name for name in names if not day.has_joined(name)]:
+        day.health.excuse(*offline)
     day.crm(command)
 
 
@@ -102,10 +105,10 @@ def upgrade_in_node_maintenance(day: Day) -> str:
     name = day.pick(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
-    day.rests(10 * SECOND)
+    day.wait_idle(10 * SECOND)
     _upgrade(day, name)
-    day.rests(20 * SECOND)
-    _ends_maintenance(day, [name], f"node ready {name}")
+    day.wait_idle(20 * SECOND)
+    _end_maintenance(day, [name], f"node ready {name}")
     return f"the software of {name} is renewed in maintenance"
 
 
@@ -113,12 +116,12 @@ def upgrade_in_node_maintenance(day: Day) -> str:
 def upgrade_in_maintenance_mode(day: Day) -> str:
     if day.crm("-F configure property maintenance-mode=true"):
         return ""
-    day.rests(10 * SECOND)
-    names = day.names if day.luck.random() < 0.5 else [day.luck.choice(day.names)]
+    day.wait_idle(10 * SECOND)
+    names = day.names if day.rng.random() < 0.5 else [day.rng.choice(day.names)]
     for name in names:
         _upgrade(day, name)
-    day.rests(30 * SECOND)
-    _ends_maintenance(day, day.names, "-F configure property maintenance-mode=false")
+    day.wait_idle(30 * SECOND)
+    _end_maintenance(day, day.names, "-F configure property maintenance-mode=false")
     return f"the software of {' '.join(names)} is renewed in maintenance mode"
 
 
@@ -128,7 +131,7 @@ def maintenance_ends_too_early(day: Day) -> str:
     name = day.pick(joined=True)
     if name is None or day.crm(f"node maintenance {name}"):
         return ""
-    day.rests(10 * SECOND)
+    day.wait_idle(10 * SECOND)
     node = day.cluster.nodes[name]
     node.ask_to_stop()
     day.wait(1_000, 8_000)
@@ -145,11 +148,11 @@ def unmanaged_upgrade(day: Day) -> str:
     resource, name = _one(day), day.pick(joined=True)
     if resource is None or name is None or day.crm(f"resource unmanage {resource}"):
         return ""
-    day.rests(10 * SECOND)
+    day.wait_idle(10 * SECOND)
     _upgrade(day, name)
     day.wait(0, 5_000)
     # Other nodes may have left in the meantime.
-    _ends_maintenance(day, day.names, f"resource manage {resource}")
+    _end_maintenance(day, day.names, f"resource manage {resource}")
     return f"the software of {name} is renewed while {resource} is unmanaged"
 
 
@@ -161,7 +164,7 @@ def leave(day: Day) -> str:
         return ""
     node = day.cluster.nodes[name]
     _ask_to_stop(day, name)
-    day.world.after(day.luck.randint(5, 25) * SECOND, node.start_software)
+    day.world.after(day.rng.randint(5, 25) * SECOND, node.start_software)
     return f"{name} is asked to leave"
 
 
@@ -184,21 +187,21 @@ def stop_while_looked_at(day: Day) -> str:
     if (
         resource is None
         or day.crm(f"resource stop {resource}")
-        or not day.rests()
+        or not day.wait_idle()
         or day.crm(f"resource start {resource}")
     ):
         return ""
 
-    def is_looked_at() -> bool:
-        machines = [node.machine for node in day.cluster.places.values() if resource in node.machine.services]
-        running = [each for machine in machines for each in machine.agents.values()]
-        return any((each.resource, each.operation) == (resource, "monitor") for each in running)
+    def is_being_monitored() -> bool:
+        machines = [node.machine for node in day.cluster.all_nodes.values() if resource in node.machine.services]
+        running = [action for machine in machines for action in machine.agents.values()]
+        return any((action.resource, action.operation) == (resource, "monitor") for action in running)
 
     end = day.world.now + 20 * SECOND
-    while day.world.now < end and not is_looked_at():
+    while day.world.now < end and not is_being_monitored():
         day.world.run_until(day.world.now + MILLISECOND)
     day.crm(f"resource stop {resource}")
-    if day.rests():
+    if day.wait_idle():
         idle.check_known(day.cluster)
     day.crm(f"resource start {resource}")
     return f"{resource} is stopped again when its first monitor begins"
@@ -209,14 +212,14 @@ def stop_whole(day: Day) -> str:
     """Stop a top-level resource, and check that all its members stop."""
     resource = _one(day, "primitive", "group", "clone")
     configuration = configuration_of(day)
-    if resource is None or configuration is None or not day.is_well():
+    if resource is None or configuration is None or not day.wait_healthy():
         return ""
     members = {
-        each.get("id")
-        for each in configuration.xpath("resources//*[@id=$id]/descendant-or-self::primitive", id=resource)
+        primitive.get("id")
+        for primitive in configuration.xpath("resources//*[@id=$id]/descendant-or-self::primitive", id=resource)
     }
-    if day.crm(f"resource stop {resource}") == 0 and day.rests():
-        _must_stand_still(day, resource, members)
+    if day.crm(f"resource stop {resource}") == 0 and day.wait_idle():
+        _check_stopped(day, resource, members)
     day.crm(f"resource start {resource}")
     return f"{resource} is stopped until nothing of it runs"
 
@@ -226,7 +229,7 @@ def write_the_same(day: Day) -> str:
     """Stop a clone while an agent keeps writing the same permanent attribute, as RabbitMQ's does at each monitor."""
     clones = _resources(day, "clone")
     name = day.pick(joined=True)
-    if not clones or name is None or not day.is_well():
+    if not clones or name is None or not day.wait_healthy():
         return ""
     node = day.cluster.nodes[name]
     pair = f'<nvpair id="nodes-{node.id}-seen" name="seen" value="yes"/>'
@@ -244,24 +247,24 @@ def write_the_same(day: Day) -> str:
 
     write()
     if day.crm(f"resource stop {clones[0]}") == 0:
-        day.rests(WRITES_NS)
-        _must_stand_still(day, clones[0], set(_members(day, clones[0])))
+        day.wait_idle(WRITES_NS)
+        _check_stopped(day, clones[0], set(_members(day, clones[0])))
     day.crm(f"resource start {clones[0]}")
     return f"{clones[0]} is stopped while {name} writes the same attribute again and again"
 
 
 def _members(day: Day, resource: str) -> list[str]:
     configuration = configuration_of(day)
-    found = (
-        configuration.xpath("resources//*[@id=$id]//primitive/@id", id=resource) if configuration is not None else []
-    )
-    return [str(each) for each in found]
+    ids = configuration.xpath("resources//*[@id=$id]//primitive/@id", id=resource) if configuration is not None else []
+    return [str(member_id) for member_id in ids]
 
 
-def _must_stand_still(day: Day, resource: str, members: set[str]) -> None:
-    lives = [(each, node.name) for node in day.cluster.nodes.values() for each in sorted(node.machine.services)]
-    if running := [f"{each} on {name}" for each, name in lives if each.partition(":")[0] in members]:
-        day.must(f"{resource} was stopped", f"{', '.join(running)} still runs", "not-stopped")
+def _check_stopped(day: Day, resource: str, members: set[str]) -> None:
+    instances = [
+        (instance, node.name) for node in day.cluster.nodes.values() for instance in sorted(node.machine.services)
+    ]
+    if running := [f"{instance} on {name}" for instance, name in instances if instance.partition(":")[0] in members]:
+        day.fail(f"{resource} was stopped", f"{', '.join(running)} still runs", "not-stopped")
 
 
 @act
@@ -275,9 +278,9 @@ def stop_group(day: Day) -> str:
     day.wait(0, 3_000)
     day.crm(f"resource start {member}")
     day.crm(f"resource stop {groups[0]}")
-    dc = idle.dc_of(day.cluster) if day.rests() else None
-    if dc is not None and not left_alone(dc.state.cib.configuration):
-        _must_stand_still(day, groups[0], {"vip", "httpd"})
+    dc = idle.dc_of(day.cluster) if day.wait_idle() else None
+    if dc is not None and not has_unmanaged(dc.state.cib.configuration):
+        _check_stopped(day, groups[0], {"vip", "httpd"})
     day.crm(f"resource start {groups[0]}")
     return f"{groups[0]} is stopped as a whole"
 
@@ -306,10 +309,10 @@ def move(day: Day) -> str:
 def refresh(day: Day) -> str:
     resource = _one(day)
     if "ms" in _resources(day):
-        day.calm.expected = ""  # What is ordered after a promotion is restarted, as in Pacemaker.
-    words = "refresh" if resource is None or day.luck.random() < 0.5 else f"refresh {resource}"
-    day.crm(f"resource {words}")
-    return words
+        day.stop_checker.expected = ""  # What is ordered after a promotion is restarted, as in Pacemaker.
+    command = "refresh" if resource is None or day.rng.random() < 0.5 else f"refresh {resource}"
+    day.crm(f"resource {command}")
+    return command
 
 
 @harmless
@@ -322,7 +325,7 @@ def cleanup(day: Day) -> str:
 def set_parameter(day: Day) -> str:
     """Change a parameter. Some agents can reload, in the old or the new way, and the others are restarted."""
     configuration = configuration_of(day)
-    fitting = (
+    candidates = (
         []
         if configuration is None
         else [
@@ -331,10 +334,10 @@ def set_parameter(day: Day) -> str:
             for pair in member.iterfind("instance_attributes/nvpair")
         ]
     )
-    if not fitting:
+    if not candidates:
         return ""
-    resource, name = day.luck.choice(fitting)
-    value = f"10.0.0.{day.luck.randint(1, 99)}"
+    resource, name = day.rng.choice(candidates)
+    value = f"10.0.0.{day.rng.randint(1, 99)}"
     day.crm(f"resource param {resource} set {name} {value}")
     return f"{resource} gets {name}={value}"
 
@@ -345,7 +348,7 @@ def clone_the_running(day: Day) -> str:
     resource = _one(day, "primitive")
     if resource is None:
         return ""
-    meta = day.luck.choice(("", " meta globally-unique=true", " meta clone-max=2"))
+    meta = day.rng.choice(("", " meta globally-unique=true", " meta clone-max=2"))
     if day.crm(f"-F configure clone c-{resource} {resource}{meta}"):
         return ""
     return f"{resource} is cloned{meta}"
@@ -367,7 +370,7 @@ def delete(day: Day) -> str:
     resource = _one(day, "primitive")
     if resource is None or len(_resources(day)) < 2:
         return ""
-    if day.luck.random() < 0.5:
+    if day.rng.random() < 0.5:
         day.crm(f"resource stop {resource}")
         day.wait(0, 3_000)
     day.crm(f"-F configure delete {resource}")
@@ -426,7 +429,7 @@ def add_remote(day: Day) -> str:
 
 @harmless
 def misspell(day: Day) -> str:
-    option = day.luck.choice(
+    option = day.rng.choice(
         ("stonith-enabled=ture", "no-quorum-policy=Freeze", "stonith-enabled=Yes", "startup-fencing=flase")
     )
     day.crm(f"-F configure property {option}")
@@ -453,7 +456,7 @@ def restart_engine(day: Day) -> str:
 
 def lose_power(day: Day, name: str, low_s: int, high_s: int) -> None:
     day.health.excuse(name)
-    PowerCut(node=name, ns=day.luck.randint(low_s, high_s) * SECOND).inject(day.cluster)
+    PowerCut(node=name, ns=day.rng.randint(low_s, high_s) * SECOND).inject(day.cluster)
 
 
 @act
@@ -467,13 +470,13 @@ def power(day: Day) -> str:
 
 def cut_off(day: Day, name: str) -> None:
     """Cut a node off from all others. Any node may be fenced for that."""
-    day.health.excuse(*day.cluster.places)
+    day.health.excuse(*day.cluster.all_nodes)
     (RemoteCut(node=name) if name in day.cluster.remotes else Partition.around(day.cluster, [name])).inject(day.cluster)
 
 
 def heal(day: Day) -> None:
-    for far in day.cluster.remotes.values():
-        far.is_plugged = True
+    for remote in day.cluster.remotes.values():
+        remote.is_plugged = True
     day.cluster.network.heal()
     day.cluster.wires_changed()
 
@@ -485,28 +488,30 @@ def cut(day: Day) -> str:
     if name is None:
         return ""
     cut_off(day, name)
-    seconds = day.luck.choice((1, 3, 8, 20))
+    seconds = day.rng.choice((1, 3, 8, 20))
     day.world.after(seconds * SECOND, lambda: heal(day))
     return f"{name} is cut off for {seconds} s"
 
 
 @act
 def service_dies(day: Day) -> str:
-    fault = ServiceDies.draw(day.cluster, day.luck)
+    fault = ServiceDies.draw(day.cluster, day.rng)
     if fault is None:
         return ""
     fault.inject(day.cluster)
     return fault.text()
 
 
-def returns(day: Day, resource: str, seconds: int, what: str) -> None:
+def check_recovers(day: Day, resource: str, seconds: int, context: str) -> None:
     """Check that a resource is running again within `seconds`. Nothing else is done meanwhile."""
     end = day.world.now + seconds * SECOND
     while not any(
-        life.is_whole for node in day.cluster.places.values() if (life := node.machine.services.get(resource))
+        service.is_fully_started
+        for node in day.cluster.all_nodes.values()
+        if (service := node.machine.services.get(resource))
     ):
         if day.world.now >= end:
-            day.must(f"{resource} {what}", f"it is not back after {seconds} s", "late-return")
+            day.fail(f"{resource} {context}", f"it is not back after {seconds} s", "late-return")
         day.world.run_until(day.world.now + 500 * MILLISECOND)
 
 
@@ -522,50 +527,50 @@ EXPIRY_S = 20  # The failure-timeout of the piece `strict`. The failure is notic
 @act
 def recovery(day: Day) -> str:
     """Crash a service in a healthy cluster, possibly while an unrelated slow resource is starting."""
-    alone = [each for each in ("one", "vip", "httpd", "vm") if _is_served(day, each)]
-    if not alone or not day.is_well():
+    candidates = [candidate for candidate in ("one", "vip", "httpd", "vm") if _is_served(day, candidate)]
+    if not candidates or not day.wait_healthy():
         return ""
-    resource = day.luck.choice(alone)
+    resource = day.rng.choice(candidates)
     busy = ""
     if day.cluster.owners("big"):
         day.crm("resource stop big")
-        day.rests()
+        day.wait_idle()
         day.crm("resource start big")
         day.wait(300, 3_000)
         busy = " while something slow starts"
     if not day.cluster.owners(resource):
         return ""
     ServiceDies(node=day.cluster.owners(resource)[0], resource=resource).inject(day.cluster)
-    returns(day, resource, BACK_S, f"died{busy}")
+    check_recovers(day, resource, BACK_S, f"died{busy}")
     return f"{resource} died{busy}, and is back"
 
 
 @act
 def fails_everywhere(day: Day) -> str:
     """Crash a service with migration-threshold=1 on every node. It must come back when its first failure expires."""
-    if not _is_served(day, "mail") or not day.is_well():
+    if not _is_served(day, "mail") or not day.wait_healthy():
         return ""
-    began = day.world.now
+    started_at = day.world.now
     for _ in day.names:
         owners = day.cluster.owners("mail")
         if not owners:
             break
         ServiceDies(node=owners[0], resource="mail").inject(day.cluster)
         day.wait(7_000, 7_000)
-    past = (day.world.now - began) // SECOND
-    returns(day, "mail", max(1, EXPIRY_S + 9 - past), "failed on every node, and its first failure is over")
+    elapsed_s = (day.world.now - started_at) // SECOND
+    check_recovers(day, "mail", max(1, EXPIRY_S + 9 - elapsed_s), "failed on every node, and its first failure is over")
     return "mail failed on every node, and is back"
 
 
 @act
 def blocked_until_cleanup(day: Day) -> str:
-    if len(day.cluster.owners("bank")) != 1 or not day.is_well() or not day.cluster.owners("bank"):
+    if len(day.cluster.owners("bank")) != 1 or not day.wait_healthy() or not day.cluster.owners("bank"):
         return ""
     ServiceDies(node=day.cluster.owners("bank")[0], resource="bank").inject(day.cluster)
     day.wait(8_000, 12_000)
     if not day.cluster.owners("bank"):
         day.crm("resource cleanup bank")
-        returns(day, "bank", BACK_S, "was blocked, and cleaned up")
+        check_recovers(day, "bank", BACK_S, "was blocked, and cleaned up")
     return "bank failed, and was cleaned up"
 
 
@@ -574,7 +579,10 @@ def turmoil_while_promoting(day: Day) -> str:
     """Lose the node of the promoted instance. During or just after the next promotion, a node joins or the DC dies."""
     nodes = day.cluster.nodes
     promoted = [
-        (name, each) for name, node in nodes.items() for each, life in node.machine.services.items() if life.is_promoted
+        (name, instance)
+        for name, node in nodes.items()
+        for instance, service in node.machine.services.items()
+        if service.is_promoted
     ]
     if not promoted:
         return ""
@@ -582,23 +590,23 @@ def turmoil_while_promoting(day: Day) -> str:
     lose_power(day, name, 2, 9)
     end = day.world.now + 20 * SECOND
 
-    def promotes() -> bool:
+    def is_promoting() -> bool:
         return any(
             running.operation == "promote"
             for node in day.cluster.nodes.values()
             for running in node.machine.agents.values()
         )
 
-    while day.world.now < end and not promotes():
+    while day.world.now < end and not is_promoting():
         day.world.run_until(day.world.now + 50 * MILLISECOND)
-    if day.luck.random() < 0.5:
-        while day.world.now < end and promotes():
+    if day.rng.random() < 0.5:
+        while day.world.now < end and is_promoting():
             day.world.run_until(day.world.now + MILLISECOND)
     dc = idle.dc_of(day.cluster)
-    if dc is None or day.luck.random() < 0.3:
+    if dc is None or day.rng.random() < 0.3:
         return f"{name}, where {resource} was promoted, loses power"
     node = day.cluster.nodes[dc.configuration.node]
-    if len(day.names) > 2 and day.luck.random() < 0.3:
+    if len(day.names) > 2 and day.rng.random() < 0.3:
         lose_power(day, node.name, 3, 10)
         return f"{name}, where {resource} was promoted, loses power, and then the DC {node.name}"
     KillManager(node=node.name).inject(day.cluster)
@@ -617,12 +625,12 @@ def put_right(day: Day) -> None:
             node.boot()
         elif node.departed or node.gave_up:
             node.start_software()
-    day.rests(25 * SECOND)
+    day.wait_idle(25 * SECOND)
     configuration = configuration_of(day)
     if configuration is None:
         return
     for member in configuration.xpath("resources//primitive[@class='ocf']"):
-        if is_hopeless(member.get("type")) and member.get("id") not in cluster.remotes:
+        if always_fails(member.get("type")) and member.get("id") not in cluster.remotes:
             day.crm(f"-F configure delete {member.get('id')}")
     for node in configuration.iterfind("nodes/node"):
         pairs = {pair.get("name"): pair.get("value") for pair in node.iterfind("instance_attributes/nvpair")}

@@ -8,14 +8,23 @@ from __future__ import annotations
 
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
-from quorate.simulation.expected import is_granted, left_alone
+from quorate.simulation.expected import has_unmanaged, is_granted
 
 from .run import Day
-from .scenarios import ACTS, BACK_S, WRITES_NS, Act, _must_stand_still, _resources, configuration_of, returns
+from .scenarios import (
+    ACTS,
+    BACK_S,
+    WRITES_NS,
+    DailyScenario,
+    _check_stopped,
+    _resources,
+    check_recovers,
+    configuration_of,
+)
 
 TICKET = "site-a"
 BAN = "written-by-others"
-TROUBLES = ("restart-manager", "restart-engine", "power", "cut", "standby", "refresh")
+FAULT_NAMES = ("restart-manager", "restart-engine", "power", "cut", "standby", "refresh")
 FIRST_MS = 24_000  # Longer than the longest monitor interval plus the monitor itself.
 QUIET_MS, PLANS_MAX = 10_000, 3
 BOOTH_TRIES = 20  # Booth repeats its command until it succeeds.
@@ -23,68 +32,68 @@ BOOTH_TRIES = 20  # Booth repeats its command until it succeeds.
 
 def booth(day: Day) -> str:
     """Grant and revoke this site's ticket as booth does, with one call of crm_ticket each, while other faults happen."""
-    if "branch" not in _resources(day) and not _opens_branch(day):
+    if "branch" not in _resources(day) and not _add_ticket_service(day):
         return ""
-    told = []
-    for _ in range(day.luck.randint(1, 3)):
-        if day.luck.random() < 0.4:
-            told.append(ACTS[day.luck.choice(TROUBLES)](day))
+    descriptions = []
+    for _ in range(day.rng.randint(1, 3)):
+        if day.rng.random() < 0.4:
+            descriptions.append(ACTS[day.rng.choice(FAULT_NAMES)](day))
             day.wait(0, 5_000)
-        is_grant = day.luck.random() < 0.5
-        if not _order(day, is_grant):
+        is_grant = day.rng.random() < 0.5
+        if not _write_ticket(day, is_grant):
             break
-        told.append("the ticket is granted" if is_grant else "the ticket is revoked")
+        descriptions.append("the ticket is granted" if is_grant else "the ticket is revoked")
         _check_ticket(day, is_grant)
-    return ", ".join(each for each in told if each)
+    return ", ".join(description for description in descriptions if description)
 
 
 def upgrade_with_ticket(day: Day) -> str:
     """Stop the cluster software on all nodes at once, in maintenance mode, while a service that needs a ticket is
     running.
     """
-    if day.cluster.remotes or "branch" not in _resources(day) and not _opens_branch(day):
+    if day.cluster.remotes or "branch" not in _resources(day) and not _add_ticket_service(day):
         return ""
-    if not _order(day, True) or not day.is_well() or not day.cluster.owners("branch"):
+    if not _write_ticket(day, True) or not day.wait_healthy() or not day.cluster.owners("branch"):
         return ""
-    if day.crm("-F configure property maintenance-mode=true") or not day.rests():
+    if day.crm("-F configure property maintenance-mode=true") or not day.wait_idle():
         return ""
     nodes = list(day.cluster.nodes.values())
-    for node in day.luck.sample(nodes, len(nodes)):
+    for node in day.rng.sample(nodes, len(nodes)):
         node.ask_to_stop()
         day.wait(0, 3_000)
     day.wait(10_000, 20_000)
-    for node in day.luck.sample(nodes, len(nodes)):
+    for node in day.rng.sample(nodes, len(nodes)):
         node.start_software()
         day.wait(0, 3_000)
     if (
-        day.rests()
+        day.wait_idle()
         and day.crm("-F configure property maintenance-mode=false") == 0
-        and day.rests()
+        and day.wait_idle()
         and not day.cluster.owners("branch")
     ):
-        day.must(f"all nodes were upgraded while {TICKET} was granted", "branch was stopped", "stopped-in-vain")
+        day.fail(f"all nodes were upgraded while {TICKET} was granted", "branch was stopped", "stopped-in-vain")
     return f"all nodes are upgraded together while {TICKET} is granted"
 
 
-def _opens_branch(day: Day) -> bool:
+def _add_ticket_service(day: Day) -> bool:
     """Add the service `branch`, which may run only where the ticket is granted. Return whether that succeeded."""
     if day.crm("-F configure primitive branch ocf:simulated:Service op monitor interval=10s"):
         return False
-    policy = day.luck.choice(("stop", "stop", "fence"))
+    policy = day.rng.choice(("stop", "stop", "fence"))
     if policy == "fence":
         day.health.excuse()  # A node that has already started it is running it without the ticket.
     return day.crm(f"-F configure rsc_ticket branch-needs-it {TICKET}: branch loss-policy={policy}") == 0
 
 
-def _order(day: Day, is_grant: bool) -> bool:
+def _write_ticket(day: Day, is_grant: bool) -> bool:
     """Grant or revoke the ticket as booth's `ticket_write` does, with the owner, expiry and term in the same call."""
-    word, expires = ("-g", 1_700_000_600 + day.world.now // SECOND) if is_grant else ("-r", 0)
+    flag, expires = ("-g", 1_700_000_600 + day.world.now // SECOND) if is_grant else ("-r", 0)
     for owner in day.cluster.owners("branch"):
         day.health.excuse(owner)  # With loss-policy=fence, it is fenced when the ticket is lost.
     for _ in range(BOOTH_TRIES):
         if (
             day.crm(
-                f"-t {TICKET} {word} --force -S owner -v{int(is_grant)} -S expires -v{expires} -S term -v1",
+                f"-t {TICKET} {flag} --force -S owner -v{int(is_grant)} -S expires -v{expires} -S term -v1",
                 "crm_ticket",
             )
             == 0
@@ -102,16 +111,16 @@ def _check_ticket(day: Day, is_grant: bool) -> None:
     safe: nothing runs without the ticket, and booth grants it again.
     """
     runs = {name: (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()}
-    dc = idle.dc_of(day.cluster) if day.rests() else None
+    dc = idle.dc_of(day.cluster) if day.wait_idle() else None
     unbroken = [runs[name] == (node.machine.boot, node.manager_process.run) for name, node in day.cluster.nodes.items()]
-    stays = all(unbroken) if is_grant else any(unbroken)
-    if dc is None or not stays or left_alone(dc.state.cib.configuration):
+    should_persist = all(unbroken) if is_grant else any(unbroken)
+    if dc is None or not should_persist or has_unmanaged(dc.state.cib.configuration):
         return  # When all nodes restart, no ticket is granted.
     if is_granted(dc.state.cib.configuration, TICKET) is not is_grant:
-        word = "granted" if is_grant else "revoked"
-        day.must(f"booth was told that {TICKET} is {word}", "the cluster has it otherwise", "ticket-ignored")
+        state = "granted" if is_grant else "revoked"
+        day.fail(f"booth was told that {TICKET} is {state}", "the cluster has it otherwise", "ticket-ignored")
     if not is_grant and (owners := day.cluster.owners("branch")):
-        day.must(f"{TICKET} was revoked", f"branch runs on {' '.join(owners)}", "ticket-ignored")
+        day.fail(f"{TICKET} was revoked", f"branch runs on {' '.join(owners)}", "ticket-ignored")
 
 
 def writing_agent(day: Day) -> str:
@@ -120,22 +129,22 @@ def writing_agent(day: Day) -> str:
     """
     if "writers" in _resources(day):
         return ""
-    kind = day.luck.choice(("Writer", "Writer", "Counter"))
+    kind = day.rng.choice(("Writer", "Writer", "Counter"))
     # Each new value may change the placement, so it triggers a scheduler run.
     seconds = 1 if kind == "Writer" else 5
     if day.crm(f"-F configure primitive writer ocf:simulated:{kind} op monitor interval={seconds}s timeout=20s"):
         return ""
     day.crm("-F configure clone writers writer meta notify=true interleave=true")
-    if kind == "Writer" and day.is_well():
-        _must_plan_nothing(day)
-    if day.is_well() and day.crm("resource stop writers") == 0:
-        day.rests(WRITES_NS)
-        _must_stand_still(day, "writers", {"writer"})
+    if kind == "Writer" and day.wait_healthy():
+        _check_scheduler_quiet(day)
+    if day.wait_healthy() and day.crm("resource stop writers") == 0:
+        day.wait_idle(WRITES_NS)
+        _check_stopped(day, "writers", {"writer"})
     day.crm("-F configure delete writers writer")
     return f"a clone whose agent ({kind}) writes an attribute at each monitor"
 
 
-def _must_plan_nothing(day: Day) -> None:
+def _check_scheduler_quiet(day: Day) -> None:
     """Check that rewriting an unchanged attribute does not trigger the scheduler.
 
     It first waits until each monitor has reported its first result. A few runs are allowed, because a failure may
@@ -144,51 +153,53 @@ def _must_plan_nothing(day: Day) -> None:
     day.wait(FIRST_MS, FIRST_MS)
     before = sum(node.plans for node in day.cluster.nodes.values())
     day.wait(QUIET_MS, QUIET_MS)
-    made = sum(node.plans for node in day.cluster.nodes.values()) - before
-    if made > PLANS_MAX:
-        day.must(
-            "an agent writes the same attribute again and again", f"{made} plans were made for it", "planned-in-vain"
+    plan_count = sum(node.plans for node in day.cluster.nodes.values()) - before
+    if plan_count > PLANS_MAX:
+        day.fail(
+            "an agent writes the same attribute again and again",
+            f"{plan_count} plans were made for it",
+            "planned-in-vain",
         )
 
 
-def _alone(day: Day) -> list[str]:
+def _movable_resources(day: Day) -> list[str]:
     """Return the top-level resources that run on exactly one node and could move to another."""
     return [
-        each
-        for each in ("one", "vm", "mail", "store", "shop")
-        if each in _resources(day) and len(day.cluster.owners(each)) == 1
+        resource
+        for resource in ("one", "vm", "mail", "store", "shop")
+        if resource in _resources(day) and len(day.cluster.owners(resource)) == 1
     ]
 
 
 def ban_in_capitals(day: Day) -> str:
     """Ban a resource from its node with the name in upper case. Node names ignore case, so the resource must leave."""
-    resource = day.luck.choice(_alone(day) or [""]) if day.is_well() else ""
+    resource = day.rng.choice(_movable_resources(day) or [""]) if day.wait_healthy() else ""
     if not resource or not day.cluster.owners(resource):
         return ""
     (owner,) = day.cluster.owners(resource)
     name = owner.upper()
     rule = f'<rule id="{BAN}-rule" score="-INFINITY"><expression id="{BAN}-e" attribute="#uname" operation="eq" value="{name}"/></rule>'
     plain = f'<rsc_location id="{BAN}" rsc="{resource}" node="{name}" score="-INFINITY"/>'
-    written = plain if day.luck.random() < 0.5 else f'<rsc_location id="{BAN}" rsc="{resource}">{rule}</rsc_location>'
-    if not day.write("constraints", written):
+    xml = plain if day.rng.random() < 0.5 else f'<rsc_location id="{BAN}" rsc="{resource}">{rule}</rsc_location>'
+    if not day.write("constraints", xml):
         return ""
-    if day.rests() and resource in day.cluster.places[owner].machine.services:
-        day.must(f"{resource} was banned from {name}", f"it runs on {owner}", "forbidden-node")
+    if day.wait_idle() and resource in day.cluster.all_nodes[owner].machine.services:
+        day.fail(f"{resource} was banned from {name}", f"it runs on {owner}", "forbidden-node")
     lift_ban(day)
-    if day.is_whole():
-        returns(day, resource, BACK_S, f"was banned from {name}, and is allowed again")
+    if day.is_healthy():
+        check_recovers(day, resource, BACK_S, f"was banned from {name}, and is allowed again")
     return f"{resource} is banned from {name} for a moment"
 
 
 def unreadable_ban(day: Day) -> str:
     """Add a ban with a date in an everyday format that rules cannot parse. It must ban nothing."""
-    resource = day.luck.choice(_resources(day, "primitive", "group", "clone") or [""])
-    date = day.luck.choice(("24.12.2026", "12/24/2026", "tomorrow"))
+    resource = day.rng.choice(_resources(day, "primitive", "group", "clone") or [""])
+    date = day.rng.choice(("24.12.2026", "12/24/2026", "tomorrow"))
     when = f'<date_expression id="{BAN}-date" operation="gt" start="{date}"/>'
     ban = f'<rsc_location id="{BAN}" rsc="{resource}"><rule id="{BAN}-rule" score="-INFINITY">{when}</rule></rsc_location>'
     if not resource or not day.write("constraints", ban):
         return ""
-    day.rests()
+    day.wait_idle()
     lift_ban(day)
     return f"{resource} is banned from {date} on"
 
@@ -199,9 +210,9 @@ def lift_ban(day: Day) -> None:
         day.crm(f"-F configure delete {BAN}")
 
 
-STRANGERS: dict[str, Act] = {
+WRITER_SCENARIOS: dict[str, DailyScenario] = {
     run.__name__.replace("_", "-"): run for run in (booth, writing_agent, ban_in_capitals, unreadable_ban)
 }
-HARMLESS = {"unreadable-ban"}
+NON_DISRUPTIVE = {"unreadable-ban"}
 # Scenarios that are drawn only when they are requested by name.
-NAMED: dict[str, Act] = {"upgrade-with-ticket": upgrade_with_ticket}
+NAMED: dict[str, DailyScenario] = {"upgrade-with-ticket": upgrade_with_ticket}

@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING, Any
 
 from quorate.model.ids import SECOND
 from quorate.simulation import idle
-from quorate.simulation.expected import expected
+from quorate.simulation.expected import expected_resources
 from quorate.simulation.world import Violation
 
 if TYPE_CHECKING:
     from quorate.simulation.cluster import SimulatedCluster
 
-LOOK_NS = 5 * SECOND
-PLANNED_NS = 2 * LOOK_NS  # The execution of a transition starts well within this time.
+POLL_NS = 5 * SECOND
+PLANNED_NS = 2 * POLL_NS  # The execution of a transition starts well within this time.
 LONG_NS = 60 * SECOND  # Longer than the slowest start.
 CAUSES = ("not_running", "blocked", "awaited", "failures")
 
@@ -30,7 +30,7 @@ Explain = Callable[[str], str]
 """What `quorate explain RESOURCE --json` says; "" where nobody can be asked."""
 
 
-class Untold:
+class UnexplainedOutageChecker:
     """Checks periodically that every long outage has an explanation. Call `watch` to start it."""
 
     def __init__(self, cluster: SimulatedCluster, explain: Explain) -> None:
@@ -38,14 +38,14 @@ class Untold:
         self._explain = explain
         self._planned_at = 0  # When the DC last had nothing to schedule.
         self._down: dict[str, int] = {}  # Primitive -> since when it has run nowhere.
-        self._silent: set[str] = set()  # The resources that had no explanation at the last check.
+        self._unexplained: set[str] = set()  # The resources that had no explanation at the last check.
 
     def watch(self) -> None:
         long_down = self._long_down()
-        self._silent &= set(long_down)
+        self._unexplained &= set(long_down)
         for resource in long_down:
-            self._ask_for(resource)
-        self._cluster.world.after(LOOK_NS, self.watch)
+            self._check_explanation(resource)
+        self._cluster.world.after(POLL_NS, self.watch)
 
     def _long_down(self) -> list[str]:
         cluster, now = self._cluster, self._cluster.world.now
@@ -54,30 +54,38 @@ class Untold:
             self._down.clear()
             return []
         active = {
-            resource.partition(":")[0] for place in cluster.places.values() for resource in place.machine.services
+            resource.partition(":")[0] for node in cluster.all_nodes.values() for resource in node.machine.services
         }
-        wanted = {
-            name for name, each in expected(dc.state.cib.configuration, len(cluster.places)).items() if each.least
+        should_run = {
+            name
+            for name, expectation in expected_resources(dc.state.cib.configuration, len(cluster.all_nodes)).items()
+            if expectation.least
         }
-        self._down = {name: self._down.get(name, now) for name in sorted(wanted - active)}
-        is_shown = any(not request.interval_ms for request in dc.state.pending.values())  # A start, a stop or a probe.
+        self._down = {name: self._down.get(name, now) for name in sorted(should_run - active)}
+        has_pending_action = any(
+            not request.interval_ms for request in dc.state.pending.values()
+        )  # A start, a stop or a probe.
         is_planning = not dc.controller.is_idle and now - self._planned_at < PLANNED_NS
         self._planned_at = self._planned_at if is_planning else now
-        return [] if is_shown or is_planning else [name for name, since in self._down.items() if now - since > LONG_NS]
+        return (
+            []
+            if has_pending_action or is_planning
+            else [name for name, since in self._down.items() if now - since > LONG_NS]
+        )
 
-    def _ask_for(self, resource: str) -> None:
-        since, said = self._down[resource], self._explain(resource)
-        if not said:
+    def _check_explanation(self, resource: str) -> None:
+        since, output = self._down[resource], self._explain(resource)
+        if not output:
             return
-        told = json.loads(said)
-        if told["waiting"] or any(_is_told(each) for each in told["primitives"]):
+        report = json.loads(output)
+        if report["waiting"] or any(_has_cause(primitive) for primitive in report["primitives"]):
             self._down[resource] = self._cluster.world.now  # It is checked again later.
-        elif resource in self._silent:
+        elif resource in self._unexplained:
             seconds = (self._cluster.world.now - since) // SECOND
             raise Violation("down-untold", f"{resource} has run nowhere for {seconds} s, and nothing says why")
         else:
-            self._silent.add(resource)
+            self._unexplained.add(resource)
 
 
-def _is_told(explanation: dict[str, Any]) -> bool:
+def _has_cause(explanation: dict[str, Any]) -> bool:
     return any(explanation[cause] for cause in CAUSES)

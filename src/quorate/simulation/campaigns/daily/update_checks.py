@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import Counter
 
 from quorate.core import effects as fx
-from quorate.core.doctor.departure import against_leaving
-from quorate.core.replication.stored import replayed
+from quorate.core.doctor.departure import objection_to_leaving
+from quorate.core.replication.stored import replay_journal
 from quorate.core.update.updater import Task, TaskResult, UpdateJob
 from quorate.model.cib import Cib
 from quorate.model.cib.update_marks import updates_in
@@ -19,7 +19,7 @@ from quorate.model.update import Survey
 from quorate.model.words import in_words
 from quorate.simulation.ground_truth import SimulatedDisk
 from quorate.simulation.observers import Observer
-from quorate.simulation.updaters import Doings
+from quorate.simulation.updaters import TaskModel
 from quorate.simulation.world import Violation
 
 from .run import Day
@@ -27,7 +27,7 @@ from .run import Day
 DIES_NS = 2 * SECOND  # How long after its start a service crashes on a node with the bad package.
 
 
-class Patching(Doings, Observer):
+class Patching(TaskModel, Observer):
     """Simulates the tasks of the nodes' updaters, and checks the invariants of an update."""
 
     def __init__(self, day: Day, *, reboots: bool) -> None:
@@ -44,11 +44,11 @@ class Patching(Doings, Observer):
         self.is_doubted = False  # Something has failed, so no further node may be updated.
         self._done: Counter[tuple[str, str, Task]] = Counter()
 
-    def takes_ns(self, node: str, task: Task) -> int:
+    def duration_ns(self, node: str, task: Task) -> int:
         if task is Task.INSTALL and self.slow_ns:
             return self.slow_ns
         low, high = (3_000, 12_000) if task in (Task.INSTALL, Task.REBOOT) else (100, 2_000)
-        return self._day.luck.randint(low, high) * MILLISECOND
+        return self._day.rng.randint(low, high) * MILLISECOND
 
     def result(self, node: str, task: Task, job: UpdateJob) -> TaskResult:
         if task is Task.JOIN:
@@ -59,7 +59,7 @@ class Patching(Doings, Observer):
         if task is Task.SURVEY:
             return TaskResult(survey=Survey(manager="simulated", count=int(node not in self.installed)))
         if task is Task.CLEAR:
-            return TaskResult(problem=self._against(node, job))
+            return TaskResult(problem=self._objection_to_leaving(node, job))
         if task is Task.CHECK:
             self.unchecked.discard(node)
         if task is Task.INSTALL:
@@ -67,11 +67,13 @@ class Patching(Doings, Observer):
             return TaskResult(reboot="a kernel" if self._reboots else "")
         return TaskResult()
 
-    def _against(self, node: str, job: UpdateJob) -> str:
+    def _objection_to_leaving(self, node: str, job: UpdateJob) -> str:
         """Return why the node must not leave the cluster now, or "" if it may."""
         answers: list[protocol.Answer] = []
-        if (asked := node if node in self._cluster.nodes else self._day.pick(joined=True)) is not None:
-            self._cluster.ask(asked, protocol.StatusQuery(serial=self._cluster.new_request("clear")[0]), answers.append)
+        if (queried_node := node if node in self._cluster.nodes else self._day.pick(joined=True)) is not None:
+            self._cluster.ask(
+                queried_node, protocol.StatusQuery(serial=self._cluster.new_request("clear")[0]), answers.append
+            )
         if not answers or not isinstance(status := answers[0], protocol.StatusReply) or status.cib is None:
             return "the cluster does not answer"
         cib = Cib.parse(status.cib)
@@ -79,18 +81,18 @@ class Patching(Doings, Observer):
             len(self._cluster.nodes) == 2
         ):  # A day has no quorate.toml with `two_node`, so check only the services and not quorum.
             status = protocol.StatusReply(serial=0)
-        return in_words(against_leaving(cib, status, None, node, self._cluster.places[node].wall, ()))
+        return in_words(objection_to_leaving(cib, status, None, node, self._cluster.all_nodes[node].wall, ()))
 
-    def task_begins(self, node: str, task: Task, job: UpdateJob) -> None:
-        machine = self._cluster.places[node].machine
+    def on_task_started(self, node: str, task: Task, job: UpdateJob) -> None:
+        machine = self._cluster.all_nodes[node].machine
         if task in (Task.LEAVE, Task.INSTALL):
             self._done[node, job.key, task] += 1
             if self._done[node, job.key, task] > 1:
                 raise Violation("twice", f"{node} begins to {task.value} a second time for one order")
         if task is Task.LEAVE:
-            self._leaves(node, job)
+            self._check_leave(node, job)
         if task is Task.INSTALL:
-            if machine.services or not self._cluster.places[node].departed:
+            if machine.services or not self._cluster.all_nodes[node].departed:
                 raise Violation(
                     "installs-as-member",
                     f"{node} installs, and has not left the cluster or runs {sorted(machine.services)}",
@@ -98,17 +100,17 @@ class Patching(Doings, Observer):
             self.patched += [node] if node not in self.patched else []
             self.unchecked.add(node)
         if task is Task.REBOOT and not job.key:
-            self._goes_out(node)
+            self._mark_out(node)
 
-    def _leaves(self, node: str, job: UpdateJob) -> None:
-        self._goes_out(node)
+    def _check_leave(self, node: str, job: UpdateJob) -> None:
+        self._mark_out(node)
         if self.is_doubted and node not in self.patched:
             raise Violation("goes-on", f"there was a doubt about {self.patched[-1:]}, and {node} is updated")
-        machine = self._cluster.places[node].machine
-        if lives := [each for each in sorted(machine.services) if self._is_service(each)]:
-            raise Violation("not-empty", f"{node} leaves for its update, and runs {' '.join(lives)}")
-        holders = [each for each in self._cluster.nodes.values() if _has_order(each.machine.disk, job.key)]
-        present = [each for each in self._cluster.nodes.values() if each.machine.is_on and not each.departed]
+        machine = self._cluster.all_nodes[node].machine
+        if services := [resource for resource in sorted(machine.services) if self._is_service(resource)]:
+            raise Violation("not-empty", f"{node} leaves for its update, and runs {' '.join(services)}")
+        holders = [member for member in self._cluster.nodes.values() if _has_order(member.machine.disk, job.key)]
+        present = [member for member in self._cluster.nodes.values() if member.machine.is_on and not member.departed]
         if (
             len(present) == len(self._cluster.nodes)
             and 2 * len(holders) <= len(present)
@@ -119,33 +121,33 @@ class Patching(Doings, Observer):
     def _is_service(self, resource: str) -> bool:
         return resource != "power" and resource not in self._cluster.remotes
 
-    def _goes_out(self, node: str) -> None:
+    def _mark_out(self, node: str) -> None:
         if others := [name for name in self.out if name != node and not self._has_joined(name)]:
             raise Violation("two-out", f"{node} leaves for an update or a reboot while {others[0]} is out for one")
-        self.out = {node: self._cluster.places[node].machine.boot}
+        self.out = {node: self._cluster.all_nodes[node].machine.boot}
 
     def _has_joined(self, name: str) -> bool:
-        place = self._cluster.places[name]
-        manager = place.manager
+        node = self._cluster.all_nodes[name]
+        manager = node.manager
         is_here = manager is not None and manager.situation.synced and not manager.leaving
-        return is_here and (place.machine.boot != self.out[name] or name in self.patched)
+        return is_here and (node.machine.boot != self.out[name] or name in self.patched)
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if effect.operation == "start" and node in self.unchecked and self._is_service(effect.resource):
             raise Violation("unchecked", f"{effect.resource} starts on {node}, which was not checked after its update")
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         if resource.partition(":")[0] == self.breaks and node in self.installed:
-            self._cluster.world.after(DIES_NS, lambda: self._dies(node, resource))
+            self._cluster.world.after(DIES_NS, lambda: self._crash_if_broken(node, resource))
 
-    def _dies(self, node: str, resource: str) -> None:
+    def _crash_if_broken(self, node: str, resource: str) -> None:
         if self.breaks:
-            self._cluster.dies(node, resource)
+            self._cluster.crash_service(node, resource)
 
 
 def _has_order(disk: SimulatedDisk, key: str) -> bool:
     """Return whether a disk has this update order, or a later one of the same run."""
-    updates = updates_in(replayed(disk.cib, disk.journal).cib) if disk.cib else None
+    updates = updates_in(replay_journal(disk.cib, disk.journal).cib) if disk.cib else None
     id, _, order = key.partition("/")
     runs = (updates.run, *updates.earlier) if updates is not None else ()
     return any(run is not None and run.id == id and run.order >= int(order) for run in runs)

@@ -15,7 +15,7 @@ from quorate.core.update.telling import cause_of
 from quorate.core.update.updater import Task
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
-from quorate.model.update import AT_REST, OF_ONE, Options, Turn, UpdateRun, UpdateStep
+from quorate.model.update import PAUSED_STEPS, PER_NODE_STEPS, Options, Turn, UpdateRun, UpdateStep
 from quorate.model.words import in_words
 from quorate.simulation import idle
 from quorate.simulation.ground_truth import DISK_DELAY_NS
@@ -23,16 +23,16 @@ from quorate.simulation.updaters import SimulatedUpdater, updates_of
 
 from . import scenarios
 from .run import ANSWER_NS, Day
-from .scenarios import Act
-from .strangers import _alone
+from .scenarios import DailyScenario
+from .strangers import _movable_resources
 from .update_checks import Patching
 
-LOOK_NS = 100 * MILLISECOND
+POLL_NS = 100 * MILLISECOND
 TIMEOUT_S, WATCH_S = 150, 25  # A start may take most of a minute, and a monitor runs within 20 s.
 SLOW_DISK_NS = (500 * MILLISECOND, 900 * MILLISECOND)
 RUN_NS = 1800 * SECOND
-STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *OF_ONE, UpdateStep.FINISHING)
-TROUBLES = ("restart-manager", "restart-engine", "power", "service-dies")
+STEPS = (UpdateStep.FETCHING, UpdateStep.WAITING, *PER_NODE_STEPS, UpdateStep.FINISHING)
+FAULT_NAMES = ("restart-manager", "restart-engine", "power", "service-dies")
 
 
 class Update:
@@ -42,7 +42,7 @@ class Update:
         self.day, self.patching = day, patching
         self.id = day.cluster.new_request("run")[1]
         self.updaters = {
-            name: SimulatedUpdater(day.cluster, place, patching) for name, place in day.cluster.places.items()
+            name: SimulatedUpdater(day.cluster, node, patching) for name, node in day.cluster.all_nodes.items()
         }
 
     def run(self) -> UpdateRun | None:
@@ -50,27 +50,27 @@ class Update:
         runs = (updates.run, *updates.earlier) if updates is not None else ()
         return next((run for run in runs if run is not None and run.id == self.id), None)
 
-    def until(self, is_so: Callable[[UpdateRun], bool]) -> UpdateRun:
+    def wait_until(self, condition: Callable[[UpdateRun], bool]) -> UpdateRun:
         """Wait until `condition` holds, the run is over, or it waits for an operator. It is a violation if none of
         these happens.
         """
         day, end = self.day, self.day.world.now + RUN_NS
         while (run := self.run()) is None or not (
-            is_so(run) or run.step in (*AT_REST, UpdateStep.DONE, UpdateStep.ABANDONED)
+            condition(run) or run.step in (*PAUSED_STEPS, UpdateStep.DONE, UpdateStep.ABANDONED)
         ):
             if day.world.now > end:
-                day.must(
+                day.fail(
                     "an update was begun",
                     f"it stands at {run.step.value if run else 'nothing'} for ever",
                     "update-hangs",
                 )
-            day.world.run_until(day.world.now + LOOK_NS)
+            day.world.run_until(day.world.now + POLL_NS)
         return run
 
     def end(self) -> UpdateRun:
-        return self.until(lambda run: False)
+        return self.wait_until(lambda run: False)
 
-    def wish(
+    def request(
         self, verb: Literal["plan", "begin", "resume", "abandon"], turns: tuple[Turn, ...] = (), *, twice: bool = False
     ) -> int:
         """Send an update request, and return how many were accepted.
@@ -82,61 +82,65 @@ class Update:
         for node in nodes:
             serial, key = day.cluster.new_request("update")
             options = Options(timeout_s=TIMEOUT_S, watch_s=WATCH_S, check=("check",))
-            asked = protocol.UpdateChange(
+            change = protocol.UpdateChange(
                 serial=serial, request=key, verb=verb, run=self.id, turns=turns, options=options
             )
-            day.cluster.ask(node, asked, answers.append)
+            day.cluster.ask(node, change, answers.append)
         end = day.world.now + ANSWER_NS
         while len(answers) < len(nodes) and day.world.now < end:
-            day.world.run_until(day.world.now + LOOK_NS)
+            day.world.run_until(day.world.now + POLL_NS)
         day.world.note("admin", f"update {verb}: {[getattr(answer, 'message', '') for answer in answers]}")
         return sum(not getattr(answer, "rc", 1) for answer in answers)
 
     def begin(self, trials: tuple[str, ...] = ()) -> bool:
         """Plan and start an update, with `trials` on the first node. Return whether it started."""
-        names = self.day.luck.sample(list(self.updaters), len(self.updaters))
+        names = self.day.rng.sample(list(self.updaters), len(self.updaters))
         turns = tuple(Turn(node=name, trials=trials if name == names[0] else ()) for name in names)
-        accepted = self.wish("plan", turns, twice=True)
+        accepted = self.request("plan", turns, twice=True)
         if accepted > 1:
-            self.day.must("two administrators began an update at once", "both were told yes", "two-updates")
+            self.day.fail("two administrators began an update at once", "both were told yes", "two-updates")
         return (
             bool(accepted)
-            and self.until(lambda run: run.step is UpdateStep.PLANNED).step is UpdateStep.PLANNED
-            and bool(self.wish("begin", turns))
+            and self.wait_until(lambda run: run.step is UpdateStep.PLANNED).step is UpdateStep.PLANNED
+            and bool(self.request("begin", turns))
         )
 
-    def mend(self) -> None:
+    def repair(self) -> None:
         """Repair everything that is wrong, as far as an administrator can."""
         day, patching = self.day, self.patching
         patching.fails, patching.breaks, patching.slow_ns = set(), "", 0
         scenarios.heal(day)
         end = day.world.now + RUN_NS
         while (
-            any(each.task is not None for each in self.updaters.values() if each.updater is not None)
+            any(
+                simulated_updater.task is not None
+                for simulated_updater in self.updaters.values()
+                if simulated_updater.updater is not None
+            )
             and day.world.now < end
         ):
             day.wait(1_000, 1_000)
-            for place in day.cluster.places.values():
-                place.boot()
+            for node in day.cluster.all_nodes.values():
+                node.boot()
         day.wait(30_000, 30_000)
-        for place in day.cluster.places.values():
-            place.boot()
-            place.start_software()
+        for node in day.cluster.all_nodes.values():
+            node.boot()
+            node.start_software()
         day.wait(10_000, 10_000)
-        day.rests(120 * SECOND)
+        day.wait_idle(120 * SECOND)
         day.crm("resource cleanup")
-        day.rests(120 * SECOND)
+        day.wait_idle(120 * SECOND)
         patching.is_doubted = False
 
-    def see_through(self) -> UpdateRun:
+    def run_to_end(self) -> UpdateRun:
         """Drive an update to its end. After each stop, repair everything and then resume the run or give up."""
         run = self.end()
         for _ in range(3):
-            if run.step not in AT_REST:
+            if run.step not in PAUSED_STEPS:
                 break
             self.day.world.note("admin", f"the update has stopped: {in_words(cause_of(run))}")
-            self.mend()
-            if self.day.luck.random() < 0.25 or not self.wish("resume"):
+            self.repair()
+            if self.day.rng.random() < 0.25 or not self.request("resume"):
                 break
             run = self.end()
         return run
@@ -147,62 +151,64 @@ def _updating(day: Day) -> Iterator[Update]:
     """Provide an update for the block. Afterwards, end the run and check that it has left a node that the user put in
     standby as it was.
     """
-    patching = Patching(day, reboots=day.luck.random() < 0.6)
+    patching = Patching(day, reboots=day.rng.random() < 0.6)
     update = Update(day, patching)
     day.crm("resource cleanup")
-    resting = day.luck.choice(day.names) if len(day.names) > 2 and day.luck.random() < 0.2 else ""
-    if resting:
-        day.crm(f"node standby {resting}")
-    day.rests(120 * SECOND)
+    standby_node = day.rng.choice(day.names) if len(day.names) > 2 and day.rng.random() < 0.2 else ""
+    if standby_node:
+        day.crm(f"node standby {standby_node}")
+    day.wait_idle(120 * SECOND)
     day.cluster.observers.append(patching)
     yield update
     for _ in range(5):
         updates = updates_of(day.cluster)
         if updates is not None and updates.run is None:
             break
-        update.mend()
+        update.repair()
         patching.unchecked.clear()  # The administrator accepts the node as it is.
-        update.wish("abandon")
+        update.request("abandon")
         day.wait(5_000, 5_000)
     else:
-        day.must("an update was abandoned", "it is not over", "update-left")
+        day.fail("an update was abandoned", "it is not over", "update-left")
     day.cluster.observers.remove(patching)
     for updater in update.updaters.values():
         updater.end()
     if (
-        resting
-        and day.rests(120 * SECOND)
-        and day.cluster.nodes[resting].machine.services.keys() - {"power"}
-        and day.has_joined(resting)
+        standby_node
+        and day.wait_idle(120 * SECOND)
+        and day.cluster.nodes[standby_node].machine.services.keys() - {"power"}
+        and day.has_joined(standby_node)
     ):
-        day.must(f"{resting} was in standby before an update", "it runs services after it", "standby-lost")
-    if resting:
-        day.crm(f"node online {resting}")
+        day.fail(f"{standby_node} was in standby before an update", "it runs services after it", "standby-lost")
+    if standby_node:
+        day.crm(f"node online {standby_node}")
 
 
-def _must_be_complete(update: Update, run: UpdateRun) -> None:
-    if run.step is UpdateStep.DONE and (left := set(update.updaters) - update.patching.installed):
-        update.day.must("an update is done", f"{' '.join(sorted(left))} has not installed", "update-incomplete")
+def _check_complete(update: Update, run: UpdateRun) -> None:
+    if run.step is UpdateStep.DONE and (not_installed := set(update.updaters) - update.patching.installed):
+        update.day.fail(
+            "an update is done", f"{' '.join(sorted(not_installed))} has not installed", "update-incomplete"
+        )
 
 
 def update(day: Day) -> str:
     """Update without faults, possibly with slow disks. The run may still stop before a node whose services cannot run
     elsewhere.
     """
-    if not day.is_well():
+    if not day.wait_healthy():
         return ""
-    with _updating(day) as each:
-        delay_ns = day.luck.choice((DISK_DELAY_NS, SLOW_DISK_NS))
+    with _updating(day) as rollout:
+        delay_ns = day.rng.choice((DISK_DELAY_NS, SLOW_DISK_NS))
         for node in day.cluster.nodes.values():
             node.machine.disk.delay_ns = delay_ns
-        if not each.begin(tuple(_alone(day)[:1])):
+        if not rollout.begin(tuple(_movable_resources(day)[:1])):
             return ""
-        run = each.end()
+        run = rollout.end()
         if run.step is not UpdateStep.DONE and (
-            len(each.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied
+            len(rollout.patching.patched) > sum(turn.is_done for turn in run.turns) or run.emptied
         ):
-            day.must("an update met no trouble", f"it stopped: {in_words(cause_of(run))}", "update-stops")
-        _must_be_complete(each, run)
+            day.fail("an update met no trouble", f"it stopped: {in_words(cause_of(run))}", "update-stops")
+        _check_complete(rollout, run)
         for node in day.cluster.nodes.values():
             node.machine.disk.delay_ns = DISK_DELAY_NS
     return f"the nodes are updated: {run.step.value}"
@@ -212,90 +218,90 @@ def bad_update(day: Day) -> str:
     """Update with a package that fails, hangs or breaks a service, or with a check that fails. Only one node may be
     affected.
     """
-    if not day.is_well():
+    if not day.wait_healthy():
         return ""
-    with _updating(day) as each:
-        patching = each.patching
-        service = day.luck.choice(_alone(day) or [""])
-        what = day.luck.choice(
+    with _updating(day) as rollout:
+        patching = rollout.patching
+        service = day.rng.choice(_movable_resources(day) or [""])
+        failure = day.rng.choice(
             ("install", "confirm", "check", "verify", "slow", *(("service",) * 3 if service else ()))
         )
-        if what == "service":
+        if failure == "service":
             patching.breaks = service
-        elif what == "slow":
+        elif failure == "slow":
             patching.slow_ns = (TIMEOUT_S + 60) * SECOND
         else:
-            patching.fails = {Task(what)}
-        if not each.begin((service,) if service else ()):
+            patching.fails = {Task(failure)}
+        if not rollout.begin((service,) if service else ()):
             return ""
-        first = each.until(lambda run: run.step is UpdateStep.INSTALLING).node
-        patching.is_doubted |= what == "slow" and bool(each.until(lambda run: bool(patching.patched)))
-        run = each.until(lambda run: run.step is UpdateStep.WATCHING)
-        if what == "service" and first in day.cluster.owners(service) and run.step is UpdateStep.WATCHING:
+        first = rollout.wait_until(lambda run: run.step is UpdateStep.INSTALLING).node
+        patching.is_doubted |= failure == "slow" and bool(rollout.wait_until(lambda run: bool(patching.patched)))
+        run = rollout.wait_until(lambda run: run.step is UpdateStep.WATCHING)
+        if failure == "service" and first in day.cluster.owners(service) and run.step is UpdateStep.WATCHING:
             patching.is_doubted = True
-        run = each.end()
+        run = rollout.end()
         day.wait(20_000, 90_000)
         if patching.is_doubted and (run.step is not UpdateStep.STOPPED or len(patching.patched) > 1):
-            day.must(
-                f"the {what} of {first} went wrong",
+            day.fail(
+                f"the {failure} of {first} went wrong",
                 f"the run is {run.step.value} with {patching.patched}",
                 "bad-spreads",
             )
-        _must_be_complete(each, each.see_through())
-    return f"the nodes are updated, and the {what} goes wrong"
+        _check_complete(rollout, rollout.run_to_end())
+    return f"the nodes are updated, and the {failure} goes wrong"
 
 
-def _troubled(day: Day, trouble: Callable[[Update, UpdateRun], str]) -> str:
-    if not day.is_well():
+def _update_with_fault(day: Day, inject: Callable[[Update, UpdateRun], str]) -> str:
+    if not day.wait_healthy():
         return ""
-    with _updating(day) as each:
-        if not each.begin(tuple(_alone(day)[:1])):
+    with _updating(day) as rollout:
+        if not rollout.begin(tuple(_movable_resources(day)[:1])):
             return ""
-        step, passed = day.luck.choice(STEPS), day.luck.randrange(len(day.names))
-        run = each.until(
+        step, passed = day.rng.choice(STEPS), day.rng.randrange(len(day.names))
+        run = rollout.wait_until(
             lambda run: (
                 run.step is step and (step is UpdateStep.FETCHING or sum(turn.is_done for turn in run.turns) >= passed)
             )
         )
         day.wait(0, 12_000 if step is UpdateStep.INSTALLING else 1_200)
-        told = trouble(each, run)
-        ended = each.see_through()
-        _must_be_complete(each, ended)
+        description = inject(rollout, run)
+        final_run = rollout.run_to_end()
+        _check_complete(rollout, final_run)
         day.outcome.acts[f"update-hit-{run.step.value}"] += 1
-    return f"the nodes are updated; in the step {run.step.value}: {told}; {ended.step.value}"
+    return f"the nodes are updated; in the step {run.step.value}: {description}; {final_run.step.value}"
 
 
 def update_leader_dies(day: Day) -> str:
-    def dies(each: Update, run: UpdateRun) -> str:
+    def kill_dc(rollout: Update, run: UpdateRun) -> str:
         dc = idle.dc_of(day.cluster)
         if dc is not None:
             scenarios.lose_power(day, dc.configuration.node, 3, 25)
         return "the DC loses power"
 
-    return _troubled(day, dies)
+    return _update_with_fault(day, kill_dc)
 
 
 def update_among_troubles(day: Day) -> str:
-    def trouble(each: Update, run: UpdateRun) -> str:
-        node = run.node or day.luck.choice(day.names)
-        what = day.luck.choice(("node", "node", "all", "cut", "updater", "replace", "abandon", "other", "other"))
-        if what in ("node", "all"):
-            for name in [node] if what == "node" else day.names:
+    def inject_random_fault(rollout: Update, run: UpdateRun) -> str:
+        node = run.node or day.rng.choice(day.names)
+        fault = day.rng.choice(("node", "node", "all", "cut", "updater", "replace", "abandon", "other", "other"))
+        if fault in ("node", "all"):
+            for name in [node] if fault == "node" else day.names:
                 scenarios.lose_power(day, name, 3, 25)
-        elif what == "cut":
-            scenarios.cut_off(day, day.luck.choice(day.names))
-            day.world.after(day.luck.randint(2, 30) * SECOND, lambda: scenarios.heal(day))
-        elif what == "updater":
-            each.updaters[node].kill()
-        elif what == "replace":
+        elif fault == "cut":
+            scenarios.cut_off(day, day.rng.choice(day.names))
+            day.world.after(day.rng.randint(2, 30) * SECOND, lambda: scenarios.heal(day))
+        elif fault == "updater":
+            rollout.updaters[node].kill()
+        elif fault == "replace":
             _replace_configuration(day)
-        elif what == "abandon":
-            each.wish("abandon")
+        elif fault == "abandon":
+            rollout.request("abandon")
         else:
-            return scenarios.ACTS[day.luck.choice(TROUBLES)](day)
-        return f"{what} ({node})"
+            return scenarios.ACTS[day.rng.choice(FAULT_NAMES)](day)
+        return f"{fault} ({node})"
 
-    return _troubled(day, trouble)
+    return _update_with_fault(day, inject_random_fault)
 
 
 def _replace_configuration(day: Day) -> None:
@@ -317,29 +323,29 @@ def _replace_configuration(day: Day) -> None:
 
 def reboots_at_once(day: Day) -> str:
     """Make all nodes request a reboot in the same second, as after an automatic update."""
-    if not day.is_well():
+    if not day.wait_healthy():
         return ""
-    with _updating(day) as each:
+    with _updating(day) as rollout:
         day.wait(1_000, 1_000)
-        boots = {name: day.cluster.places[name].machine.boot for name in day.names}
+        boots = {name: day.cluster.all_nodes[name].machine.boot for name in day.names}
         for name in day.names:
-            if (updater := each.updaters[name].updater) is not None:
+            if (updater := rollout.updaters[name].updater) is not None:
                 updater.wants_reboot = True
         end = day.world.now + RUN_NS
-        while left := [
+        while remaining := [
             name
             for name, boot in boots.items()
-            if day.cluster.places[name].machine.boot == boot or not day.has_joined(name)
+            if day.cluster.all_nodes[name].machine.boot == boot or not day.has_joined(name)
         ]:
             if day.world.now > end:
-                day.must("all nodes wanted to reboot", f"{' '.join(left)} never did", "reboot-hangs")
+                day.fail("all nodes wanted to reboot", f"{' '.join(remaining)} never did", "reboot-hangs")
             day.wait(500, 500)
-        day.rests(120 * SECOND)
+        day.wait_idle(120 * SECOND)
         day.wait(3_000, 3_000)
     return "all nodes want to reboot at once"
 
 
-ACTS: dict[str, Act] = {
+SCENARIOS: dict[str, DailyScenario] = {
     "update": update,
     "bad-update": bad_update,
     "update-leader-dies": update_leader_dies,

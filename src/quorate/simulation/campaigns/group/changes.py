@@ -29,10 +29,10 @@ NETWORKS = ("blue", "green", "red")
 NODES = 5
 TOKENS_MS = (200, 500, 1000, 3000)
 KINDS = ("add-node", "remove-node", "add-link", "remove-link", "move-link", "token")
-TALK_NS = 97 * MILLISECOND
+SUBMIT_INTERVAL_NS = 97 * MILLISECOND
 
 
-def agreed(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, epoch: int = 1) -> Agreed:
+def make_settings(nodes: tuple[int, ...], links: dict[int, str], token_ms: int, epoch: int = 1) -> Agreed:
     """Build the cluster-wide settings. `links` maps each link number to its network."""
     return Agreed(
         cluster=CLUSTER,
@@ -75,48 +75,48 @@ class ChangingCluster:
 
     def start(self, number: int) -> None:
         """Start a node with the newest settings."""
-        chosen = configuration_of(self.agreed, NodeId(number))
+        configuration = configuration_of(self.agreed, NodeId(number))
         if number not in self._machines:
-            self._machines[number] = self._make(number, chosen)
+            self._machines[number] = self._make_node(number, configuration)
         node, manager = self._machines[number]
         self.nodes[number], self.managers[number] = node, manager
-        node.configuration = chosen
+        node.configuration = configuration
         node.start()
-        self.checker.started(number)
+        self.checker.on_started(number)
         manager.join()
 
-    def _make(self, number: int, chosen: EngineConfiguration) -> tuple[EngineNode, StubManager]:
-        node = EngineNode(self.world, self.network, chosen)
+    def _make_node(self, number: int, configuration: EngineConfiguration) -> tuple[EngineNode, StubManager]:
+        node = EngineNode(self.world, self.network, configuration)
         manager = StubManager(node, self.checker)
-        hears, events = node.listener, self.events.setdefault(number, [])
+        forward, events = node.listener, self.events.setdefault(number, [])
 
         def listen(event: group.EngineEvent) -> None:
             events.append(event)
-            hears(event)
+            forward(event)
 
         node.listener = listen
         return node, manager
 
     def stop(self, number: int) -> None:
         self.managers.pop(number).kill()
-        self.checker.crashed(number)
+        self.checker.on_crashed(number)
         self.nodes.pop(number).stop()
 
-    def change(self, following: Agreed, delays_ns: dict[int, int]) -> None:
+    def change(self, new_settings: Agreed, delays_ns: dict[int, int]) -> None:
         """Send the new settings to each running node after its delay in `delays_ns` (0 by default)."""
-        self.agreed = following
-        asked = group.Reconfigure(agreed=following)
+        self.agreed = new_settings
+        request = group.Reconfigure(agreed=new_settings)
         for number, node in self.nodes.items():
-            if following.name_of(number) is None:
-                self.checker.removed(number)
+            if new_settings.name_of(number) is None:
+                self.checker.on_removed(number)
             else:
-                self.world.after(delays_ns.get(number, 0) + 1, partial(node.request, asked))
+                self.world.after(delays_ns.get(number, 0) + 1, partial(node.request, request))
 
-    def talk(self) -> None:
+    def submit_periodically(self) -> None:
         """Make every manager submit a message periodically, for the rest of the run."""
         for manager in list(self.managers.values()):
             manager.submit(100)
-        self.world.after(TALK_NS, self.talk)
+        self.world.after(SUBMIT_INTERVAL_NS, self.submit_periodically)
 
     def run(self, seconds: float) -> None:
         self.world.run_until(self.world.now + int(seconds * SECOND))
@@ -125,18 +125,18 @@ class ChangingCluster:
         views = [event.view for event in self.events[number] if isinstance(event, group.ViewChanged)]
         return tuple(views[-1].members) if views else ()
 
-    def are_together(self) -> bool:
-        everybody = tuple(sorted(self.nodes))
-        return all(self.members(number) == everybody for number in everybody)
+    def has_common_view(self) -> bool:
+        all_nodes = tuple(sorted(self.nodes))
+        return all(self.members(number) == all_nodes for number in all_nodes)
 
-    def run_until_together(self, seconds: float) -> None:
+    def run_until_common_view(self, seconds: float) -> None:
         until = self.world.now + int(seconds * SECOND)
-        while not self.are_together():
+        while not self.has_common_view():
             if self.world.now >= until:
-                raise Violation(f"at {self.world.now / SECOND:.3f} s: not together: {self.checker.divergence()}")
+                raise Violation(f"at {self.world.now / SECOND:.3f} s: not together: {self.checker.format_divergence()}")
             self.run(0.01)
 
-    def settled(self) -> bool:
+    def is_settled(self) -> bool:
         """Return whether all engines use the newest settings and no longer the old ones."""
         engines = [node.engine for node in self.nodes.values()]
         return all(
@@ -158,19 +158,19 @@ class ChangesRun(msgspec.Struct):
 
 def run_changes(seed: int, changes: int = 4) -> ChangesRun:
     """Run one seed with this number of settings changes."""
-    chance = random.Random(f"changes {seed}")
-    nodes = tuple(range(1, chance.randint(2, 4) + 1))
+    rng = random.Random(f"changes {seed}")
+    nodes = tuple(range(1, rng.randint(2, 4) + 1))
     networks = list(NETWORKS)
-    chance.shuffle(networks)
-    links = {number: networks[number] for number in range(chance.randint(1, 2))}
-    first = agreed(nodes, links, chance.choice(TOKENS_MS))
-    cluster = ChangingCluster(seed, first, chance.choice((0.0, 0.02, 0.1)))
+    rng.shuffle(networks)
+    links = {number: networks[number] for number in range(rng.randint(1, 2))}
+    first = make_settings(nodes, links, rng.choice(TOKENS_MS))
+    cluster = ChangingCluster(seed, first, rng.choice((0.0, 0.02, 0.1)))
     run = ChangesRun(seed)
     try:
-        cluster.run_until_together(20)
-        cluster.talk()
+        cluster.run_until_common_view(20)
+        cluster.submit_periodically()
         for _ in range(changes):
-            _one_change(cluster, run, chance)
+            _run_change(cluster, run, rng)
         run.deliveries = cluster.checker.deliveries
         run.views = cluster.checker.views
     except Violation as violation:
@@ -179,42 +179,42 @@ def run_changes(seed: int, changes: int = 4) -> ChangesRun:
     return run
 
 
-def _one_change(cluster: ChangingCluster, run: ChangesRun, chance: random.Random) -> None:
+def _run_change(cluster: ChangingCluster, run: ChangesRun, rng: random.Random) -> None:
     """Apply one random change of the settings, wait until it is complete, and check the nodes that stay."""
     former = cluster.agreed
-    kinds = tuple(chance.sample(KINDS, chance.choice((1, 1, 2, 3))))
-    following = former
+    kinds = tuple(rng.sample(KINDS, rng.choice((1, 1, 2, 3))))
+    new_settings = former
     for kind in kinds:
-        following = _drawn(kind, following, chance)
-    following = msgspec.structs.replace(following, epoch=former.epoch + 1)
+        new_settings = _draw_settings(kind, new_settings, rng)
+    new_settings = msgspec.structs.replace(new_settings, epoch=former.epoch + 1)
     run.changes.append("+".join(kinds))
     cluster.world.note(
         "changes",
-        f"{kinds}: nodes {[n.id for n in following.nodes]} token {following.token_ms} "
-        f"links {[(link.number, _network(link)) for link in following.links]}",
+        f"{kinds}: nodes {[n.id for n in new_settings.nodes]} token {new_settings.token_ms} "
+        f"links {[(link.number, _network(link)) for link in new_settings.links]}",
     )
-    stay = tuple(node.id for node in following.nodes if node.id in cluster.nodes)
-    marks = {number: len(cluster.events[number]) for number in stay}
-    slowest = chance.choice((0.0, 0.3, 4.0))
-    cluster.change(following, {number: int(chance.uniform(0, slowest) * SECOND) for number in stay})
-    added = [node.id for node in following.nodes if node.id not in cluster.nodes]
-    gone = [number for number in cluster.nodes if following.name_of(number) is None]
+    staying = tuple(node.id for node in new_settings.nodes if node.id in cluster.nodes)
+    event_counts = {number: len(cluster.events[number]) for number in staying}
+    slowest = rng.choice((0.0, 0.3, 4.0))
+    cluster.change(new_settings, {number: int(rng.uniform(0, slowest) * SECOND) for number in staying})
+    added = [node.id for node in new_settings.nodes if node.id not in cluster.nodes]
+    removed = [number for number in cluster.nodes if new_settings.name_of(number) is None]
     for number in added:
-        cluster.run(chance.uniform(0, slowest) / len(added))
+        cluster.run(rng.uniform(0, slowest) / len(added))
         cluster.start(number)
-    cluster.run(slowest + 5 * max(former.token_ms, following.token_ms) / 1000 + 1)
-    for number in gone:
+    cluster.run(slowest + 5 * max(former.token_ms, new_settings.token_ms) / 1000 + 1)
+    for number in removed:
         cluster.stop(number)
-    cluster.run_until_together(60)
-    while not cluster.settled():
+    cluster.run_until_common_view(60)
+    while not cluster.is_settled():
         cluster.run(0.1)
         if cluster.world.now > 10_000 * SECOND:
             raise Violation("the settings are not settled")
-    for number in stay:
-        _check_stayed(number, cluster.events[number][marks[number] :], stay)
+    for number in staying:
+        _check_staying_node(number, cluster.events[number][event_counts[number] :], staying)
 
 
-def _drawn(kind: str, former: Agreed, chance: random.Random) -> Agreed:
+def _draw_settings(kind: str, former: Agreed, rng: random.Random) -> Agreed:
     """Return settings with one random change of this kind, or unchanged settings if that kind is not possible."""
     nodes = tuple(node.id for node in former.nodes)
     links = {link.number: _network(link) for link in former.links}
@@ -222,20 +222,20 @@ def _drawn(kind: str, former: Agreed, chance: random.Random) -> Agreed:
     token_ms = former.token_ms
     match kind:
         case "add-node" if len(nodes) < NODES:
-            away = [number for number in range(1, NODES + 1) if number not in nodes]
-            nodes += tuple(chance.sample(away, chance.randint(1, min(3, len(away)))))
+            unused = [number for number in range(1, NODES + 1) if number not in nodes]
+            nodes += tuple(rng.sample(unused, rng.randint(1, min(3, len(unused)))))
         case "remove-node" if len(nodes) > 2:
-            gone = chance.choice(nodes)
-            nodes = tuple(number for number in nodes if number != gone)
+            removed = rng.choice(nodes)
+            nodes = tuple(number for number in nodes if number != removed)
         case "add-link" if free:
             links[max(links) + 1] = free[0]
         case "remove-link" if len(links) > 1:
-            del links[chance.choice(sorted(links))]
+            del links[rng.choice(sorted(links))]
         case "move-link" if free:
-            links[chance.choice(sorted(links))] = free[0]
+            links[rng.choice(sorted(links))] = free[0]
         case "token":
-            token_ms = chance.choice(TOKENS_MS)
-    return agreed(nodes, links, token_ms, former.epoch)
+            token_ms = rng.choice(TOKENS_MS)
+    return make_settings(nodes, links, token_ms, former.epoch)
 
 
 def _network(link: Link) -> str:
@@ -243,12 +243,12 @@ def _network(link: Link) -> str:
     return next(iter(link.addresses.values())).partition(":")[0]
 
 
-def _check_stayed(number: int, events: list[group.EngineEvent], stay: tuple[int, ...]) -> None:
+def _check_staying_node(number: int, events: list[group.EngineEvent], staying: tuple[int, ...]) -> None:
     """Check that every view in `events` has all the nodes that stay, and that no submission was lost."""
     for event in events:
-        if isinstance(event, group.ViewChanged) and not set(stay) <= set(event.view.members):
+        if isinstance(event, group.ViewChanged) and not set(staying) <= set(event.view.members):
             raise Violation(
-                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {stay}, who stay"
+                f"node {number}: view {event.view.id} of {event.view.members} lacks some of {staying}, who stay"
             )
         if isinstance(event, group.SubmissionLost):
             raise Violation(f"node {number}: a submission is lost: {event.cause}")

@@ -53,7 +53,7 @@ class _Run(msgspec.Struct):
     last: dict[int, tuple[int, int]] = msgspec.field(default_factory=dict)  # sender -> (run, token)
     has_left: bool = False
     room: int | None = None
-    moved_at: int = 0  # time of the last delivery or view, or of the submission that began the wait
+    progress_at: int = 0  # time of the last delivery or view, or of the submission that began the wait
 
 
 class _Change(msgspec.Struct):
@@ -83,7 +83,7 @@ class GroupChecker:
         self._paused_at: dict[int, int] = {}  # the start of each node's latest pause
         # node -> (time of the pause, time of the resumption, nodes of its view before)
         self._woken: dict[int, tuple[int, int, tuple[int, ...]]] = {}
-        self._everyone: set[int] = set()
+        self._all_nodes: set[int] = set()
         self._last_pause_at = -(10**18)
         self.changes = 0  # counts the events that can establish or break convergence
         self.views = 0
@@ -92,68 +92,68 @@ class GroupChecker:
         self.lost = 0
         self.pauses_watched = 0
 
-    def started(self, node: int) -> None:
+    def on_started(self, node: int) -> None:
         self.changes += 1
-        self._everyone.add(node)
+        self._all_nodes.add(node)
         self._up_since[node] = self._world.now
 
-    def crashed(self, node: int) -> None:
+    def on_crashed(self, node: int) -> None:
         self.changes += 1
         self._up_since.pop(node, None)
         self._runs.pop(node, None)
         self._paused.pop(node, None)
         self._woken.pop(node, None)
 
-    def removed(self, node: int) -> None:
+    def on_removed(self, node: int) -> None:
         """Record that a node was removed from the settings. It still runs, but no view has to include it."""
         self._up_since.pop(node, None)
 
-    def joined(self, node: int, run: int) -> None:
+    def on_joined(self, node: int, run: int) -> None:
         self.changes += 1
         self._runs[node] = _Run(run)
 
-    def left(self, node: int) -> None:
+    def on_left(self, node: int) -> None:
         """Record that the manager asked to leave. Its submissions are still answered, and then no more events come."""
         self.changes += 1
         self._runs[node].has_left = True
 
-    def killed(self, node: int) -> None:
+    def on_killed(self, node: int) -> None:
         self.changes += 1
         self._runs.pop(node, None)
 
-    def submitted(self, node: int, token: int, payload: bytes) -> None:
+    def on_submitted(self, node: int, token: int, payload: bytes) -> None:
         self.changes += 1
         run = self._runs[node]
         if not run.pending:
-            run.moved_at = self._world.now
+            run.progress_at = self._world.now
         run.pending[token] = payload
         self._submitted[payload] = node
         self.submissions += 1
 
-    def paused(self, node: int) -> None:
+    def on_paused(self, node: int) -> None:
         self._paused[node] = self._last_pause_at = self._paused_at[node] = self._world.now
         self._woken.pop(node, None)
 
-    def resumed(self, node: int) -> None:
+    def on_resumed(self, node: int) -> None:
         since = self._paused.pop(node, self._world.now)
         run = self._runs.get(node)
         if self._world.now - since > self._token_ns and run is not None and run.view is not None:
             self._woken[node] = (since, self._world.now, tuple(run.view.nodes))
 
-    def observed(self, node: int, event: group.EngineEvent) -> None:
+    def on_event(self, node: int, event: group.EngineEvent) -> None:
         """Check an event that the engine of `node` has sent to its manager."""
         self.changes += 1
         run = self._runs.get(node)
         if run is None:
             return
         if isinstance(event, group.ViewChanged | group.Delivered):
-            run.moved_at = self._world.now
+            run.progress_at = self._world.now
         match event:
             case group.ViewChanged(view=view):
                 self._note(node, f"VIEW {view.id} nodes={view.nodes} members={view.members} with={view.transitional}")
                 self._on_view(node, run, view)
             case group.Delivered():
-                self._note(node, f"GOT {_brief(event.payload)} in {event.view}")
+                self._note(node, f"GOT {_message_name(event.payload)} in {event.view}")
                 self._on_delivered(node, run, event)
             case group.SubmissionLost(token=token, cause=cause):
                 self._note(node, f"LOST {token} {cause}")
@@ -185,14 +185,14 @@ class GroupChecker:
         if former is not None and _key(former.id) == key:
             if view.id.minor != former.id.minor + 1:
                 self._fail(node, f"from view {former.id} to {view.id}")
-            self._entry(node, run, key, f"view {view.id.minor}")
+            self._check_entry(node, run, key, f"view {view.id.minor}")
             if not set(former.members) & set(view.members) >= set(view.transitional):
                 self._fail(node, f"transitional of {view.id} is more than who stayed: {view}")
         else:
-            self._begin(node, run, view, key, former, position)
+            self._enter_view(node, run, view, key, former, position)
         run.view = view
 
-    def _begin(
+    def _enter_view(
         self, node: int, run: _Run, view: group.View, key: ViewKey, former: group.View | None, position: int | None
     ) -> None:
         if view.id.minor == 0:
@@ -202,38 +202,40 @@ class GroupChecker:
             if view.id.coordinator == node:
                 self._check_reach(node, view)
                 self._check_left_out(node, view)
-            self._check_accusation(node, view)
+            self._check_view_after_pause(node, view)
         else:
             run.position, run.early = None, []
-            self._entry(node, run, key, f"view {view.id.minor}")
+            self._check_entry(node, run, key, f"view {view.id.minor}")
 
     def _compare_change(
         self, node: int, run: _Run, view: group.View, key: ViewKey, former: group.View | None, position: int | None
     ) -> None:
         """Check that members that move from one view to the next together have delivered the same messages."""
-        mine = _Change(_key(former.id) if former else (0, 0), position, tuple(view.transitional), run.number)
+        change = _Change(_key(former.id) if former else (0, 0), position, tuple(view.transitional), run.number)
         changes = self._changes.setdefault(key, {})
-        for other, theirs in changes.items():
-            together = other in mine.transitional
-            if together != (node in theirs.transitional):
+        for other, other_change in changes.items():
+            together = other in change.transitional
+            if together != (node in other_change.transitional):
                 self._fail(node, f"in view {view.id} nodes {node} and {other} differ on whether they came together")
             if not together:
                 continue
-            if theirs.former != mine.former:
-                self._fail(
-                    node, f"{node} and {other} come to {view.id} together from {mine.former} and {theirs.former}"
-                )
-            if None not in (position, theirs.position) and position != theirs.position:
+            if other_change.former != change.former:
                 self._fail(
                     node,
-                    f"{node} and {other} went from {mine.former} to {view.id} after "
-                    f"{position} and {theirs.position} entries",
+                    f"{node} and {other} come to {view.id} together from {change.former} and {other_change.former}",
                 )
-            if set(mine.transitional) != set(theirs.transitional):
+            if None not in (position, other_change.position) and position != other_change.position:
                 self._fail(
-                    node, f"transitional of {view.id}: {mine.transitional} at {node}, {theirs.transitional} at {other}"
+                    node,
+                    f"{node} and {other} went from {change.former} to {view.id} after "
+                    f"{position} and {other_change.position} entries",
                 )
-        changes[node] = mine
+            if set(change.transitional) != set(other_change.transitional):
+                self._fail(
+                    node,
+                    f"transitional of {view.id}: {change.transitional} at {node}, {other_change.transitional} at {other}",
+                )
+        changes[node] = change
 
     def _on_delivered(self, node: int, run: _Run, event: group.Delivered) -> None:
         self.deliveries += 1
@@ -244,22 +246,24 @@ class GroupChecker:
         if event.sender not in view.members:
             self._fail(node, f"sender {event.sender} is no member of {view.id}")
         if self._submitted.get(event.payload) != event.sender:
-            self._fail(node, f"{event.sender} never submitted {_brief(event.payload)}")
+            self._fail(node, f"{event.sender} never submitted {_message_name(event.payload)}")
         if event.payload in run.seen:
-            self._fail(node, f"{_brief(event.payload)} is delivered twice")
+            self._fail(node, f"{_message_name(event.payload)} is delivered twice")
         run.seen.add(event.payload)
-        number = _number(event.payload)
+        number = _message_number(event.payload)
         if number <= run.last.get(event.sender, (0, 0)):
-            self._fail(node, f"{_brief(event.payload)} of {event.sender} comes after {run.last[event.sender]}")
+            self._fail(node, f"{_message_name(event.payload)} of {event.sender} comes after {run.last[event.sender]}")
         run.last[event.sender] = number
         if event.sender == node and number[0] == run.number:
             if event.token is None or run.pending.pop(event.token, None) != event.payload:
-                self._fail(node, f"own message {_brief(event.payload)} with token {event.token} has no open submission")
+                self._fail(
+                    node, f"own message {_message_name(event.payload)} with token {event.token} has no open submission"
+                )
         elif event.token is not None:
             self._fail(node, f"message of another carries token {event.token}")
-        self._entry(node, run, _key(view.id), _brief(event.payload))
+        self._check_entry(node, run, _key(view.id), _message_name(event.payload))
 
-    def _entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
+    def _check_entry(self, node: int, run: _Run, key: ViewKey, entry: str) -> None:
         """Check the next entry that this member sees against the view's order, or append it to that order."""
         order = self._orders.setdefault(key, _Order())
         if run.position is None:
@@ -271,18 +275,18 @@ class GroupChecker:
             entries, run.early = run.early, []
         else:
             entries = [entry]
-        for each in entries:
+        for next_entry in entries:
             if run.position < len(order.entries):
-                if order.entries[run.position] != each:
+                if order.entries[run.position] != next_entry:
                     self._fail(
                         node,
-                        f"entry {run.position} of view {key} is {each!r} here and "
+                        f"entry {run.position} of view {key} is {next_entry!r} here and "
                         f"{order.entries[run.position]!r} elsewhere",
                     )
             else:
-                order.entries.append(each)
-                if each.startswith("view "):
-                    order.positions[each] = run.position
+                order.entries.append(next_entry)
+                if next_entry.startswith("view "):
+                    order.positions[next_entry] = run.position
             run.position += 1
 
     def _check_reach(self, node: int, view: group.View) -> None:
@@ -303,7 +307,7 @@ class GroupChecker:
         quiet_since = self._world.now - QUIET_TOKENS * self._token_ns
         if self._network.last_fault_at > quiet_since or self._last_pause_at > quiet_since:
             return
-        if 2 * len(view.nodes) <= len(self._everyone):
+        if 2 * len(view.nodes) <= len(self._all_nodes):
             return
         for other, since in sorted(self._up_since.items()):
             if other not in view.nodes and since < self._world.now - STEADY_TOKENS * self._token_ns:
@@ -311,7 +315,7 @@ class GroupChecker:
                     node, f"view {view.id} lacks {other}, which has run without trouble since {since / SECOND:.3f}"
                 )
 
-    def _check_accusation(self, node: int, view: group.View) -> None:
+    def _check_view_after_pause(self, node: int, view: group.View) -> None:
         """Check that a node's first view after a pause includes every peer that was running and reachable all the time."""
         woken = self._woken.pop(node, None)
         if woken is None:
@@ -323,8 +327,8 @@ class GroupChecker:
             up_since = self._up_since.get(other)
             if up_since is None or up_since > paused_at or other in self._paused or other in self._woken:
                 continue
-            apart = [self._network.unreachable_since(*pair) for pair in ((node, other), (other, node))]
-            if not self._was_quiet(paused_at) or apart != [None, None]:
+            unreachable_since = [self._network.unreachable_since(*pair) for pair in ((node, other), (other, node))]
+            if not self._was_quiet(paused_at) or unreachable_since != [None, None]:
                 continue
             self._fail(
                 node,
@@ -336,7 +340,7 @@ class GroupChecker:
     def _was_quiet(self, since: int) -> bool:
         return self._network.last_fault_at < since - 2 * self._token_ns
 
-    def look(self) -> None:
+    def check_progress(self) -> None:
         """Check that no node is stalled. Call this periodically.
 
         An unreachable node does not remain a member for long, so it cannot block delivery for long.
@@ -346,8 +350,8 @@ class GroupChecker:
             return
         for node, run in sorted(self._runs.items()):
             was_paused = self._paused_at.get(node, -REJOINING_NS) > limit - REJOINING_NS
-            if run.pending and run.view is not None and run.moved_at < limit and not was_paused:
-                since = run.moved_at / SECOND
+            if run.pending and run.view is not None and run.progress_at < limit and not was_paused:
+                since = run.progress_at / SECOND
                 self._fail(
                     node,
                     f"{len(run.pending)} messages wait, and nothing has been delivered in {run.view.id} since {since:.3f}",
@@ -362,14 +366,14 @@ class GroupChecker:
                 return False
         return len({self._runs[node].view.id for node in joined}) <= 1  # type: ignore[union-attr]
 
-    def divergence(self) -> str:
+    def format_divergence(self) -> str:
         return "; ".join(
             f"{node}: {run.view.id if run.view else None} nodes={run.view.nodes if run.view else ()} "
             f"members={run.view.members if run.view else ()} open={len(run.pending)}"
             for node, run in sorted(self._runs.items())
         )
 
-    def at_rest(self) -> None:
+    def check_idle(self) -> None:
         """Check the idle cluster: no submission is pending, and every member has seen all entries of its view."""
         for node, run in sorted(self._runs.items()):
             if run.pending:
@@ -404,12 +408,12 @@ def _key(view_id: ViewId) -> ViewKey:
     return (view_id.counter, view_id.coordinator)
 
 
-def _brief(payload: bytes) -> str:
+def _message_name(payload: bytes) -> str:
     """Return the name at the start of a payload: "node.run.token"."""
     return payload.split(b" ", 1)[0].decode()
 
 
-def _number(payload: bytes) -> tuple[int, int]:
+def _message_number(payload: bytes) -> tuple[int, int]:
     """Return the manager's run and the token from the name of a payload."""
     _, run, token = payload.split(b" ", 1)[0].split(b".")
     return int(run), int(token)

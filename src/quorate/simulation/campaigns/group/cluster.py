@@ -26,7 +26,7 @@ from quorate.core.messaging.interface import (
     Effect,
     EngineReport,
     Event,
-    LinkTrouble,
+    LinkProblem,
     ManagerGone,
     ManagerRequest,
     PacketReceived,
@@ -51,7 +51,7 @@ from .checkers import GroupChecker
 SEAL = bytes(wire.SEAL_BYTES)
 SOCKET_DELAY_NS = 30_000  # manager to engine
 CLUSTER = "simulated"
-TODAY = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
+CURRENT_VERSIONS = (wire.VERSION_OLDEST, wire.VERSION_NEWEST)
 RELEASES = (
     ((1, 1), (1, 2)),
     ((1, 2), (2, 3)),
@@ -65,7 +65,7 @@ Listener = Callable[[group.EngineEvent], None]
 
 
 def engine_configuration(
-    node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = TODAY, **shared: int
+    node: int, nodes: int, links: tuple[str, ...], token_ms: int, speaks: Versions = CURRENT_VERSIONS, **shared: int
 ) -> EngineConfiguration:
     """Build the engine configuration of `node` in a cluster of the nodes 1..`nodes`.
 
@@ -78,12 +78,12 @@ def engine_configuration(
     return EngineConfiguration(
         agreed=msgspec.structs.replace(agreed, **shared),
         node=NodeId(node),
-        nodes=tuple(NodeConfiguration(id=NodeId(each.id), name=each.name) for each in members),
+        nodes=tuple(NodeConfiguration(id=NodeId(member.id), name=member.name) for member in members),
         links=tuple(
             LinkConfiguration(
                 name=name,
                 number=number,
-                kind=_kind(name),
+                kind=_link_kind(name),
                 peers=tuple((NodeId(n), f"{name}:{n}") for n in ids if n != node),
                 mtu_bytes=256 if name.startswith("serial") else 1400,
                 bytes_per_second=11_500 if name.startswith("serial") else 0,
@@ -95,19 +95,19 @@ def engine_configuration(
     )
 
 
-_WRITTEN = tuple(bytes(byte ^ version for byte in range(256)) for version in range(16))
+_SCRAMBLE_TABLES = tuple(bytes(byte ^ version for byte in range(256)) for version in range(16))
 
 
-def _written(body: bytes, version: int) -> bytes:
+def _scramble(body: bytes, version: int) -> bytes:
     """Scramble or unscramble a body by protocol version, so that a node without that version cannot decode it."""
-    return body if version == wire.VERSION_OLDEST else body.translate(_WRITTEN[version])
+    return body if version == wire.VERSION_OLDEST else body.translate(_SCRAMBLE_TABLES[version])
 
 
-def _is_of_mtu_search(packet: wire.Packet) -> bool:
+def _is_mtu_probe(packet: wire.Packet) -> bool:
     return isinstance(packet, wire.Challenge | wire.ChallengeAnswer) and packet.nonce < 0
 
 
-def _kind(link: str) -> LinkKind:
+def _link_kind(link: str) -> LinkKind:
     return next((kind for kind in LinkKind if link.startswith(kind.value)), LinkKind.UDP)
 
 
@@ -136,27 +136,29 @@ class EngineNode:
         self._stored_counter = 0
         self.incarnation = 0
         self._sequences: dict[int, int] = {}  # by link number
-        self._follow(configuration, {})
+        self._update_routes(configuration, {})
         self._gatekeeper = Gatekeeper(())
         # per peer: the latest life (start count) that this engine has heard from
         self._lives: dict[int, int] = {}
         network.attach(self.id, self._on_datagram)
 
-    def _follow(self, configuration: EngineConfiguration, former: dict[tuple[int, int], tuple[str, ...]]) -> None:
+    def _update_routes(
+        self, configuration: EngineConfiguration, former: dict[tuple[int, int], tuple[str, ...]]
+    ) -> None:
         """Record the networks that reach each peer on each link, just as the host's driver opens its sockets.
 
         The routes in `former` are kept.
         """
-        self._follows = configuration
+        self._routed_configuration = configuration
         self._links = {link.name: link for link in configuration.links}
         self._names = {link.number: link.name for link in configuration.links}
-        self._ways = dict(former)
+        self._routes = dict(former)
         for link in configuration.links:
             for peer, address in link.peers:
-                way = address.partition(":")[0]
-                known = self._ways.get((link.number, int(peer)), ())
-                if way not in known:
-                    self._ways[link.number, int(peer)] = (*known, way)
+                network_name = address.partition(":")[0]
+                known = self._routes.get((link.number, int(peer)), ())
+                if network_name not in known:
+                    self._routes[link.number, int(peer)] = (*known, network_name)
 
     @property
     def is_up(self) -> bool:
@@ -170,7 +172,7 @@ class EngineNode:
         self.computer.switch_on()
         self.incarnation = self._random.getrandbits(128)
         self._sequences = {}
-        self._follow(self.configuration, {})
+        self._update_routes(self.configuration, {})
         self._gatekeeper = Gatekeeper(tuple(n.id for n in self.configuration.nodes if int(n.id) != self.id))
         self.engine = self._make_engine(self.configuration)
         self._lives = {}
@@ -199,20 +201,20 @@ class EngineNode:
 
         self.world.after(SOCKET_DELAY_NS, arrive)
 
-    def manager_gone(self, cause: str) -> None:
+    def on_manager_gone(self, cause: str) -> None:
         self.computer.receive(lambda: self.handle(ManagerGone(cause=cause)))
 
     def handle(self, event: Event) -> None:
         if self.engine is None:
             return
         effects = self.engine.handle(event, self.world.now)
-        if self.engine.configuration is not self._follows:
-            self._gatekeeper.follow(tuple(n.id for n in self.engine.configuration.nodes if int(n.id) != self.id))
-            self._follow(self.engine.configuration, {} if self.engine.is_settled else self._ways)
+        if self.engine.configuration is not self._routed_configuration:
+            self._gatekeeper.set_peers(tuple(n.id for n in self.engine.configuration.nodes if int(n.id) != self.id))
+            self._update_routes(self.engine.configuration, {} if self.engine.is_settled else self._routes)
         for effect in effects:
-            self._carry_out(effect)
+            self._execute(effect)
 
-    def _carry_out(self, effect: Effect) -> None:
+    def _execute(self, effect: Effect) -> None:
         match effect:
             case SendPacket():
                 self._send(effect.link, effect.peers, effect.packet, effect.version, effect.datagram_bytes)
@@ -236,17 +238,17 @@ class EngineNode:
             raise Violation(f"node {self.id} speaks {oldest} to {newest} and writes version {version}")
         if link not in self._links:
             return  # the link has been closed in the meantime
-        by = self._links[link]
+        link_config = self._links[link]
         reached: dict[str, list[int]] = {}
-        for peer in by.widened(peers, packet):
-            for way in self._ways.get((by.number, int(peer)), ()):
-                reached.setdefault(way, []).append(int(peer))
-        body = _written(wire.encode(packet), version) + SEAL
-        for way, there in reached.items():
-            datagram = self._header(by.number, version).pack() + body
+        for peer in link_config.recipients(peers, packet):
+            for network_name in self._routes.get((link_config.number, int(peer)), ()):
+                reached.setdefault(network_name, []).append(int(peer))
+        body = _scramble(wire.encode(packet), version) + SEAL
+        for network_name, receivers in reached.items():
+            datagram = self._header(link_config.number, version).pack() + body
             if len(datagram) > wire.PACKET_BYTES_MAX:
                 raise Violation(f"a packet of {len(datagram)} bytes: {type(packet).__name__}")
-            frames = 1 if by.is_slow else -(-len(datagram) // by.mtu_bytes)
+            frames = 1 if link_config.is_slow else -(-len(datagram) // link_config.mtu_bytes)
             if (
                 frames > 1
                 and version < wire.LARGE_BLOCKS_SINCE
@@ -255,13 +257,13 @@ class EngineNode:
                 raise Violation(
                     f"blocks of {len(datagram)} bytes in a packet of version {version}, which cannot go in parts"
                 )
-            frame_bytes = datagram_bytes or by.mtu_bytes
+            frame_bytes = datagram_bytes or link_config.mtu_bytes
             frames = -(-len(datagram) // datagram_bytes) if datagram_bytes else frames
-            for node in there:
-                if _is_of_mtu_search(packet):
-                    self.network.send_aside(way, self.id, node, datagram)
+            for node in receivers:
+                if _is_mtu_probe(packet):
+                    self.network.send_aside(network_name, self.id, node, datagram)
                 else:
-                    self.network.send(way, self.id, node, datagram, frames, frame_bytes)
+                    self.network.send(network_name, self.id, node, datagram, frames, frame_bytes)
 
     def _header(self, number: int, version: int) -> wire.Header:
         self._sequences[number] = self._sequences.get(number, 0) + 1
@@ -277,39 +279,39 @@ class EngineNode:
         )
 
     def _on_datagram(self, link: str, source: int, datagram: bytes) -> None:
-        self.computer.receive(lambda: self._arrived(link, datagram), may_be_lost=True)
+        self.computer.receive(lambda: self._process_datagram(link, datagram), may_be_lost=True)
 
-    def _arrived(self, way: str, datagram: bytes) -> None:
+    def _process_datagram(self, network_name: str, datagram: bytes) -> None:
         header = wire.unpack_header(datagram)
         source = NodeId(header.source)
-        if way not in self._ways.get((header.link, header.source), ()) or header.link not in self._names:
+        if network_name not in self._routes.get((header.link, header.source), ()) or header.link not in self._names:
             is_known = self.engine is not None and source in self.engine.detector.peers
             peer = source if is_known else None
-            self.handle(LinkTrouble(code="garbage" if is_known else "unknown-node", peer=peer, link=way))
+            self.handle(LinkProblem(code="garbage" if is_known else "unknown-node", peer=peer, link=network_name))
             return
         link = self._names[header.link]
         if self._gatekeeper.is_replay(source, header.link, header.incarnation, header.sequence):
-            self.handle(LinkTrouble(code="replay", peer=source, link=link))
+            self.handle(LinkProblem(code="replay", peer=source, link=link))
             return
         oldest, newest = self.configuration.speaks
         if not oldest <= header.version <= newest:
-            told = (("oldest", str(header.oldest)), ("version", str(header.version)))
-            self.handle(LinkTrouble(code="version", peer=source, link=link, fields=told))
+            fields = (("oldest", str(header.oldest)), ("version", str(header.version)))
+            self.handle(LinkProblem(code="version", peer=source, link=link, fields=fields))
             return
-        packet = wire.decode(_written(datagram[wire.HEADER_BYTES : -wire.SEAL_BYTES], header.version))
-        outcome = self._gatekeeper.opened(
+        packet = wire.decode(_scramble(datagram[wire.HEADER_BYTES : -wire.SEAL_BYTES], header.version))
+        outcome = self._gatekeeper.check_packet(
             source,
             header.link,
             header.incarnation,
             header.sequence,
             packet,
             self.world.now,
-            (self._probe_random if _is_of_mtu_search(packet) else self._random).getrandbits(63),
+            (self._probe_random if _is_mtu_probe(packet) else self._random).getrandbits(63),
         )
         for answer in outcome.answers:
             self._send(link, (source,), answer, header.version)
         if outcome.code is not None:
-            self.handle(LinkTrouble(code=outcome.code, peer=source, link=link))
+            self.handle(LinkProblem(code=outcome.code, peer=source, link=link))
         if outcome.deliver:
             self._check_life(header)
             self.handle(
@@ -350,12 +352,12 @@ class StubManager:
             return
         self._run += 1
         self.is_joined = True
-        self._checker.joined(self._node.id, self._run)
+        self._checker.on_joined(self._node.id, self._run)
         self._node.request(group.Join(incarnation=self._random.getrandbits(64) | 1))
 
     def leave(self) -> None:
         if self.is_joined:
-            self._checker.left(self._node.id)
+            self._checker.on_left(self._node.id)
             self._node.request(group.Leave())
             self.is_joined = False
 
@@ -363,12 +365,12 @@ class StubManager:
         """Kill the manager process. Its engine sees the socket close."""
         if self.is_joined:
             self.vanish()
-            self._node.manager_gone("killed")
+            self._node.on_manager_gone("killed")
 
     def vanish(self) -> None:
         """Let the manager process die together with its computer, without a notice to the engine."""
         if self.is_joined:
-            self._checker.killed(self._node.id)
+            self._checker.on_killed(self._node.id)
             self.is_joined = False
 
     def submit(self, size: int, bulk: bool = False) -> None:
@@ -377,11 +379,11 @@ class StubManager:
         self._token += 1
         name = b"%d.%d.%d " % (self._node.id, self._run, self._token)
         payload = name + bytes(max(0, size - len(name)))
-        self._checker.submitted(self._node.id, self._token, payload)
+        self._checker.on_submitted(self._node.id, self._token, payload)
         self._node.request(group.Submit(token=self._token, payload=payload, bulk=bulk))
 
     def _on_event(self, event: group.EngineEvent) -> None:
-        self._checker.observed(self._node.id, event)
+        self._checker.on_event(self._node.id, event)
 
 
 class GroupCluster:
@@ -404,9 +406,12 @@ class GroupCluster:
                 self.network.conditions[link].bytes_per_second = 11_500
         self.token_ns = token_ms * MILLISECOND
         self.checker = GroupChecker(self.world, self.network, self.token_ns)
-        configurations = [engine_configuration(n, nodes, links, token_ms, TODAY, **shared) for n in range(1, nodes + 1)]
+        configurations = [
+            engine_configuration(n, nodes, links, token_ms, CURRENT_VERSIONS, **shared) for n in range(1, nodes + 1)
+        ]
         self.nodes = {
-            int(each.node): EngineNode(self.world, self.network, each, make_engine) for each in configurations
+            int(configuration.node): EngineNode(self.world, self.network, configuration, make_engine)
+            for configuration in configurations
         }
         self.managers = {n: StubManager(node, self.checker) for n, node in self.nodes.items()}
 
@@ -415,25 +420,25 @@ class GroupCluster:
     def start(self, *nodes: int) -> None:
         for node in nodes or tuple(self.nodes):
             self.nodes[node].start()
-            self.checker.started(node)
+            self.checker.on_started(node)
             self.managers[node].join()
 
     def crash(self, node: int) -> None:
         self.managers[node].vanish()
-        self.checker.crashed(node)
+        self.checker.on_crashed(node)
         self.nodes[node].crash()
 
     def stop(self, node: int) -> None:
         self.managers[node].kill()
-        self.checker.crashed(node)
+        self.checker.on_crashed(node)
         self.nodes[node].stop()
 
     def pause(self, node: int) -> None:
         self.nodes[node].computer.pause()
-        self.checker.paused(node)
+        self.checker.on_paused(node)
 
     def resume(self, node: int) -> None:
-        self.checker.resumed(node)
+        self.checker.on_resumed(node)
         self.nodes[node].computer.resume()
 
     def run(self, seconds: float) -> None:
@@ -452,7 +457,7 @@ class GroupCluster:
         """Return the protocol version that each running node's view uses."""
         return {n: node.engine.protocol for n, node in self.nodes.items() if node.engine is not None}
 
-    def newest_shared(self) -> int:
+    def newest_shared_version(self) -> int:
         """Return the newest protocol version that all running nodes support."""
         return min(node.configuration.speaks[1] for node in self.nodes.values() if node.is_up)
 
@@ -464,10 +469,10 @@ class GroupCluster:
         """
         if self.checker.changes == self._diverged_at:
             return False  # the last check failed, and nothing has happened since
-        self._diverged_at = -1 if (is_so := self._is_converged()) else self.checker.changes
-        return is_so and self._all_hear()
+        self._diverged_at = -1 if (converged := self._is_converged()) else self.checker.changes
+        return converged and self._is_fully_connected()
 
-    def _all_hear(self) -> bool:
+    def _is_fully_connected(self) -> bool:
         """Return whether all running nodes hear each other. A node that has just lost a peer is about to leave the
         view.
         """

@@ -113,7 +113,7 @@ def _run(cluster: GroupCluster, rng: random.Random) -> None:
         raise Violation(f"the paths {sorted(limited)} have healed, and still get small packets")
     send_large_messages()
     cluster.run(1)
-    cluster.checker.at_rest()
+    cluster.checker.check_idle()
 
 
 def _limited_paths(cluster: GroupCluster) -> set[Path]:
@@ -128,4 +128,4 @@ def _limited_paths(cluster: GroupCluster) -> set[Path]:
 
 def _converge(cluster: GroupCluster, failure: str) -> None:
     if not cluster.run_while(lambda: not cluster.is_converged(), 5):
-        raise Violation(f"{failure}: {cluster.checker.divergence()}")
+        raise Violation(f"{failure}: {cluster.checker.format_divergence()}")

@@ -17,7 +17,7 @@ from quorate.core.membership import conclusion, neighbourhood
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.steadiness import Steadiness
 from quorate.core.messaging.changeover import Changeover
-from quorate.core.messaging.conversation import Conversation
+from quorate.core.messaging.conversation import OrderedDelivery
 from quorate.core.messaging.mtu_probes import MtuProbes
 from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
 from quorate.core.messaging.replay import Gatekeeper
@@ -46,7 +46,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
     is_of_token: bool = False  # it shows when the token timeout adapts
     is_of_mtu: bool = False  # it shows when a path has a small MTU
 
-    def shown_by(self, seed: int, nodes: int) -> GroupRun:
+    def run_seed(self, seed: int, nodes: int) -> GroupRun:
         """Run one seed of the simulation that can expose this bug. The caller must have applied the mutant."""
         if self.is_of_settings:
             return GroupRun(seed, nodes, run_changes(seed).violation)
@@ -57,7 +57,7 @@ class GroupMutant(msgspec.Struct, frozen=True):
         return run_group(seed, nodes, kinds=self.kinds)
 
     @contextmanager
-    def planted(self) -> Iterator[None]:
+    def patch(self) -> Iterator[None]:
         """Apply the patches for the duration of a `with` block."""
         patches = ((self.owner, self.attribute, self.replacement), *self.also)
         originals = [owner.__dict__[attribute] for owner, attribute, _ in patches]
@@ -70,13 +70,13 @@ class GroupMutant(msgspec.Struct, frozen=True):
                 setattr(owner, attribute, original)
 
 
-def _no_freeze(self: Conversation) -> None:
+def _no_freeze(self: OrderedDelivery) -> None:
     self.frozen = self.view is None
     self.pending = None
 
 
 def _no_fill(original: Callable[..., bool]) -> Callable[..., bool]:
-    def prepare(self: Conversation, install: wire.Install, now: int) -> bool:
+    def prepare(self: OrderedDelivery, install: wire.Install, now: int) -> bool:
         sections = tuple(
             wire.Section(
                 s.view, min(s.cut, self.log.received) if s.view == self.key else s.cut, s.sources, s.transitional
@@ -95,22 +95,22 @@ def _free_on_own_ack(self: OrderLog, stable: int) -> None:
 
 
 def _accept_lower_round(self: ViewChanges, peer: Any, packet: wire.Propose, now: int) -> None:
-    if packet.round == self._conversation.key or self._unheard(packet.members):
+    if packet.round == self._delivery.key or self._unheard(packet.members):
         return
     if packet.round != self.promised:
         self.promised = packet.round
         self._candidacy = None
         self._announcement = None
-        self._conversation.freeze()
-    self._outbox.control((peer,), self._conversation.standing(packet.round))
+        self._delivery.freeze()
+    self._outbox.send_control((peer,), self._delivery.state_packet(packet.round))
 
 
 def _install_any_round(self: ViewChanges, peer: Any, packet: wire.Install, now: int) -> None:
-    if packet.round == self._conversation.key:
-        self._conversation.confirm()
-    elif packet.round > self._conversation.key and self._conversation.prepare(packet, now):
+    if packet.round == self._delivery.key:
+        self._delivery.confirm()
+    elif packet.round > self._delivery.key and self._delivery.prepare(packet, now):
         self.promised = max(self.promised, packet.round)
-        self._finish(now)
+        self._install_view(now)
 
 
 def _no_mark_merge(marks: conclusion.Marks, group: Any, cut: int) -> None:
@@ -175,7 +175,7 @@ def _no_pause_rule(self: ViewChanges, gap: int, now: int) -> None:
     return
 
 
-def _never_unheard(self: ViewChanges, members: Any) -> tuple[int, ...]:
+def _no_unreachable_members(self: ViewChanges, members: Any) -> tuple[int, ...]:
     return ()
 
 
@@ -184,33 +184,33 @@ def _wanted_one_way(me: int, hearings: Any, configured: int) -> tuple[int, ...]:
 
 
 def _all_admitted(original: Callable[..., Any]) -> Callable[..., Any]:
-    def opened(self: Gatekeeper, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
+    def admit_any(self: Gatekeeper, peer: Any, link: int, incarnation: int, *rest: Any) -> Any:
         if self._peers[peer].admitted != incarnation:
             self._admit(self._peers[peer], incarnation)
         return original(self, peer, link, incarnation, *rest)
 
-    return opened
+    return admit_any
 
 
 def _restart_is_a_loss(original: Callable[..., Any]) -> Callable[..., Any]:
-    def heard(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
+    def on_packet(self: FailureDetector, node: Any, link_name: str, run: int, is_beat: bool, now: int) -> Any:
         peer = self.peers[node]
         is_new = run not in (peer.run, peer.farewell) and peer.run
-        turns = original(self, node, link_name, run, is_beat, now)
+        transitions = original(self, node, link_name, run, is_beat, now)
         for link in peer.links.values() if is_new else ():
             link.flaps += 1
             if link.flaps > FLAPS_FREE:
                 link.proving_since = now
-        return turns
+        return transitions
 
-    return heard
+    return on_packet
 
 
 def _newest_of_any(states: Any) -> int:
     return max(int(state.newest) for state in states.values())
 
 
-def _large_for_all(self: Conversation, now: int) -> int:
+def _large_for_all(self: OrderedDelivery, now: int) -> int:
     return self._configuration.fragment_large_bytes
 
 
@@ -218,12 +218,12 @@ def _write_newest(self: FailureDetector, node: Any) -> int:
     return self._configuration.speaks[1]
 
 
-def _where_it_hears(self: FailureDetector, node: Any) -> tuple[str, ...]:
+def _send_on_receiving_link(self: FailureDetector, node: Any) -> tuple[str, ...]:
     links = self.peers[node].links
     return (min(links, key=lambda name: (not links[name].up, links[name].is_suspect)),)
 
 
-def _deaf_stay(self: Conversation, now: int) -> tuple[Any, ...]:
+def _keep_unresponsive_members(self: OrderedDelivery, now: int) -> tuple[Any, ...]:
     return ()
 
 
@@ -247,7 +247,7 @@ def _no_counter(self: ViewChanges, margin: int = 0) -> None:
     return
 
 
-def _late_are_left(original: Callable[..., bool]) -> Callable[..., bool]:
+def _drop_late_nodes(original: Callable[..., bool]) -> Callable[..., bool]:
     def proceed(self: Changeover, late: Any, in_use: Any, now: int) -> bool:
         return original(self, (), in_use, now)
 
@@ -256,22 +256,22 @@ def _late_are_left(original: Callable[..., bool]) -> Callable[..., bool]:
 
 def _own_pace(original: Callable[..., bool]) -> Callable[..., bool]:
     def work_out(self: Changeover) -> bool:
-        is_other = original(self)
+        changed = original(self)
         self.present = msgspec.structs.replace(self.present, pace_ms=0)
-        return is_other
+        return changed
 
     return work_out
 
 
-def _leave_for_others(self: ViewChanges, until: int) -> None:
+def _skip_staying_together(self: ViewChanges, until: int) -> None:
     return
 
 
 def _never_longer(original: Callable[..., None]) -> Callable[..., None]:
-    def heard(self: Steadiness, gap: int, shortest: int, longest: int, now: int) -> None:
+    def record_gap(self: Steadiness, gap: int, shortest: int, longest: int, now: int) -> None:
         original(self, min(gap, self.wait_ns // 8), shortest, longest, now)
 
-    return heard
+    return record_gap
 
 
 def _own_wait(self: FailureDetector) -> int:
@@ -296,14 +296,14 @@ _MERGES = ("partition", "heal", "loss", "flood", "crash")
 
 MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant(
-        "no-freeze", "a member goes on delivering after it has told its state", Conversation, "freeze", _no_freeze
+        "no-freeze", "a member goes on delivering after it has told its state", OrderedDelivery, "freeze", _no_freeze
     ),
     GroupMutant(
         "no-fill",
         "a view is begun without the messages up to the cut",
-        Conversation,
+        OrderedDelivery,
         "prepare",
-        _no_fill(Conversation.prepare),
+        _no_fill(OrderedDelivery.prepare),
     ),
     GroupMutant(
         "own-ack-frees",
@@ -312,7 +312,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "free",
         _free_on_own_ack,
         # otherwise the bug is masked: a member whose gaps cannot be filled is excluded
-        ((Conversation, "deaf", _deaf_stay),),
+        ((OrderedDelivery, "deaf", _keep_unresponsive_members),),
         kinds=_MERGES,
     ),
     GroupMutant(
@@ -380,29 +380,29 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "hearing somebody one way is enough to be in a view with it",
         ViewChanges,
         "_unheard",
-        _never_unheard,
+        _no_unreachable_members,
         ((neighbourhood, "wanted_members", _wanted_one_way),),
     ),
     GroupMutant(
         "admit-replayed",
         "an incarnation is admitted without a challenge",
         Gatekeeper,
-        "opened",
-        _all_admitted(Gatekeeper.opened),
+        "check_packet",
+        _all_admitted(Gatekeeper.check_packet),
     ),
     GroupMutant(
         "restart-is-a-loss",
         "a peer's restart counts as a loss of its links, which must then prove themselves",
         FailureDetector,
-        "heard",
-        _restart_is_a_loss(FailureDetector.heard),
+        "on_packet",
+        _restart_is_a_loss(FailureDetector.on_packet),
         kinds=("restart",),
     ),
     GroupMutant(
         "newest-of-any",
         "a view runs at the newest version that any member speaks",
         conclusion,
-        "version_of",
+        "common_version",
         _newest_of_any,
     ),
     GroupMutant(
@@ -415,7 +415,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
     GroupMutant(
         "large-for-all",
         "large messages are cut into large blocks in every view, whatever version its members share",
-        Conversation,
+        OrderedDelivery,
         "_large_bytes",
         _large_for_all,
     ),
@@ -423,17 +423,17 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "where-it-hears",
         "a node sends by the link on which it hears the other one, whether or not that one hears it there",
         FailureDetector,
-        "ways",
-        _where_it_hears,
-        ((Conversation, "deaf", _deaf_stay),),
+        "send_links",
+        _send_on_receiving_link,
+        ((OrderedDelivery, "deaf", _keep_unresponsive_members),),
         kinds=("cross",),
     ),
     GroupMutant(
         "deaf-stay",
         "a member that takes no message stays in the view",
-        Conversation,
-        "deaf",
-        _deaf_stay,
+        OrderedDelivery,
+        "check_unresponsive",
+        _keep_unresponsive_members,
         kinds=("hole", "flood"),
     ),
     GroupMutant("counter-lost", "view counters are not stored", ViewChanges, "_reserve_counter", _no_counter),
@@ -450,15 +450,15 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "the former settings end a token after the next came, whoever has not got these yet",
         Changeover,
         "proceed",
-        _late_are_left(Changeover.proceed),
+        _drop_late_nodes(Changeover.proceed),
         is_of_settings=True,
     ),
     GroupMutant(
         "own-pace",
         "heartbeats slow down before the others have become patient",
         Changeover,
-        "_work_out",
-        _own_pace(Changeover._work_out),
+        "_recompute_present",
+        _own_pace(Changeover._recompute_present),
         is_of_settings=True,
     ),
     GroupMutant(
@@ -466,15 +466,15 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "members who do not know the new nodes yet are left for them",
         ViewChanges,
         "stay_together",
-        _leave_for_others,
+        _skip_staying_together,
         is_of_settings=True,
     ),
     GroupMutant(
         "late-is-forgiven",
         "a late heartbeat does not make the token longer",
         Steadiness,
-        "heard",
-        _never_longer(Steadiness.heard),
+        "on_packet",
+        _never_longer(Steadiness.on_packet),
         is_of_token=True,
     ),
     GroupMutant(
@@ -520,20 +520,20 @@ MUTANTS: tuple[GroupMutant, ...] = (
 )
 
 
-def hunt(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
+def find_failing_run(mutant: GroupMutant, seeds: range = range(60)) -> GroupRun | None:
     """Return the first run that exposes the mutant, or None.
 
     A mutant with `kinds` runs with these faults, which expose it sooner. The others run with the faults that the seed
     draws.
     """
-    with mutant.planted():
+    with mutant.patch():
         for seed in seeds:
             for nodes in (
                 (6,)
                 if mutant.kinds or mutant.is_of_settings or mutant.is_of_token or mutant.is_of_mtu
                 else (8, 3, 5, 2)
             ):
-                run = mutant.shown_by(seed, nodes)
+                run = mutant.run_seed(seed, nodes)
                 if run.violation is not None:
                     return run
     return None

@@ -75,20 +75,20 @@ class _Faults:
         self.counts: dict[str, int] = {}
         self.until = 0
         versions = cluster.world.stream("versions")
-        is_ours = all(isinstance(node, EngineNode) for node in cluster.nodes.values())
-        self.releases = versions.choice(RELEASES) if is_ours and versions.random() < 0.4 else ()
+        is_native_engine = all(isinstance(node, EngineNode) for node in cluster.nodes.values())
+        self.releases = versions.choice(RELEASES) if is_native_engine and versions.random() < 0.4 else ()
         self._versions = versions
 
-    def install_some(self, node: int) -> None:
+    def install_random_release(self, node: int) -> None:
         """Install one of this seed's releases on a node that is down."""
         if self.releases:
             self.cluster.nodes[node].install(self._versions.choice(self.releases))
 
     def run(self, until: int) -> None:
         self.until = until
-        self._next()
+        self._schedule_next()
 
-    def _next(self) -> None:
+    def _schedule_next(self) -> None:
         world = self.cluster.world
         gap = int(self.random.expovariate(1.0) * self.gap_tokens * self.cluster.token_ns)
         when = world.now + gap + MILLISECOND
@@ -97,16 +97,16 @@ class _Faults:
 
     def _inject(self) -> None:
         kind = self.random.choice(self.kinds)
-        if self._do(kind):
+        if self._try_inject(kind):
             self.counts[kind] = self.counts.get(kind, 0) + 1
             self.cluster.world.note("world", kind)
-        self._next()
+        self._schedule_next()
 
-    def _do(self, kind: str) -> bool:
+    def _try_inject(self, kind: str) -> bool:
         """Inject a fault of this kind at a random node. Return False if it is not possible now."""
-        cluster, draw = self.cluster, self.random
-        node = draw.choice(tuple(cluster.nodes))
-        other = draw.choice([n for n in cluster.nodes if n != node])
+        cluster, rng = self.cluster, self.random
+        node = rng.choice(tuple(cluster.nodes))
+        other = rng.choice([n for n in cluster.nodes if n != node])
         engine_node = cluster.nodes[node]
         token = cluster.token_ns
         network = cluster.network
@@ -114,47 +114,47 @@ class _Faults:
             if not engine_node.is_up or engine_node.computer.is_paused:
                 return False
             (cluster.stop if kind == "stop" else cluster.crash)(node)
-            away = draw.uniform(0.05, 0.4) if kind == "restart" else draw.uniform(0.05, 4)
-            cluster.world.after(int(away * token), lambda: self._revive(node))
+            downtime = rng.uniform(0.05, 0.4) if kind == "restart" else rng.uniform(0.05, 4)
+            cluster.world.after(int(downtime * token), lambda: self._start_node(node))
         elif kind in ("pause", "short-pause"):
             if not engine_node.is_up or engine_node.computer.is_paused:
                 return False
             cluster.pause(node)
-            length = draw.uniform(1.0, 4.0) if kind == "pause" else draw.uniform(0.1, 1.0)
-            cluster.world.after(int(length * token), lambda: self._wake(node))
+            length = rng.uniform(1.0, 4.0) if kind == "pause" else rng.uniform(0.1, 1.0)
+            cluster.world.after(int(length * token), lambda: self._resume_node(node))
         elif kind == "cut-one-way":
             network.cut(node, other)
-            cluster.world.after(int(draw.uniform(0.5, 5) * token), lambda: network.mend(node, other))
+            cluster.world.after(int(rng.uniform(0.5, 5) * token), lambda: network.restore(node, other))
         elif kind == "cut-both":
             network.cut(node, other)
             network.cut(other, node)
         elif kind == "cut-link":
-            network.cut(node, other, draw.choice(network.links))
+            network.cut(node, other, rng.choice(network.links))
         elif kind == "cross":
             if len(network.links) < 2:
                 return False
-            hears, is_heard = draw.sample(
+            inbound_link, outbound_link = rng.sample(
                 network.links, 2
             )  # the node receives on one link only, and its own packets arrive only on the other
             for peer in [n for n in cluster.nodes if n != node]:
                 for link in network.links:
-                    (network.mend if link == hears else network.cut)(peer, node, link)
-                    (network.mend if link == is_heard else network.cut)(node, peer, link)
+                    (network.restore if link == inbound_link else network.cut)(peer, node, link)
+                    (network.restore if link == outbound_link else network.cut)(node, peer, link)
         elif kind == "hole":
-            network.lose_large(node, other, draw.choice((250, 600, 1300)))
-            network.lose_large(other, node, draw.choice((250, 600, 1300)))
+            network.lose_large(node, other, rng.choice((250, 600, 1300)))
+            network.lose_large(other, node, rng.choice((250, 600, 1300)))
         elif kind == "partition":
-            side = [n for n in cluster.nodes if draw.random() < 0.5]
-            network.partition(side, [n for n in cluster.nodes if n not in side])
+            partition = [n for n in cluster.nodes if rng.random() < 0.5]
+            network.partition(partition, [n for n in cluster.nodes if n not in partition])
         elif kind == "heal":
             network.heal()
         elif kind == "congestion":
-            conditions = network.conditions[draw.choice(network.links)]
-            conditions.delay_ns_max = int(draw.choice((0.01, 0.1, 0.4)) * token)
-            network.disturbed()
+            conditions = network.conditions[rng.choice(network.links)]
+            conditions.delay_ns_max = int(rng.choice((0.01, 0.1, 0.4)) * token)
+            network.record_fault()
         elif kind in ("loss", "reorder", "duplicate"):
             for conditions in network.conditions.values():
-                setattr(conditions, kind, draw.choice((0.0, 0.02, 0.1, 0.3)))
+                setattr(conditions, kind, rng.choice((0.0, 0.02, 0.1, 0.3)))
         elif kind == "replay":
             for _ in range(10):
                 network.replay(node)
@@ -163,17 +163,17 @@ class _Faults:
             if not manager.is_joined or engine_node.computer.is_paused:
                 return False
             (manager.kill if kind == "manager-kill" else manager.leave)()
-            cluster.world.after(int(draw.uniform(0, 1) * token), lambda: self._rejoin(node))
+            cluster.world.after(int(rng.uniform(0, 1) * token), lambda: self._rejoin(node))
         elif kind == "large":
-            cluster.managers[node].submit(draw.choice((5_000, 60_000)), bulk=draw.random() < 0.5)
+            cluster.managers[node].submit(rng.choice((5_000, 60_000)), bulk=rng.random() < 0.5)
         elif kind == "flood":
             for _ in range(200):
-                cluster.managers[node].submit(draw.choice((20, 200, 900)))
+                cluster.managers[node].submit(rng.choice((20, 200, 900)))
         return True
 
-    def _revive(self, node: int) -> None:
+    def _start_node(self, node: int) -> None:
         if not self.cluster.nodes[node].is_up:
-            self.install_some(node)
+            self.install_random_release(node)
             self.cluster.start(node)
 
     def _rejoin(self, node: int) -> None:
@@ -182,42 +182,42 @@ class _Faults:
         else:
             self.cluster.world.after(self.cluster.token_ns, lambda: self._rejoin(node))
 
-    def _wake(self, node: int) -> None:
+    def _resume_node(self, node: int) -> None:
         if self.cluster.nodes[node].computer.is_paused:
             self.cluster.resume(node)
 
-    def end(self) -> None:
+    def heal_all(self) -> None:
         """Heal the network, and resume, start or rejoin every node."""
         self.cluster.network.heal()
         for node, engine_node in self.cluster.nodes.items():
-            self._wake(node)
+            self._resume_node(node)
             if not engine_node.is_up:
                 self.cluster.start(node)
             else:
                 self._rejoin(node)
 
 
-def _talk(cluster: GroupCluster, until: int) -> None:
+def _generate_traffic(cluster: GroupCluster, until: int) -> None:
     """Make every manager submit messages at random times until `until`, and check progress periodically.
 
     In a large cluster each manager submits less often.
     """
-    draw = cluster.world.stream("talk")
-    gap_tokens = draw.choice((0.01, 0.05, 0.3)) * max(1, len(cluster.nodes) / 8) ** 2
+    rng = cluster.world.stream("talk")
+    gap_tokens = rng.choice((0.01, 0.05, 0.3)) * max(1, len(cluster.nodes) / 8) ** 2
 
-    def say(node: int) -> None:
+    def submit(node: int) -> None:
         if cluster.world.now < until:
-            cluster.managers[node].submit(draw.choice((16, 60, 200)), bulk=draw.random() < 0.1)
-            cluster.world.after(int(draw.expovariate(1.0) * gap_tokens * cluster.token_ns) + 1, lambda: say(node))
+            cluster.managers[node].submit(rng.choice((16, 60, 200)), bulk=rng.random() < 0.1)
+            cluster.world.after(int(rng.expovariate(1.0) * gap_tokens * cluster.token_ns) + 1, lambda: submit(node))
 
-    def look() -> None:
-        cluster.checker.look()
+    def check_progress() -> None:
+        cluster.checker.check_progress()
         if cluster.world.now < until:
-            cluster.world.after(cluster.token_ns, look)
+            cluster.world.after(cluster.token_ns, check_progress)
 
     for node in cluster.nodes:
-        say(node)
-    look()
+        submit(node)
+    check_progress()
 
 
 def convergence_bound_seconds(cluster: GroupCluster) -> float:
@@ -251,12 +251,12 @@ def run_group(
     `kinds` replaces the fault kinds that the seed would draw.
     `make_cluster(name, nodes, token_ms, links)` builds a cluster with another engine.
     """
-    draw = random.Random(f"{seed}/run")
-    token_ms = draw.choice((200, 1000))
+    rng = random.Random(f"{seed}/run")
+    token_ms = rng.choice((200, 1000))
     links = (
-        draw.choice((("lan",), ("lan", "ring"), ("lan", "serial0")))
+        rng.choice((("lan",), ("lan", "ring"), ("lan", "serial0")))
         if nodes <= 3
-        else draw.choice((("lan",), ("lan", "ring")))
+        else rng.choice((("lan",), ("lan", "ring")))
     )
     name = f"group/{nodes}/{seed}"
     if make_cluster is not None:
@@ -268,26 +268,28 @@ def run_group(
     faults = _Faults(cluster, kinds)
     try:
         for node in cluster.nodes:
-            world.at(int(draw.uniform(0, 1.5) * cluster.token_ns), lambda node=node: faults._revive(node))  # type: ignore[misc]
-        end = int(draw.uniform(6, 18) * cluster.token_ns)
-        _talk(cluster, end)
+            world.at(int(rng.uniform(0, 1.5) * cluster.token_ns), lambda node=node: faults._start_node(node))  # type: ignore[misc]
+        end = int(rng.uniform(6, 18) * cluster.token_ns)
+        _generate_traffic(cluster, end)
         faults.run(end)
         world.run_until(end)
-        faults.end()
+        faults.heal_all()
         world.note("world", "HEALED")
         bound = convergence_bound_seconds(cluster)
         healed_at = world.now
         if not cluster.run_while(lambda: not cluster.is_converged(), bound):
-            raise Violation(f"no convergence within {bound:.1f} s after healing: {cluster.checker.divergence()}")
+            raise Violation(f"no convergence within {bound:.1f} s after healing: {cluster.checker.format_divergence()}")
         result.convergence_seconds = (world.now - healed_at) / SECOND
         for manager in cluster.managers.values():
             manager.submit(100)
         if not cluster.run_while(lambda: not cluster.is_converged(), 4 * cluster.token_ns / SECOND):
-            raise Violation(f"submissions after convergence are unanswered: {cluster.checker.divergence()}")
+            raise Violation(f"submissions after convergence are unanswered: {cluster.checker.format_divergence()}")
         world.run_until(world.now + cluster.token_ns)
-        cluster.checker.at_rest()
-        if faults.releases and set(cluster.protocols().values()) != {cluster.newest_shared()}:
-            raise Violation(f"all speak version {cluster.newest_shared()}, but the view runs at {cluster.protocols()}")
+        cluster.checker.check_idle()
+        if faults.releases and set(cluster.protocols().values()) != {cluster.newest_shared_version()}:
+            raise Violation(
+                f"all speak version {cluster.newest_shared_version()}, but the view runs at {cluster.protocols()}"
+            )
     except (Violation, AssertionError, KeyError, IndexError) as error:
         result.violation = f"{type(error).__name__}: {error}"
         result.trace = tuple(world.trace)

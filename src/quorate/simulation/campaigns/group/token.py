@@ -17,7 +17,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from quorate.core.messaging.interface import CarrierTurned
+from quorate.core.messaging.interface import CarrierChanged
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Violation
@@ -45,7 +45,7 @@ class TokenRun(msgspec.Struct):
     trace: tuple[str, ...] = ()
 
 
-class _Watch:
+class _ViewChecker:
     """Checks that every view contains all running nodes, and records when the crash is detected."""
 
     def __init__(self, cluster: GroupCluster) -> None:
@@ -55,15 +55,17 @@ class _Watch:
         for number, node in cluster.nodes.items():
             node.listener = self._listener(number, node.listener)
 
-    def _listener(self, number: int, hears: Callable[[group.EngineEvent], None]) -> Callable[[group.EngineEvent], None]:
+    def _listener(
+        self, number: int, forward: Callable[[group.EngineEvent], None]
+    ) -> Callable[[group.EngineEvent], None]:
         def listen(event: group.EngineEvent) -> None:
             if isinstance(event, group.ViewChanged):
-                self._look(number, tuple(event.view.nodes))
-            hears(event)
+                self._check_view(number, tuple(event.view.nodes))
+            forward(event)
 
         return listen
 
-    def _look(self, number: int, nodes: tuple[int, ...]) -> None:
+    def _check_view(self, number: int, nodes: tuple[int, ...]) -> None:
         now = self._cluster.world.now
         if lost := [node for node in self._cluster.nodes if node not in nodes and node != self.crashed]:
             raise Violation(f"at {now / SECOND:.3f} s, node {number}: false loss of {lost}, who run")
@@ -71,52 +73,52 @@ class _Watch:
             self.noticed_at = now
 
 
-class _Unrest:
+class _SilenceInjector:
     """Injects silences. The earlier silences determine how long the next one may be."""
 
-    def __init__(self, cluster: GroupCluster, shortest_ms: int, luck: random.Random) -> None:
+    def __init__(self, cluster: GroupCluster, shortest_ms: int, rng: random.Random) -> None:
         self._cluster = cluster
-        self._luck = luck
+        self._rng = rng
         self._allowed_ns = self._shortest_ns = shortest_ms * MILLISECOND
-        self._kinds = luck.sample(KINDS, luck.randint(1, len(KINDS)))
+        self._kinds = rng.sample(KINDS, rng.randint(1, len(KINDS)))
         if has_cable(cluster):
             self._kinds.append("unplug")
 
-    def strike(self) -> None:
+    def inject(self) -> None:
         """Inject one silence, and run until the cluster has recovered."""
-        cluster, luck = self._cluster, self._luck
-        length = int(luck.uniform(0.2, 1) * SHARE * self._allowed_ns)
-        kind = luck.choice(self._kinds)
+        cluster, rng = self._cluster, self._rng
+        length = int(rng.uniform(0.2, 1) * SHARE * self._allowed_ns)
+        kind = rng.choice(self._kinds)
         cluster.world.note("world", f"{kind} {length // MILLISECOND} ms")
         if kind == "standstill":
-            self._stand_still(int(luck.choice((luck.uniform(0.6, 1), luck.uniform(1, 8))) * self._shortest_ns))
+            self._freeze_host(int(rng.choice((rng.uniform(0.6, 1), rng.uniform(1, 8))) * self._shortest_ns))
         elif kind == "pause":
-            node = luck.choice(tuple(cluster.nodes))
+            node = rng.choice(tuple(cluster.nodes))
             cluster.pause(node)
             cluster.run(length / SECOND)
             cluster.resume(node)
         elif kind == "unplug":
-            self._unplug(luck.uniform(0.01, 3))
+            self._unplug(rng.uniform(0.01, 3))
         else:
-            one, other = luck.sample(tuple(cluster.nodes), 2)
-            cluster.network.cut(one, other)
+            sender, receiver = rng.sample(tuple(cluster.nodes), 2)
+            cluster.network.cut(sender, receiver)
             cluster.run(length / SECOND)
-            cluster.network.mend(one, other)
+            cluster.network.restore(sender, receiver)
         if kind in ("pause", "stutter"):
             self._allowed_ns = min(TOKEN_MS * MILLISECOND, max(self._allowed_ns, MARGIN * (length - JITTER_NS)))
-        cluster.run(luck.uniform(0.3, 2))
+        cluster.run(rng.uniform(0.3, 2))
 
     def _unplug(self, seconds: float) -> None:
         cluster = self._cluster
-        for one, other in ((1, 2), (2, 1)):
-            cluster.network.cut(one, other, CABLE)
-        tell_carrier(cluster, False)
+        for sender, receiver in ((1, 2), (2, 1)):
+            cluster.network.cut(sender, receiver, CABLE)
+        report_carrier(cluster, False)
         cluster.run(seconds)
-        for one, other in ((1, 2), (2, 1)):
-            cluster.network.mend(one, other, CABLE)
-        tell_carrier(cluster, True)
+        for sender, receiver in ((1, 2), (2, 1)):
+            cluster.network.restore(sender, receiver, CABLE)
+        report_carrier(cluster, True)
 
-    def _stand_still(self, length: int) -> None:
+    def _freeze_host(self, length: int) -> None:
         """Freeze the host on which all nodes run."""
         cluster = self._cluster
         for node in cluster.nodes:
@@ -124,7 +126,7 @@ class _Unrest:
         cluster.run(length / SECOND)
         last = 0.0
         for node, later in sorted(
-            ((node, self._luck.uniform(0, STAGGER_S)) for node in cluster.nodes), key=lambda each: each[1]
+            ((node, self._rng.uniform(0, STAGGER_S)) for node in cluster.nodes), key=lambda pair: pair[1]
         ):
             cluster.run(later - last)
             cluster.resume(node)
@@ -135,46 +137,44 @@ def has_cable(cluster: GroupCluster) -> bool:
     return len(cluster.nodes) == 2 and CABLE in cluster.network.links
 
 
-def tell_carrier(cluster: GroupCluster, has_carrier: bool) -> None:
+def report_carrier(cluster: GroupCluster, has_carrier: bool) -> None:
     for node in cluster.nodes.values():
         if node.is_up:
-            node.handle(CarrierTurned(link=CABLE, has_carrier=has_carrier))
+            node.handle(CarrierChanged(link=CABLE, has_carrier=has_carrier))
 
 
 def run_token(seed: int) -> TokenRun:
-    luck = random.Random(f"token {seed}")
-    shortest_ms = luck.choice(SHORTEST_MS)
-    links = luck.choice((("lan",), ("lan", "ring")))
-    cluster = GroupCluster(
-        f"token/{seed}", luck.randint(2, 3), token_ms=TOKEN_MS, links=links, token_min_ms=shortest_ms
-    )
+    rng = random.Random(f"token {seed}")
+    shortest_ms = rng.choice(SHORTEST_MS)
+    links = rng.choice((("lan",), ("lan", "ring")))
+    cluster = GroupCluster(f"token/{seed}", rng.randint(2, 3), token_ms=TOKEN_MS, links=links, token_min_ms=shortest_ms)
     run = TokenRun(seed)
     try:
-        _play(cluster, run, shortest_ms, luck)
+        _simulate(cluster, run, shortest_ms, rng)
     except Violation as violation:
         run.violation = str(violation)
         run.trace = tuple(cluster.world.trace)
     return run
 
 
-def _play(cluster: GroupCluster, run: TokenRun, shortest_ms: int, luck: random.Random) -> None:
+def _simulate(cluster: GroupCluster, run: TokenRun, shortest_ms: int, rng: random.Random) -> None:
     cluster.start()
     if not cluster.run_while(lambda: not cluster.is_converged(), 10):
-        raise Violation(f"not together: {cluster.checker.divergence()}")
+        raise Violation(f"not together: {cluster.checker.format_divergence()}")
     for conditions in cluster.network.conditions.values():
-        conditions.delay_ns_max = luck.choice((MILLISECOND // 2, JITTER_NS))
-    watch = _Watch(cluster)
+        conditions.delay_ns_max = rng.choice((MILLISECOND // 2, JITTER_NS))
+    checker = _ViewChecker(cluster)
     cluster.run(CALM_S)
-    run.faults = luck.choice((0, 4, 12))
-    unrest = _Unrest(cluster, shortest_ms, luck)
+    run.faults = rng.choice((0, 4, 12))
+    injector = _SilenceInjector(cluster, shortest_ms, rng)
     for _ in range(run.faults):
-        unrest.strike()
-    watch.crashed, watch.crashed_at = luck.choice(tuple(cluster.nodes)), cluster.world.now
-    cluster.crash(watch.crashed)
+        injector.inject()
+    checker.crashed, checker.crashed_at = rng.choice(tuple(cluster.nodes)), cluster.world.now
+    cluster.crash(checker.crashed)
     if has_cable(cluster):
-        tell_carrier(cluster, False)
+        report_carrier(cluster, False)
     limit_ms = 1.3 * (TOKEN_MS if run.faults else shortest_ms)
     cluster.run(limit_ms / 1000)
-    if not watch.noticed_at:
-        raise Violation(f"{limit_ms:.0f} ms after its crash, node {watch.crashed} is not lost")
-    run.noticed_ms = (watch.noticed_at - watch.crashed_at) // MILLISECOND
+    if not checker.noticed_at:
+        raise Violation(f"{limit_ms:.0f} ms after its crash, node {checker.crashed} is not lost")
+    run.noticed_ms = (checker.noticed_at - checker.crashed_at) // MILLISECOND

@@ -5,53 +5,62 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable, Sequence
 
-from quorate.simulation.campaigns.runner import Bug, Totals, asked_for, counted, planted, print_violation, run_campaign
+from quorate.simulation.campaigns.runner import (
+    Bug,
+    Totals,
+    format_counts,
+    parse_options,
+    planted,
+    print_violation,
+    run_campaign,
+)
 
 from . import away_scenarios, scenarios
 from .mutants import BUGS
 from .run import Life, LifeOutcome
 
-ACTS = scenarios.ACTS | away_scenarios.ACTS
+SCENARIOS = scenarios.SCENARIOS | away_scenarios.SCENARIOS
 
 
-def life_of(seed: int, kinds: tuple[str, ...] = ()) -> Life:
+def make_life(seed: int, kinds: tuple[str, ...] = ()) -> Life:
     """Build the simulation of one seed.
 
     If scenarios with an offline node can be drawn, some seeds start with an arbiter or a remote node.
     """
-    if kinds and not away_scenarios.ACTS.keys() & set(kinds):
+    if kinds and not away_scenarios.SCENARIOS.keys() & set(kinds):
         return Life(seed, kinds)
     has_arbiter, has_remote = (
-        random.Random(f"{seed}/{what}").random() < part for what, part in (("arbiter", 0.4), ("remote", 0.2))
+        random.Random(f"{seed}/{feature}").random() < probability
+        for feature, probability in (("arbiter", 0.4), ("remote", 0.2))
     )
     return Life(seed, kinds, has_arbiter=has_arbiter, has_remote=has_remote)
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> LifeOutcome:
     with planted(bug):
-        return life_of(seed, kinds).run(ACTS)
+        return make_life(seed, kinds).run(SCENARIOS)
 
 
 def main(arguments: Sequence[str]) -> int:
     description = "The life of a cluster in virtual time: nodes are added, removed and replaced, settings and files change, and in each "
-    options, kinds = asked_for(arguments, "--life", description + "change something fails.", ACTS, BUGS)
-    return run_campaign(options, kinds, BUGS, run_seed, _told)
+    options, kinds = parse_options(arguments, "--life", description + "change something fails.", SCENARIOS, BUGS)
+    return run_campaign(options, kinds, BUGS, run_seed, _print_report)
 
 
-def _told(found: Iterable[LifeOutcome], lines: int, chosen: str) -> int:
+def _print_report(outcomes: Iterable[LifeOutcome], trace_lines: int, option_text: str) -> int:
     """Print the violations and the totals, and return the exit status."""
     totals = Totals()
-    for outcome in found:
+    for outcome in outcomes:
         totals.add(outcome)
         if outcome.violation:
             print_violation(
                 outcome,
-                lines if len(totals.bad_seeds) == 1 else 0,
-                f"--life{chosen}",
+                trace_lines if len(totals.bad_seeds) == 1 else 0,
+                f"--life{option_text}",
                 f", {outcome.nodes} nodes at first",
             )
     print(f"{totals.headline()}, digest {totals.digest:08x}")
-    print(f"acts: {counted(totals.acts)}")
+    print(f"acts: {format_counts(totals.acts)}")
     if totals.bad_seeds:
         print("seeds with violations: " + " ".join(map(str, totals.bad_seeds)))
     return 1 if totals.bad_seeds else 0

@@ -16,7 +16,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
 from quorate.model.messages.settings import SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import ConfiguredNode, Quorum, Settings, UdpLink
-from quorate.model.settings.agreed import Agreed, agreed_in
+from quorate.model.settings.agreed import Agreed, agreed_settings
 from quorate.simulation import idle
 from quorate.simulation.campaigns.daily.configuration import REMOTE, Piece, pairs, power, primitive
 from quorate.simulation.cluster import SimulatedCluster, settings_of_nodes
@@ -24,16 +24,16 @@ from quorate.simulation.node import SimulatedNode
 from quorate.simulation.world import World
 
 STEP_NS = 100 * MILLISECOND
-LOOK_NS = 5 * SECOND  # the interval at which a manager polls its quorate.toml
+FILE_POLL_NS = 5 * SECOND  # the interval at which a manager polls its quorate.toml
 
 
-def cib_of(site: Piece | None = None) -> bytes:
+def initial_cib(site: Piece | None = None) -> bytes:
     """Build the initial CIB. `site` is the configuration of a remote node and its service."""
-    more, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE])
+    extra_resources, rules, hosts = ("", "", []) if site is None else (site.xml, site.constraints, [REMOTE])
     return f"""<cib crm_feature_set="3.16.1" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration>
 <crm_config><cluster_property_set id="cib-bootstrap-options"/></crm_config><nodes/><resources>
 {power([*(f"{letter}{i}" for letter in "nm" for i in range(1, 40)), *hosts])}
-{primitive("vip", "Service")}{primitive("db", "Service")}{more}</resources><constraints>{rules}</constraints>
+{primitive("vip", "Service")}{primitive("db", "Service")}{extra_resources}</resources><constraints>{rules}</constraints>
 <rsc_defaults>{pairs("stay", "meta_attributes", {"resource-stickiness": "100"})}</rsc_defaults></configuration><status/></cib>""".encode()
 
 
@@ -79,7 +79,7 @@ class AdministeredCluster(SimulatedCluster):
     ) -> None:
         self._settings = first_settings(names, arbiters)
         super().__init__(
-            world, settings_of_nodes(self._settings), cib_of(site), [link.name for link in self._settings.links]
+            world, settings_of_nodes(self._settings), initial_cib(site), [link.name for link in self._settings.links]
         )
         for name in names:
             self.nodes[name].boot()
@@ -88,7 +88,7 @@ class AdministeredCluster(SimulatedCluster):
 
     def add_machine(self, name: str, file: Agreed) -> SimulatedNode:
         """Add and boot a machine with an empty disk. It is either a new node or the replacement of a lost one."""
-        node = self.add(self._local(name, file))
+        node = self.add(self._node_configuration(name, file))
         node.boot()
         return node
 
@@ -105,62 +105,64 @@ class AdministeredCluster(SimulatedCluster):
         running.
         """
         node = self.nodes[name]
-        node.manager_configuration = self._local(name, file)
-        self.world.after(self.between(0, LOOK_NS), node.look_at_file)
+        node.manager_configuration = self._node_configuration(name, file)
+        self.world.after(self.between(0, FILE_POLL_NS), node.poll_settings_file)
 
-    def _local(self, name: str, file: Agreed) -> ManagerConfiguration:
-        return ManagerConfiguration.of(msgspec.structs.replace(file.over(self._settings), node=name), "simulated")
+    def _node_configuration(self, name: str, file: Agreed) -> ManagerConfiguration:
+        return ManagerConfiguration.from_settings(
+            msgspec.structs.replace(file.apply_to(self._settings), node=name), "simulated"
+        )
 
-    def wait(self, is_so: Callable[[], bool], longest_ns: int) -> bool:
+    def wait(self, condition: Callable[[], bool], longest_ns: int) -> bool:
         """Run until `condition` holds, for at most `longest_ns`. Return whether it holds."""
         end = self.world.now + longest_ns
-        while not is_so():
+        while not condition():
             if self.world.now >= end:
                 return False
             self.world.run_until(self.world.now + STEP_NS)
         return True
 
-    def rests(self, longest_ns: int = 60 * SECOND) -> bool:
+    def wait_until_idle(self, longest_ns: int = 60 * SECOND) -> bool:
         """Run until the cluster is idle and nothing is missing. Return False on a timeout."""
-        return self.wait(lambda: not idle.busy(self) and not idle.missing(self), longest_ns)
+        return self.wait(lambda: not idle.busy_reason(self) and not idle.missing_service(self), longest_ns)
 
-    def agreed(self, name: str) -> Agreed | None:
+    def agreed_settings(self, name: str) -> Agreed | None:
         """Return the cluster-wide settings in this node's CIB, or None if it has none or its manager is down."""
         manager = self.nodes[name].manager
-        return agreed_in(manager.state.cib) if manager is not None else None
+        return agreed_settings(manager.state.cib) if manager is not None else None
 
     def ask_settings(
-        self, name: str, following: Agreed | None = None, *, force: bool = False, longest_ns: int = 25 * SECOND
+        self, name: str, new_settings: Agreed | None = None, *, force: bool = False, longest_ns: int = 25 * SECOND
     ) -> SettingsReply | None:
         """Query the settings, or request `new_settings`. Return the reply that a command would get, or None on a
         timeout.
         """
-        answers = self.ask_later(name, following, force=force)
-        self.wait(lambda: bool(answers), longest_ns)
-        return answers[0] if answers else None
+        replies = self.ask_later(name, new_settings, force=force)
+        self.wait(lambda: bool(replies), longest_ns)
+        return replies[0] if replies else None
 
-    def ask_later(self, name: str, following: Agreed | None = None, *, force: bool = False) -> list[SettingsReply]:
+    def ask_later(self, name: str, new_settings: Agreed | None = None, *, force: bool = False) -> list[SettingsReply]:
         """Send the request without waiting. Return a list to which the reply will be appended."""
         serial, request = self.new_request("settings")
-        answers: list[SettingsReply] = []
+        replies: list[SettingsReply] = []
 
-        def heard(answer: object) -> None:
-            if isinstance(answer, SettingsReply):
-                answers.append(answer)
+        def on_reply(reply: object) -> None:
+            if isinstance(reply, SettingsReply):
+                replies.append(reply)
 
         change = SettingsQuery(serial=serial)
-        if following is None:
-            self.ask(name, change, heard)
+        if new_settings is None:
+            self.ask(name, change, on_reply)
         else:
-            self.ask(name, SettingsChange(serial=serial, request=request, next=following, force=force), heard)
-        return answers
+            self.ask(name, SettingsChange(serial=serial, request=request, next=new_settings, force=force), on_reply)
+        return replies
 
     def set_option(self, node: str, name: str, value: str, longest_ns: int = 25 * SECOND) -> bool:
         """Set a cluster option through a node, and return whether it succeeded."""
         serial, request = self.new_request("option")
         pair = f'<nvpair id="option-{name}" name="{name}" value="{value}"/>'
         xml = f'<crm_config><cluster_property_set id="cib-bootstrap-options">{pair}</cluster_property_set></crm_config>'
-        answers: list[object] = []
+        replies: list[object] = []
         change = protocol.CibChange(
             serial=serial,
             request=request,
@@ -170,10 +172,10 @@ class AdministeredCluster(SimulatedCluster):
             xml=xml.encode(),
             allow_create=True,
         )
-        self.ask(node, change, answers.append)
-        return self.wait(lambda: bool(answers), longest_ns) and not getattr(answers[0], "rc", 1)
+        self.ask(node, change, replies.append)
+        return self.wait(lambda: bool(replies), longest_ns) and not getattr(replies[0], "rc", 1)
 
-    def present(self, name: str) -> Agreed | None:
+    def query_settings(self, name: str) -> Agreed | None:
         """Query a node for the current cluster-wide settings. Return None if it does not reply."""
-        told = self.ask_settings(name)
-        return told.agreed if told is not None else None
+        reply = self.ask_settings(name)
+        return reply.agreed if reply is not None else None

@@ -49,14 +49,14 @@ def absent_unsettled() -> list[Any]:
 
 @bug("the log takes a change that was made from settings of an older epoch", "two-at-once")
 def stale_epoch() -> list[Any]:
-    original = agreement.objection
-    overlooked = ("refusals.settings-old", "refusals.settings-under-way")
+    original = agreement.change_refusal
+    ignored_codes = ("refusals.settings-old", "refusals.settings-under-way")
 
-    def objection(present: Any, following: Any) -> Said:
-        said = original(present, following)
-        return "" if isinstance(said, Sentence) and said.code in overlooked else said
+    def objection(current: Any, new_settings: Any) -> Said:
+        reason = original(current, new_settings)
+        return "" if isinstance(reason, Sentence) and reason.code in ignored_codes else reason
 
-    return [mock.patch.object(agreement, "objection", objection)]
+    return [mock.patch.object(agreement, "change_refusal", objection)]
 
 
 @bug("a node does not look from which settings a client made its change", "two-at-once")
@@ -65,8 +65,8 @@ def older_taken() -> list[Any]:
 
     def refusal(self: SettingsRequests, change: SettingsChange, agreed: Agreed | None, now: int) -> tuple[int, Said]:
         epoch = agreed.epoch if agreed is not None else 0
-        following = msgspec.structs.replace(change.next, epoch=epoch)
-        return original(self, msgspec.structs.replace(change, next=following), agreed, now)
+        new_settings = msgspec.structs.replace(change.next, epoch=epoch)
+        return original(self, msgspec.structs.replace(change, next=new_settings), agreed, now)
 
     return [mock.patch.object(SettingsRequests, "_refusal", refusal)]
 
@@ -79,19 +79,20 @@ def added_is_fenced() -> list[Any]:
         original(state, step)
         for node in step.nodes if step is not None else ():
             nodes = state.cib.configuration.find("nodes")
-            if node.name in step.awaited and all(each.get("uname") != node.name for each in nodes):
+            if node.name in step.awaited and all(element.get("uname") != node.name for element in nodes):
                 nodes.append(nodes.makeelement("node", {"id": str(node.id), "uname": node.name}))
                 state.cib.status.remove(status.find_node_state(state.cib, node.name))
                 state.record(node.name).presence = Presence.UNSEEN
                 state.cib.touch()
 
-    return [mock.patch.object(each, "enrol", enrol) for each in (membership, establish)]
+    return [mock.patch.object(module, "enrol", enrol) for module in (membership, establish)]
 
 
 @bug("each node counts by its own file", "edited-somewhere")
 def file_counts() -> list[Any]:
     return [
-        mock.patch.object(each, "electorate_in", lambda cib, local: current(local, cib)) for each in (replica, cluster)
+        mock.patch.object(module, "electorate_in", lambda cib, local: current(local, cib))
+        for module in (replica, cluster)
     ]
 
 
@@ -127,15 +128,20 @@ def unsaid_for_ever() -> list[Any]:
 def leaving_arbiter_ignored() -> list[Any]:
     def arbiters_of(agreed: Agreed) -> tuple[Arbiter, ...]:
         former = agreed.former
-        return agreed.arbiters if former is None else tuple(each for each in agreed.arbiters if each in former.arbiters)
+        return (
+            agreed.arbiters
+            if former is None
+            else tuple(arbiter for arbiter in agreed.arbiters if arbiter in former.arbiters)
+        )
 
-    return [mock.patch.object(place, "arbiters_of", arbiters_of) for place in (agreement, configuration)]
+    return [mock.patch.object(module, "arbiters_of", arbiters_of) for module in (agreement, configuration)]
 
 
 @bug("settings are changed by which those who are here have no quorum", "tie-breaker")
 def quorum_given_away() -> list[Any]:
     return [
-        mock.patch.object(place, "costs_quorum", lambda state, arbitration, step, now: "") for place in (clients, steps)
+        mock.patch.object(module, "costs_quorum", lambda state, arbitration, step, now: "")
+        for module in (clients, steps)
     ]
 
 

@@ -12,44 +12,44 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.settings.agreed import Agreed
-from quorate.model.settings.changes import engine_changed, node_added, node_removed, options_set
+from quorate.model.settings.changes import add_node, change_engine, options_set, remove_node
 from quorate.model.settings.raw import ChangeError
 from quorate.simulation.world import Violation
 
 from .cluster import address, id_of
 from .run import NODES_MAX, Life
 
-Act = Callable[[Life], str]
-ACTS: dict[str, Act] = {}
+Scenario = Callable[[Life], str]
+SCENARIOS: dict[str, Scenario] = {}
 ENGINE_NS = 15 * SECOND  # by then all nodes have switched their engine, or rolled back
 STOP_NS = 15 * SECOND  # shorter than the longest stop that the cluster allows
 
 
-def act(run: Act) -> Act:
+def act(run: Scenario) -> Scenario:
     """Register a function as a scenario."""
-    ACTS[run.__name__.replace("_", "-")] = run
+    SCENARIOS[run.__name__.replace("_", "-")] = run
     return run
 
 
-def added(agreed: Agreed, name: str) -> Agreed:
+def with_node(agreed: Agreed, name: str) -> Agreed:
     """Return the settings with one more node. Its id is the number in its name."""
-    made = node_added(agreed, name, [address(name)])
-    nodes = [msgspec.structs.replace(node, id=id_of(name)) if node.name == name else node for node in made.nodes]
-    return msgspec.structs.replace(made, nodes=tuple(sorted(nodes, key=lambda node: node.id)))
+    extended = add_node(agreed, name, [address(name)])
+    nodes = [msgspec.structs.replace(node, id=id_of(name)) if node.name == name else node for node in extended.nodes]
+    return msgspec.structs.replace(extended, nodes=tuple(sorted(nodes, key=lambda node: node.id)))
 
 
-def stop(life: Life, name: str) -> bool:
+def stop_node(life: Life, name: str) -> bool:
     """Stop the cluster software of a node, and wait until the other members see it offline. Return False on a timeout."""
     node = life.cluster.nodes[name]
     node.ask_to_stop()
     if not life.cluster.wait(lambda: node.departed, 60 * SECOND):
         return False
     return life.cluster.wait(
-        lambda: all(_sees_no(life, other, name) for other in life.members if other != name), 10 * SECOND
+        lambda: all(_sees_offline(life, other, name) for other in life.members if other != name), 10 * SECOND
     )
 
 
-def _sees_no(life: Life, name: str, other: str) -> bool:
+def _sees_offline(life: Life, name: str, other: str) -> bool:
     """Return whether the node `name` sees the node `other` as offline."""
     manager = life.cluster.nodes[name].manager
     return manager is not None and manager.situation.synced and other not in manager.situation.online
@@ -58,28 +58,28 @@ def _sees_no(life: Life, name: str, other: str) -> bool:
 @act
 def grow(life: Life) -> str:
     """Add a node. Its machine starts at once or a while later."""
-    agreed = life.present()
+    agreed = life.query_settings()
     name = life.cluster.free_name()
-    if agreed is None or len(agreed.nodes) >= NODES_MAX or not life.change(added(agreed, name)):
-        return _in_doubt(life, name)
-    life.world.run_until(life.world.now + life.luck.choice((0, 1, 20)) * SECOND)
-    life.cluster.add_machine(name, added(agreed, name))
+    if agreed is None or len(agreed.nodes) >= NODES_MAX or not life.change(with_node(agreed, name)):
+        return _mark_unconfirmed(life, name)
+    life.world.run_until(life.world.now + life.rng.choice((0, 1, 20)) * SECOND)
+    life.cluster.add_machine(name, with_node(agreed, name))
     return f"{name} is added"
 
 
-def _in_doubt(life: Life, name: str) -> str:
+def _mark_unconfirmed(life: Life, name: str) -> str:
     """Record that the command did not confirm the change of this node. The outcome is looked up later."""
-    life.doubts.add(name)
+    life.unconfirmed.add(name)
     return ""
 
 
-def _without(agreed: Agreed, name: str) -> Agreed | None:
+def _without_node(agreed: Agreed, name: str) -> Agreed | None:
     """Return the settings without a node, or None if a command would refuse to remove it.
 
     For example, no other node has a vote, or Corosync requires equal votes for the two nodes that remain.
     """
     try:
-        return node_removed(agreed, name)
+        return remove_node(agreed, name)
     except ChangeError:
         return None
 
@@ -87,17 +87,17 @@ def _without(agreed: Agreed, name: str) -> Agreed | None:
 @act
 def shrink(life: Life) -> str:
     """Stop a node and remove it from the cluster."""
-    agreed = life.present()
+    agreed = life.query_settings()
     if agreed is None or len(agreed.nodes) < 2:
         return ""
-    name = life.luck.choice([node.name for node in agreed.nodes])
-    if _without(agreed, name) is None or not stop(life, name) or (agreed := life.present()) is None:
+    name = life.rng.choice([node.name for node in agreed.nodes])
+    if _without_node(agreed, name) is None or not stop_node(life, name) or (agreed := life.query_settings()) is None:
         return ""
-    following = _without(agreed, name)
-    if following is not None and life.change(following):
+    new_settings = _without_node(agreed, name)
+    if new_settings is not None and life.change(new_settings):
         del life.cluster.nodes[name]
         return f"{name} is removed"
-    return _in_doubt(life, name)
+    return _mark_unconfirmed(life, name)
 
 
 @act
@@ -105,36 +105,38 @@ def remove_the_lost(life: Life) -> str:
     """Cut off or freeze a node that may be running services, and remove it from the cluster at once. Fencing may be
     broken.
     """
-    agreed = life.present()
+    agreed = life.query_settings()
     if agreed is None or len(agreed.nodes) < 2:
         return ""
-    name = life.luck.choice([node.name for node in agreed.nodes])
-    following = _without(agreed, name)
-    if following is None:
+    name = life.rng.choice([node.name for node in agreed.nodes])
+    new_settings = _without_node(agreed, name)
+    if new_settings is None:
         return ""
-    if life.luck.random() < 0.5:
-        life.break_power_switch()
-    if life.luck.random() < 0.5:
-        life.lose_sight(name, alone=True)
+    if life.rng.random() < 0.5:
+        life.break_fence_device()
+    if life.rng.random() < 0.5:
+        life.split_network(name, alone=True)
     else:
-        life.stand_still(name, (5_000, 20_000))
-    life.cluster.wait(lambda: any(_sees_no(life, other, name) for other in life.members if other != name), 10 * SECOND)
+        life.freeze(name, (5_000, 20_000))
+    life.cluster.wait(
+        lambda: any(_sees_offline(life, other, name) for other in life.members if other != name), 10 * SECOND
+    )
     others = [other for other in life.members if other != name]
-    told = life.cluster.ask_settings(life.luck.choice(others), following, longest_ns=5 * SECOND) if others else None
-    if told is not None and told.rc:
+    reply = life.cluster.ask_settings(life.rng.choice(others), new_settings, longest_ns=5 * SECOND) if others else None
+    if reply is not None and reply.rc:
         return f"{name} is lost, and is not removed"
-    life.doubts.add(name)  # it may have been fenced by then
+    life.unconfirmed.add(name)  # it may have been fenced by then
     return f"{name} is lost and removed"
 
 
 @act
 def replace(life: Life) -> str:
     """Replace a broken machine with a new one of the same name."""
-    agreed = life.present()
+    agreed = life.query_settings()
     if agreed is None or len(agreed.nodes) < 2:
         return ""
-    name = life.luck.choice([node.name for node in agreed.nodes])
-    if not stop(life, name):
+    name = life.rng.choice([node.name for node in agreed.nodes])
+    if not stop_node(life, name):
         return ""
     life.cluster.nodes[name].power_off()
     life.cluster.add_machine(name, agreed)
@@ -144,33 +146,33 @@ def replace(life: Life) -> str:
 @act
 def times(life: Life) -> str:
     """Change the token timeout."""
-    agreed = life.present()
-    token = life.luck.choice(("1000", "2000", "4000"))
+    agreed = life.query_settings()
+    token = life.rng.choice(("1000", "2000", "4000"))
     return f"token_ms {token}" if agreed is not None and life.change(options_set(agreed, {"token_ms": token})) else ""
 
 
 @act
 def votes(life: Life) -> str:
     """Change the votes of a node."""
-    agreed = life.present()
+    agreed = life.query_settings()
     if agreed is None or len(agreed.nodes) < 3:
         return ""
-    name, count = life.luck.choice(agreed.nodes).name, life.luck.choice(("0", "1", "2", "3"))
-    wanted = {f"votes.{name}": count}
-    if life.luck.random() < 0.5:  # give this node a majority by itself
+    name, count = life.rng.choice(agreed.nodes).name, life.rng.choice(("0", "1", "2", "3"))
+    options = {f"votes.{name}": count}
+    if life.rng.random() < 0.5:  # give this node a majority by itself
         count = str(len(agreed.nodes))
-        wanted = {f"votes.{node.name}": "1" for node in agreed.nodes} | {f"votes.{name}": count}
+        options = {f"votes.{node.name}": "1" for node in agreed.nodes} | {f"votes.{name}": count}
     try:
-        following = options_set(agreed, wanted)
+        new_settings = options_set(agreed, options)
     except ChangeError:
         return ""
-    return f"{name} has {count} votes" if life.change(following) else ""
+    return f"{name} has {count} votes" if life.change(new_settings) else ""
 
 
 def _other_engine(agreed: Agreed) -> Agreed | None:
     """Return the settings with the other engine, or None if Corosync does not support them."""
     try:
-        return engine_changed(agreed, "corosync" if agreed.engine == "heartbeat" else "heartbeat")
+        return change_engine(agreed, "corosync" if agreed.engine == "heartbeat" else "heartbeat")
     except ChangeError:
         return None
 
@@ -181,19 +183,22 @@ def engine(life: Life) -> str:
 
     On a busy machine the new engine starts late, perhaps too late. So does the old one during the rollback.
     """
-    if (agreed := life.present()) is None or (following := _other_engine(agreed)) is None:
+    if (agreed := life.query_settings()) is None or (new_settings := _other_engine(agreed)) is None:
         return ""
-    troubled = life.luck.random() < 0.5
-    back_s = life.luck.choice((0, 2, 4, 8))
+    with_fault = life.rng.random() < 0.5
+    rollback_delay_s = life.rng.choice((0, 2, 4, 8))
     for node in life.cluster.nodes.values():
-        new_s = life.luck.choice((0, 0, 2, 6, 20))
-        node.slow_engines = {following.engine: new_s * SECOND, agreed.engine: life.luck.randint(0, back_s) * SECOND}
-    is_calm = not troubled and back_s <= 4
+        start_delay_s = life.rng.choice((0, 0, 2, 6, 20))
+        node.slow_engines = {
+            new_settings.engine: start_delay_s * SECOND,
+            agreed.engine: life.rng.randint(0, rollback_delay_s) * SECOND,
+        }
+    is_calm = not with_fault and rollback_delay_s <= 4
     life.calm.expected = "all changed their engine" if is_calm else ""
-    is_done = life.change(following, troubled=troubled)
+    is_done = life.change(new_settings, with_fault=with_fault)
     life.world.run_until(life.world.now + 15 * SECOND)  # by now the nodes that roll back have returned
     life.calm.expected = ""
-    return f"all change to {following.engine}" if is_done else f"{following.engine} is tried"
+    return f"all change to {new_settings.engine}" if is_done else f"{new_settings.engine} is tried"
 
 
 @act
@@ -202,22 +207,22 @@ def engine_without_fencing(life: Life) -> str:
 
     The other nodes must wait until that node has stopped its resources, which takes a long time.
     """
-    owners, agreed = [name for name in life.cluster.owners("vip") if name in life.cluster.nodes], life.present()
-    if agreed is None or len(life.members) < 2 or not owners or (following := _other_engine(agreed)) is None:
+    owners, agreed = [name for name in life.cluster.owners("vip") if name in life.cluster.nodes], life.query_settings()
+    if agreed is None or len(life.members) < 2 or not owners or (new_settings := _other_engine(agreed)) is None:
         return ""
-    away = owners[0]
-    life.health.excuse(away)  # it may have to self-fence after so long without an engine
-    if not life.cluster.set_option(away, "stonith-enabled", "false"):
+    owner = owners[0]
+    life.health.excuse(owner)  # it may have to self-fence after so long without an engine
+    if not life.cluster.set_option(owner, "stonith-enabled", "false"):
         return ""
-    life.cluster.nodes[away].slow_engines = dict.fromkeys(("corosync", "heartbeat"), 90 * SECOND)
+    life.cluster.nodes[owner].slow_engines = dict.fromkeys(("corosync", "heartbeat"), 90 * SECOND)
     agents = life.cluster.agents
-    usual, agents.times = agents.times, lambda node, effect: STOP_NS if effect.operation == "stop" else None
-    life.cluster.ask_settings(next(name for name in life.members if name != away), following)
+    original_times, agents.times = agents.times, lambda node, effect: STOP_NS if effect.operation == "stop" else None
+    life.cluster.ask_settings(next(name for name in life.members if name != owner), new_settings)
     life.world.run_until(life.world.now + 60 * SECOND)
-    taken, agents.times = life.cluster.owners("vip"), usual
-    life.cluster.rests(120 * SECOND)
-    life.cluster.set_option(away, "stonith-enabled", "true")
-    return f"{away} has no engine for long, and vip runs on {' '.join(taken) or 'no node'}"
+    new_owners, agents.times = life.cluster.owners("vip"), original_times
+    life.cluster.wait_until_idle(120 * SECOND)
+    life.cluster.set_option(owner, "stonith-enabled", "true")
+    return f"{owner} has no engine for long, and vip runs on {' '.join(new_owners) or 'no node'}"
 
 
 @act
@@ -227,33 +232,33 @@ def engine_and_power(life: Life) -> str:
     As soon as one node has applied the switch, a node that has not applied it loses power. Sometimes all nodes lose
     power a moment later. That node comes back with the old engine.
     """
-    agreed = life.present()
-    if agreed is None or len(life.members) < 2 or (following := _other_engine(agreed)) is None:
+    agreed = life.query_settings()
+    if agreed is None or len(life.members) < 2 or (new_settings := _other_engine(agreed)) is None:
         return ""
     nodes = life.cluster.nodes
-    life.cluster.ask_later(life.luck.choice(life.members), following)
+    life.cluster.ask_later(life.rng.choice(life.members), new_settings)
     until = life.world.now + ENGINE_NS
-    while not (having := _on(life, following.engine)) and life.world.step(until):
+    while not (switched := _nodes_with_engine(life, new_settings.engine)) and life.world.step(until):
         pass
-    behind = sorted(set(nodes) - set(having))
-    if not having or not behind:
-        return f"{following.engine} is tried"
-    lost = life.luck.choice(behind)
+    behind = sorted(set(nodes) - set(switched))
+    if not switched or not behind:
+        return f"{new_settings.engine} is tried"
+    lost = life.rng.choice(behind)
     life.lose_power(lost)
-    if life.luck.random() < 0.3:
-        life.world.run_until(life.world.now + life.luck.randint(0, 2_000) * MILLISECOND)
+    if life.rng.random() < 0.3:
+        life.world.run_until(life.world.now + life.rng.randint(0, 2_000) * MILLISECOND)
         for name in nodes:
             life.lose_power(name)
         lost = "everybody"
-    return f"{lost} loses power while all change to {following.engine}"
+    return f"{lost} loses power while all change to {new_settings.engine}"
 
 
-def _on(life: Life, engine: str) -> list[str]:
+def _nodes_with_engine(life: Life, engine: str) -> list[str]:
     """Return the nodes that have applied the settings with this engine."""
     return [
         name
         for name in life.cluster.nodes
-        if (agreed := life.cluster.agreed(name)) is not None and agreed.engine == engine
+        if (agreed := life.cluster.agreed_settings(name)) is not None and agreed.engine == engine
     ]
 
 
@@ -263,68 +268,78 @@ def two_at_once(life: Life) -> str:
 
     The second request is sent at once, over a slow link, or after a while.
     """
-    agreed = life.present()
+    agreed = life.query_settings()
     if agreed is None or len(life.members) < 2:
         return ""
-    one, other = life.luck.sample(life.members, 2)
-    tokens = life.luck.sample([token for token in (3_000, 5_000, 6_000) if token != agreed.token_ms], 2)
-    wanted = [options_set(agreed, {"token_ms": str(token)}) for token in tokens]
-    how = life.luck.choice(("at once", "over a slow line", "later"))
-    if how == "over a slow line":
-        life.crowd(other)
-    answers = [life.cluster.ask_later(one, wanted[0])]
-    if how == "later":
-        life.world.run_until(life.world.now + life.luck.randint(0, 5_000) * MILLISECOND)
-    answers.append(life.cluster.ask_later(other, wanted[1]))
-    life.cluster.wait(lambda: all(answers), 25 * SECOND)
-    done = [(each, told[0].agreed) for each, told in zip(wanted, answers, strict=True) if told and not told[0].rc]
-    for each, holds in done:
-        if holds is None or not holds.says_the_same(each):
+    first, second = life.rng.sample(life.members, 2)
+    tokens = life.rng.sample([token for token in (3_000, 5_000, 6_000) if token != agreed.token_ms], 2)
+    requests = [options_set(agreed, {"token_ms": str(token)}) for token in tokens]
+    timing = life.rng.choice(("at once", "over a slow line", "later"))
+    if timing == "over a slow line":
+        life.congest(second)
+    replies = [life.cluster.ask_later(first, requests[0])]
+    if timing == "later":
+        life.world.run_until(life.world.now + life.rng.randint(0, 5_000) * MILLISECOND)
+    replies.append(life.cluster.ask_later(second, requests[1]))
+    life.cluster.wait(lambda: all(replies), 25 * SECOND)
+    acknowledged = [
+        (request, reply[0].agreed)
+        for request, reply in zip(requests, replies, strict=True)
+        if reply and not reply[0].rc
+    ]
+    for request, in_force in acknowledged:
+        if in_force is None or not in_force.is_equivalent(request):
             raise Violation(
                 "lost-settings",
-                f"a client was told that its change is done, and token_ms is {holds and holds.token_ms}",
+                f"a client was told that its change is done, and token_ms is {in_force and in_force.token_ms}",
             )
-        life.done(each, holds)
-    return f"two change the same, the second {how}, {len(done)} succeed"
+        life.on_change_acknowledged(request, in_force)
+    return f"two change the same, the second {timing}, {len(acknowledged)} succeed"
 
 
 @act
 def edited_somewhere(life: Life) -> str:
     """Leave a node out of the quorate.toml of one other node, and restart all nodes."""
-    agreed, names = life.present(), sorted(life.cluster.nodes)
+    agreed, names = life.query_settings(), sorted(life.cluster.nodes)
     if agreed is None or len(names) < 2:
         return ""
-    chosen = life.luck.choice(names)
-    files = [file for each in names if each != chosen and (file := _without(agreed.bare, each)) is not None]
+    edited_node = life.rng.choice(names)
+    files = [
+        file
+        for omitted in names
+        if omitted != edited_node and (file := _without_node(agreed.bare, omitted)) is not None
+    ]
     if not files:
         return ""
-    life.cluster.edit(chosen, life.luck.choice(files))
+    life.cluster.edit(edited_node, life.rng.choice(files))
     for name in names:
-        if stop(life, name):
+        if stop_node(life, name):
             life.cluster.nodes[name].start_software()
-    life.lose_sight(life.luck.choice(names))
+    life.split_network(life.rng.choice(names))
     life.world.run_until(life.world.now + 30 * SECOND)
     for name in names:
         life.cluster.edit(name, agreed)
-    return f"in the file of {chosen} a node is forgotten"
+    return f"in the file of {edited_node} a node is forgotten"
 
 
 @act
 def edited_everywhere(life: Life) -> str:
     """Change a setting the traditional way: edit the file on every node, and restart every node."""
-    agreed = life.present()
+    agreed = life.query_settings()
     if agreed is None:
         return ""
-    edited = msgspec.structs.replace(agreed.bare, token_ms=life.luck.choice((1_500, 2_500)))
+    edited = msgspec.structs.replace(agreed.bare, token_ms=life.rng.choice((1_500, 2_500)))
     for name in sorted(life.cluster.nodes):
         life.cluster.edit(name, edited)
-        if stop(life, name):
+        if stop_node(life, name):
             life.cluster.nodes[name].start_software()
-    if not life.cluster.wait(lambda: all(_has(life, name, edited) for name in life.cluster.nodes), 90 * SECOND):
+    if not life.cluster.wait(
+        lambda: all(_has_settings(life, name, edited) for name in life.cluster.nodes), 90 * SECOND
+    ):
         raise Violation("not-taken", "all files were edited alike, and the cluster has not taken that")
     return f"token_ms {edited.token_ms} in all files"
 
 
-def _has(life: Life, name: str, edited: Agreed) -> bool:
-    agreed = life.cluster.agreed(name)
-    return agreed is not None and agreed.says_the_same(edited)
+def _has_settings(life: Life, name: str, edited: Agreed) -> bool:
+    agreed = life.cluster.agreed_settings(name)
+    return agreed is not None and agreed.is_equivalent(edited)

@@ -38,22 +38,22 @@ class RandomRunner(SimulatedRunner):
             duration = faults.stop_ns
         running, boot = self._begin(effect), self._machine.boot
 
-        def becomes_active() -> None:
+        def activate() -> None:
             if self._is_current(running, boot):
                 self._activate(effect)
 
-        def ends() -> None:
+        def finish() -> None:
             if self._is_current(running, boot):
                 del self._machine.agents[running.key]
-                rc = self._result(effect, fails or duration > timeout)
-                around.notify(lambda observer: observer.ended(self._name, effect, rc))
-                self._tell_end(running, rc, duration > timeout)
+                rc = self._complete_action(effect, fails or duration > timeout)
+                around.notify(lambda observer: observer.on_action_finished(self._name, effect, rc))
+                self._report_end(running, rc, duration > timeout)
 
         if effect.operation in ("start", "promote") and not (fails and around.chance(0.5)):
-            around.world.after(around.between(0, min(duration, timeout)), becomes_active)
-        around.world.after(min(duration, timeout), ends)
+            around.world.after(around.between(0, min(duration, timeout)), activate)
+        around.world.after(min(duration, timeout), finish)
 
-    def _result(self, effect: fx.RunAgent, fails: bool) -> int:
+    def _complete_action(self, effect: fx.RunAgent, fails: bool) -> int:
         """Apply the effect of a finished action to the machine, and return its exit code."""
         if effect.operation == "monitor":
             return 0 if effect.resource in self._machine.services else 7
@@ -64,15 +64,15 @@ class RandomRunner(SimulatedRunner):
         if effect.operation != "stop":
             self._activate(effect)
         elif self._machine.services.pop(effect.resource, None) is not None:
-            self._around.notify(lambda observer: observer.ended_life(self._name, effect.resource))
+            self._around.notify(lambda observer: observer.on_service_stopped(self._name, effect.resource))
         return 0
 
     def _activate(self, effect: fx.RunAgent) -> None:
         if effect.resource not in self._machine.services:
             service = RunningService(since=self._around.world.now, agent=effect.agent, parameters=effect.parameters)
             self._machine.services[effect.resource] = service
-            self._around.notify(lambda observer: observer.came_to_life(self._name, effect.resource))
+            self._around.notify(lambda observer: observer.on_service_started(self._name, effect.resource))
 
-    def _cut_short(self, running: RunningAction) -> None:
+    def _interrupt(self, running: RunningAction) -> None:
         """Kill an action. Its service stays as it is."""
         self._machine.agents.pop(running.key, None)

@@ -14,7 +14,7 @@ from quorate.simulation.node import SimulatedNode
 from quorate.simulation.observers import Observer
 from quorate.simulation.world import Violation
 
-from .checkers import OneOwner, is_whole_view
+from .checkers import OneOwner, is_full_view
 from .plan import SeedPlan
 
 KEEP_SLACK_NS = 2 * SECOND  # permissions are checked only once a second
@@ -26,26 +26,31 @@ class ArbiterChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan, owners: OneOwner) -> None:
         self._cluster, self._plan, self._owners = cluster, plan, owners
-        self._keepless: dict[str, int] = {}  # node -> since when it may not run resources
-        self._shots: list[tuple[int, str, str]] = []  # fencing operations, as (time, fencing node, target)
+        self._unpermitted_since: dict[str, int] = {}  # node -> since when it may not run resources
+        self._fencings: list[tuple[int, str, str]] = []  # fencing operations, as (time, fencing node, target)
         # (arbiter, node) -> since when the arbiter objects or is silent
-        self._against: dict[tuple[str, str], int] = {}
-        self._thinking: dict[str, int] = {}  # node -> since when it awaits an arbiter's decision
-        self._beside_since: dict[
+        self._objecting_since: dict[tuple[str, str], int] = {}
+        self._deliberating_since: dict[str, int] = {}  # node -> since when it awaits an arbiter's decision
+        self._rival_quorum_since: dict[
             str, int
         ] = {}  # node -> since when it has had quorum although a larger partition has it too
 
-    def granted(self, arbiter: Arbiter, holder: str) -> None:
+    def on_granted(self, arbiter: Arbiter, holder: str) -> None:
         """Check that no node of another partition still counts the grant, whatever its clock and its view."""
         now = self._cluster.world.now
-        mine = self._view_of(holder)
+        holder_view = self._view_of(holder)
         for name, node in sorted(self._cluster.nodes.items()):
-            if name == holder or not _acts(node, now) or self._view_of(name) == mine or self._has_slow_clock(name):
+            if (
+                name == holder
+                or not _is_active(node, now)
+                or self._view_of(name) == holder_view
+                or self._has_slow_clock(name)
+            ):
                 continue
             assert node.manager is not None
-            for line in node.manager.arbitration_inputs.arbitration.lines:
-                counted = line.heard is not None and line.heard.counts(node.now)
-                if line.arbiter.is_one_with(arbiter) and line.votes and counted:
+            for line in node.manager.arbitration_inputs.arbitration.states:
+                is_counted = line.heard is not None and line.heard.is_in_force(node.now)
+                if line.arbiter.is_same_party(arbiter) and line.is_voter and is_counted:
                     raise Violation("two-grants", f"{arbiter.name} grants to {holder}, and {name} still counts it")
 
     def _has_slow_clock(self, name: str) -> bool:
@@ -70,14 +75,14 @@ class ArbiterChecker(Observer):
         now = cluster.world.now
         self._note_objections(now)
         if self.is_contended:
-            able = [name for name, node in sorted(cluster.nodes.items()) if self._may_fence(node, now)]
-            if len(able) > 1:
-                raise Violation("two-rights", f"{' and '.join(able)} may fence each other at the same moment")
+            permitted = [name for name, node in sorted(cluster.nodes.items()) if self._may_fence(node, now)]
+            if len(permitted) > 1:
+                raise Violation("two-rights", f"{' and '.join(permitted)} may fence each other at the same moment")
         if self._plan.defence.last_man_standing_ms >= 0:
-            self._check_one_side(now)
+            self._check_single_quorum(now)
         for name, node in sorted(cluster.nodes.items()):
-            self._check_kept(name, node, now)
-            self._check_thinking(name, node, now)
+            self._check_resources_stopped(name, node, now)
+            self._check_deliberation(name, node, now)
 
     @property
     def is_contended(self) -> bool:
@@ -85,7 +90,7 @@ class ArbiterChecker(Observer):
         defence = self._plan.defence
         return self._plan.size == 2 and (bool(self._cluster.arbiters.voting) or defence.tie_breaker)
 
-    def _check_one_side(self, now: int) -> None:
+    def _check_single_quorum(self, now: int) -> None:
         """Check that a node does not keep quorum beside a larger quorate view for longer than it needs to notice the
         change.
 
@@ -94,77 +99,78 @@ class ArbiterChecker(Observer):
         views: dict[object, list[str]] = {}
         for name, node in sorted(self._cluster.nodes.items()):
             manager = node.manager
-            awake = _acts(node, now) and node.engine_process.alive and node.engine_process.stopped_until <= now
+            awake = _is_active(node, now) and node.engine_process.alive and node.engine_process.stopped_until <= now
             if manager is not None and awake and manager.situation.synced and manager.situation.rights.quorate:
                 views.setdefault(self._view_of(name), []).append(name)
-        greatest = max(views.values(), key=len, default=[])
-        beside = [name for names in views.values() if names is not greatest for name in names]
-        self._beside_since = {name: self._beside_since.get(name, now) for name in beside}
-        for name, since in self._beside_since.items():
+        largest = max(views.values(), key=len, default=[])
+        rivals = [name for names in views.values() if names is not largest for name in names]
+        self._rival_quorum_since = {name: self._rival_quorum_since.get(name, now) for name in rivals}
+        for name, since in self._rival_quorum_since.items():
             if now - since > 12 * SECOND:
-                sides = " | ".join(" ".join(names) for names in views.values())
+                partitions = " | ".join(" ".join(names) for names in views.values())
                 raise Violation(
-                    "two-electorates", f"{name} has had quorum beside others for {(now - since) // SECOND} s: {sides}"
+                    "two-electorates",
+                    f"{name} has had quorum beside others for {(now - since) // SECOND} s: {partitions}",
                 )
 
     def _note_objections(self, now: int) -> None:
         """Record which arbiters really object to which nodes, whatever the nodes believe."""
         for model in self._cluster.arbiters.models.values():
             for name in sorted(self._cluster.nodes) if model.arbiter.nature is Nature.VETO else ():
-                speaks = not model.is_down and name not in model.cut and model.slow_ns < 1_900 * MILLISECOND
-                if speaks and model.says.get(name, Verdict.CLEAR) is Verdict.CLEAR:
-                    self._against.pop((model.arbiter.name, name), None)
+                is_answering = not model.is_down and name not in model.cut and model.slow_ns < 1_900 * MILLISECOND
+                if is_answering and model.says.get(name, Verdict.CLEAR) is Verdict.CLEAR:
+                    self._objecting_since.pop((model.arbiter.name, name), None)
                 else:
-                    self._against.setdefault((model.arbiter.name, name), now)
+                    self._objecting_since.setdefault((model.arbiter.name, name), now)
 
-    def _check_thinking(self, name: str, node: SimulatedNode, now: int) -> None:
+    def _check_deliberation(self, name: str, node: SimulatedNode, now: int) -> None:
         """Check that a node does not wait for an arbiter's decision for longer than it is allowed to."""
         manager = node.manager
-        if manager is None or not _acts(node, now) or not manager.situation.rights.deliberating:
-            self._thinking.pop(name, None)
+        if manager is None or not _is_active(node, now) or not manager.situation.rights.deliberating:
+            self._deliberating_since.pop(name, None)
             return
-        since = self._thinking.setdefault(name, now)
-        if now - since > manager.arbitration_inputs.arbitration.moment_ms * MILLISECOND + 2 * SECOND:
+        since = self._deliberating_since.setdefault(name, now)
+        if now - since > manager.arbitration_inputs.arbitration.grace_ms * MILLISECOND + 2 * SECOND:
             raise Violation(
                 "thinks-too-long", f"{name} has kept what it runs for {(now - since) // SECOND} s without an arbiter"
             )
 
     def _may_fence(self, node: SimulatedNode, now: int) -> bool:
-        if not _acts(node, now) or node.manager is None or self._has_slow_clock(node.name):
+        if not _is_active(node, now) or node.manager is None or self._has_slow_clock(node.name):
             return False
-        situation, judge = node.manager.situation, node.manager.arbitration_inputs
+        situation, inputs = node.manager.situation, node.manager.arbitration_inputs
         if not (situation.synced and situation.rights.fence and situation.absent):
             return False
-        facts = judge.arbitration.facts
-        return facts.votes + judge.standing(node.now).granted >= node.manager.electorate.needed
+        facts = inputs.arbitration.facts
+        return facts.votes + inputs.arbiter_verdicts(node.now).granted >= node.manager.electorate.needed
 
-    def _check_kept(self, name: str, node: SimulatedNode, now: int) -> None:
+    def _check_resources_stopped(self, name: str, node: SimulatedNode, now: int) -> None:
         """Check that a node that lacks the votes stops its exclusive resources within its promised self-fencing time."""
         manager = node.manager
-        exclusive = [each for each in sorted(node.machine.services) if each in self._owners.exclusive]
-        if manager is None or not manager.promises.owed.off_ms or not _acts(node, now) or not exclusive:
-            self._keepless.pop(name, None)
+        exclusive = [resource for resource in sorted(node.machine.services) if resource in self._owners.exclusive]
+        if manager is None or not manager.promises.owed.off_ms or not _is_active(node, now) or not exclusive:
+            self._unpermitted_since.pop(name, None)
             return
         if not manager.situation.synced or dict(manager.situation.rights.why).get("fence") != "votes":
-            self._keepless.pop(name, None)
+            self._unpermitted_since.pop(name, None)
             return
-        since = self._keepless.setdefault(name, now)
+        since = self._unpermitted_since.setdefault(name, now)
         limit = manager.promises.owed.off_ms * MILLISECOND + KEEP_SLACK_NS
         if now > since + limit:
             raise Violation(
                 "kept-without-right", f"{name} has {' '.join(exclusive)} {(now - since) // SECOND} s after its right"
             )
 
-    def self_fenced(self, node: str, cause: str) -> None:
+    def on_self_fenced(self, node: str, cause: str) -> None:
         """Excuse the fencing of a node that was reset. `ResetChecker` checks the reset itself."""
         self._cluster.excuse(node)
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         """Forget the fencing operations when all nodes are in one view again, because the fence race is over."""
-        if is_whole_view(report, self._plan):
-            self._shots.clear()
+        if is_full_view(report, self._plan):
+            self._fencings.clear()
 
-    def switches(self, by: str, target: str) -> None:
+    def on_fence_executed(self, by: str, target: str) -> None:
         """Check a fencing operation against the arbiters.
 
         A node must not fence despite a lasting objection. Two nodes must not fence each other in one race while an
@@ -174,42 +180,42 @@ class ArbiterChecker(Observer):
         manager = self._cluster.nodes[by].manager
         view = manager.situation.view if manager is not None else None
         # an objection counts only if a node is absent
-        is_whole = view is not None and len(view.members) == self._plan.size
-        side = manager.situation.online if manager is not None else ()
+        is_complete = view is not None and len(view.members) == self._plan.size
+        partition = manager.situation.online if manager is not None else ()
         self._note_objections(now)  # an objection may have ended since the last poll
         for arbiter, model in self._cluster.arbiters.models.items():
             # one node without an objection is enough
-            since = max(self._against.get((arbiter, name), now) for name in (by, *side))
-            if not is_whole and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
+            since = max(self._objecting_since.get((arbiter, name), now) for name in (by, *partition))
+            if not is_complete and now - since > model.arbiter.lease_ms * MILLISECOND + 5 * SECOND:
                 raise Violation(
                     "fenced-despite-objection", f"{by} fences {target}, and {arbiter} has long been against its side"
                 )
         if not self.is_contended or (self._view_of(by) is not None and self._view_of(by) == self._view_of(target)):
             return  # within one view, a node is fenced for a failed stop, which may happen to both
-        for at, other, victim in self._shots:
+        for at, other, victim in self._fencings:
             if (other, victim) == (target, by) and now - at < RACE_NS:
                 raise Violation("fenced-each-other", f"{by} and {target} fence each other")
-        self._shots.append((now, by, target))
+        self._fencings.append((now, by, target))
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Check that a lost node is not fenced before the failover delay is over or, with a manual arbiter, before the
         operator has decided.
         """
         manager = self._cluster.nodes[by].manager
         assert manager is not None
         now = self._cluster.world.now
-        if target in self._cluster.arbiters.words:
+        if target in self._cluster.arbiters.operator_decisions:
             return
         lost = [at for (name, _), at in manager.arbitration_inputs.arbitration.lost_at.items() if name == target]
         for arbiter in self._plan.defence.arbiters:
-            waits = arbiter.number("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
-            if arbiter.nature is Nature.POSTPONE and lost and now < min(lost) + waits:
+            delay = arbiter.number("takeover_ms") * MILLISECOND if arbiter.kind == "delay" else 1 << 60
+            if arbiter.nature is Nature.POSTPONE and lost and now < min(lost) + delay:
                 raise Violation(
                     "not-postponed", f"{by} fences {target}, {(now - min(lost)) // SECOND} s after its loss"
                 )
 
 
-def _acts(node: SimulatedNode, now: int) -> bool:
+def _is_active(node: SimulatedNode, now: int) -> bool:
     """Return whether the node's manager is running and not suspended."""
     process = node.manager_process
     return node.machine.is_on and process.alive and process.stopped_until <= now and node.manager is not None

@@ -18,18 +18,20 @@ from collections.abc import Callable, Sequence
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.campaigns.runner import outcomes
 from quorate.simulation.ground_truth import DISK_DELAY_NS
-from quorate.simulation.world import violation_of
+from quorate.simulation.world import format_violation
 
 from . import mutants_arbitration as mutants_arbitration  # registers its own
 from . import mutants_promises as mutants_promises
 from . import self_fencing
 from .cluster import PlannedCluster
-from .mutants import MUTANTS, planted
+from .mutants import MUTANTS, mutant_applied
 from .plan import RECIPES, Recipe, SeedOutcome, SeedPlan
-from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, strike
+from .scenarios import ALL_FAULTS, ARBITER_FAULTS, COROSYNC_FAULTS, GENERAL_FAULTS, inject_fault
 
 SIZES = (2, 3, 5)
-ADAPTS = 0.05  # the share of seeds with an adaptive token timeout; they send more heartbeats and take longer
+ADAPTIVE_TOKEN_SHARE = (
+    0.05  # the share of seeds with an adaptive token timeout; they send more heartbeats and take longer
+)
 ENGINES = ("both", "heartbeat", "corosync", "views")
 Run = Callable[[int], SeedOutcome]  # runs one seed
 
@@ -52,36 +54,36 @@ def plan_for(
     If `recipes` has names, the seeds use them in turn. If it is empty, no recipe is used. If it is None, the recipe is
     drawn at random.
     """
-    luck = random.Random(f"plan/{seed}")
+    rng = random.Random(f"plan/{seed}")
     engine = engine_for(seed, engine)
-    given, arbiters = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
+    requested, arbiters = kinds, [kind for kind in kinds if kind in ARBITER_FAULTS]
     kinds = [kind for kind in kinds if kind not in ARBITER_FAULTS] or list(GENERAL_FAULTS)
     if engine == "heartbeat":
         kinds = [kind for kind in kinds if kind not in COROSYNC_FAULTS] or list(GENERAL_FAULTS)
     # drawn from its own stream, because a replay passes only this one size
     size = random.Random(f"size/{seed}").choice(tuple(sizes))
     # a few kinds alone expose bugs that many would mask
-    density = luck.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0
-    subset = [kind for kind in kinds if luck.random() < density] or [luck.choice(tuple(kinds))]
+    density = rng.choice((0.15, 0.3, 0.6)) if len(kinds) > 4 else 1.0
+    subset = [kind for kind in kinds if rng.random() < density] or [rng.choice(tuple(kinds))]
     policies = ("stop", "stop", "stop", "freeze", "freeze", "demote", "ignore")
-    policy = luck.choice(policies if size == 2 else (*policies, "suicide", "suicide"))
-    stonith = luck.random() < 0.9
-    token_ms = luck.choice((1000, 2000, 3000))
+    policy = rng.choice(policies if size == 2 else (*policies, "suicide", "suicide"))
+    stonith = rng.random() < 0.9
+    token_ms = rng.choice((1000, 2000, 3000))
     recipe = _recipe_for(seed, size, engine)
     if recipes is not None:
         recipe = RECIPES[recipes[seed % len(recipes)]] if recipes else None
     if recipe is not None and (recipe.arbiters or recipe.watchdog_wait_s):
-        draw = random.Random(f"arbiters/{seed}")
-        if len(arbiters) == len(given):
+        arbiter_rng = random.Random(f"arbiters/{seed}")
+        if len(arbiters) == len(requested):
             subset = []  # only arbiter faults were requested
-        subset += [kind for kind in arbiters if density == 1.0 or draw.random() < 0.5] or arbiters[:1]
+        subset += [kind for kind in arbiters if density == 1.0 or arbiter_rng.random() < 0.5] or arbiters[:1]
     if recipe is not None:
         stonith, policy = recipe.stonith, policy if policy == "freeze" and recipe.stonith else "stop"
     return SeedPlan(
         recipe=recipe.name if recipe is not None else "",
         token_ms=token_ms,
         token_min_ms=token_ms // 4
-        if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTS
+        if engine == "heartbeat" and random.Random(f"adapts/{seed}").random() < ADAPTIVE_TOKEN_SHARE
         else 0,
         size=size,
         trouble_ns=trouble_s * SECOND,
@@ -95,11 +97,11 @@ def plan_for(
 
 def _recipe_for(seed: int, size: int, engine: str) -> Recipe | None:
     """Draw a recipe for half of the clusters that can have one. Like the size, it comes from its own random stream."""
-    luck = random.Random(f"recipe/{seed}")
+    rng = random.Random(f"recipe/{seed}")
     fitting = [recipe for recipe in RECIPES.values() if size in recipe.sizes]
-    if engine != "heartbeat" or not fitting or luck.random() < 0.5:
+    if engine != "heartbeat" or not fitting or rng.random() < 0.5:
         return None
-    return luck.choice(fitting)
+    return rng.choice(fitting)
 
 
 def run_seed(
@@ -118,11 +120,11 @@ def run_seed(
         plan = plan_for(seed, sizes, kinds, engine=engine, recipes=recipes)
     if not mutant:
         return play(PlannedCluster(seed, plan))
-    with planted(mutant):
+    with mutant_applied(mutant):
         return play(PlannedCluster(seed, plan))
 
 
-def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
+def find_failing_seed(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> SeedOutcome | None:
     """Return the outcome of the first seed that catches a mutant, or None. Only faults that concern the mutant are
     used.
     """
@@ -131,23 +133,23 @@ def hunt(mutant: str, seeds: Sequence[int], sizes: Sequence[int], jobs: int) -> 
     run = functools.partial(
         run_seed, sizes=sizes, kinds=kinds, mutant=mutant, engine=engine, is_self_fencing=is_self_fencing
     )
-    for outcome in outcomes(run, seeds, jobs, share=1):
+    for outcome in outcomes(run, seeds, jobs, chunk_size=1):
         if outcome.violation:
             return outcome
     return None
 
 
-PEACE_NS = 240 * SECOND
+CONVERGENCE_NS = 240 * SECOND
 
 
 def play(cluster: PlannedCluster) -> SeedOutcome:
     """Run all phases of a seed. A violation is returned in the outcome, not raised."""
     try:
         cluster.form()
-        (self_fencing.play_rounds if cluster.plan.rounds else _trouble)(cluster)
-        _peace(cluster)
+        (self_fencing.run_rounds if cluster.plan.rounds else _inject_faults)(cluster)
+        _heal_and_converge(cluster)
     except Exception as error:
-        cluster.outcome.violation = violation_of(error)
+        cluster.outcome.violation = format_violation(error)
     cluster.outcome.virtual_s = cluster.world.now / SECOND
     cluster.outcome.steps = cluster.world.steps
     cluster.outcome.digest = cluster.world.digest
@@ -156,29 +158,29 @@ def play(cluster: PlannedCluster) -> SeedOutcome:
     return cluster.outcome
 
 
-def _trouble(cluster: PlannedCluster) -> None:
+def _inject_faults(cluster: PlannedCluster) -> None:
     """Run the fault phase: inject the plan's faults, in order or at random, mixed with configuration changes."""
-    cluster.in_trouble = True
+    cluster.in_fault_phase = True
     end = cluster.world.now + cluster.plan.trouble_ns
     for kind in cluster.plan.kinds if cluster.plan.in_order else ():
-        strike(cluster, kind)
-        cluster.world.run_until(cluster.world.now + cluster.luck.randint(300, 8_000) * MILLISECOND)
+        inject_fault(cluster, kind)
+        cluster.world.run_until(cluster.world.now + cluster.rng.randint(300, 8_000) * MILLISECOND)
     if cluster.plan.in_order:
         cluster.world.run_until(end)
     while cluster.world.now < end:
-        pause = int(cluster.luck.expovariate(1 / 1.5) * SECOND)
+        pause = int(cluster.rng.expovariate(1 / 1.5) * SECOND)
         cluster.world.run_until(min(end, cluster.world.now + pause))
         if cluster.world.now >= end:
             break
-        if cluster.luck.random() < 0.4:
-            cluster.ask_change(cluster.luck.choice(sorted(cluster.nodes)))
+        if cluster.rng.random() < 0.4:
+            cluster.ask_change(cluster.rng.choice(sorted(cluster.nodes)))
             continue
-        kind = cluster.luck.choice(cluster.plan.kinds)
-        strike(cluster, kind)
-    cluster.in_trouble = False
+        kind = cluster.rng.choice(cluster.plan.kinds)
+        inject_fault(cluster, kind)
+    cluster.in_fault_phase = False
 
 
-def _peace(cluster: PlannedCluster) -> None:
+def _heal_and_converge(cluster: PlannedCluster) -> None:
     """Heal the network, the devices and the agents, and wait until the cluster converges.
 
     An operator powers on the machines that are off, and cleans up failures.
@@ -205,11 +207,11 @@ def _peace(cluster: PlannedCluster) -> None:
     cluster.world.after(30 * SECOND, lambda: _clean_up(cluster))
     cluster.world.after(45 * SECOND, lambda: _switch_on(cluster))
     cluster.wait_until(
-        lambda: not cluster.unsettled(),
-        cluster.world.now + PEACE_NS,
+        lambda: not cluster.unsettled_reason(),
+        cluster.world.now + CONVERGENCE_NS,
         "the cluster does not converge",
     )
-    cluster.check_at_rest()
+    cluster.check_idle()
 
 
 def _switch_on(cluster: PlannedCluster) -> None:
@@ -232,7 +234,7 @@ def _clean_up(cluster: PlannedCluster) -> None:
         if cluster.plan.rounds:
             self_fencing.restore_options(cluster, node.name)
         cluster.clean_up(node.name)
-    if cluster.unsettled():
+    if cluster.unsettled_reason():
         cluster.world.after(40 * SECOND, lambda: _clean_up(cluster))
 
 
@@ -253,21 +255,21 @@ class Progress:
     print nothing.
     """
 
-    def __init__(self, total: int, what: str, clock: Callable[[], int] = _now) -> None:
+    def __init__(self, total: int, unit: str, clock: Callable[[], int] = _now) -> None:
         self._total = total
-        self._what = what
+        self._unit = unit
         self._clock = clock
         self._done = 0
-        self._told_at = clock()
+        self._printed_at = clock()
 
-    def step(self, found: str = "") -> None:
+    def step(self, summary: str = "") -> None:
         """Count one more finished item. `summary` describes the results so far."""
         self._done += 1
         now, is_terminal = self._clock(), sys.stderr.isatty()
-        if now - self._told_at < (ON_TERMINAL_NS if is_terminal else IN_LOG_NS):
+        if now - self._printed_at < (ON_TERMINAL_NS if is_terminal else IN_LOG_NS):
             return
-        self._told_at = now
-        line = f"{self._done} of {self._total} {self._what}{', ' if found else ''}{found}"
+        self._printed_at = now
+        line = f"{self._done} of {self._total} {self._unit}{', ' if summary else ''}{summary}"
         if is_terminal:  # overwrite the previous line; this needs the binary stream
             sys.stderr.buffer.write(f"\r{line}".encode())
             sys.stderr.flush()

@@ -7,9 +7,9 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lost_node_waits import ENDS_MAX
+from quorate.core.arbitration.lost_node_waits import LOSSES_MAX
 from quorate.core.quorum.conditions import Presence
-from quorate.core.replication.refuted import liars
+from quorate.core.replication.refuted import refuted_devices
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.cluster import SimulatedCluster
 from quorate.simulation.engines.corosync import SimulatedCorosync
@@ -23,7 +23,7 @@ PLAIN_CUTS = frozenset({"partition"})  # both partitions notice at once, and not
 VETO_KNOWN_NS = 3 * SECOND
 
 
-def is_whole_view(report: fx.Report, plan: SeedPlan) -> bool:
+def is_full_view(report: fx.Report, plan: SeedPlan) -> bool:
     """Return whether the report announces a new view with all nodes."""
     return report.code == "view-changed" and len(report.fields["nodes"].split()) == plan.size
 
@@ -43,27 +43,29 @@ class OneOwner(Observer):
         self.exclusive = exclusive
         self._tolerated_until: dict[str, int] = {}
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         if resource in self.exclusive:
             self._check(resource, "two-owners")
 
-    def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
-        paused, world = self._cluster.nodes[node], self._cluster.world
-        state = paused.feeder.state
+    def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+        paused_node, world = self._cluster.nodes[node], self._cluster.world
+        state = paused_node.feeder.state
         if (
             state is None
             or not state.report.enforced.off_ms
             or (state.report.enforced.has_watchdog and not with_watchdog)
         ):
             return
-        is_behind = paused.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
+        is_behind = paused_node.machine.clock_lag > 0 and (with_clock or self.is_tolerated(node))
         until = (
-            paused.machine.paused_until + (state.report.enforced.off_ms * MILLISECOND if is_behind else 0) + MILLISECOND
+            paused_node.machine.paused_until
+            + (state.report.enforced.off_ms * MILLISECOND if is_behind else 0)
+            + MILLISECOND
         )
         self._tolerated_until[node] = max(until, self._tolerated_until.get(node, 0))
         world.at(until, self._check_overlap)
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self._tolerated_until.pop(node, None)
 
     def is_tolerated(self, node: str) -> bool:
@@ -79,13 +81,13 @@ class OneOwner(Observer):
         owners = [
             name
             for name in self._cluster.owners(resource)
-            if not nodes[name].machine.lied_about and not self.is_tolerated(name)
+            if not nodes[name].machine.is_falsely_fenced and not self.is_tolerated(name)
         ]
         if len(owners) > 1:
             raise Violation(code, f"{resource} is active on {' and '.join(owners)}")
 
 
-class SoundLog(Observer):
+class LogChecker(Observer):
     """Checks that no node refuses an entry of the replicated log, and that an action runs only after its entry is
     committed.
     """
@@ -93,12 +95,12 @@ class SoundLog(Observer):
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         if report.code == "entry-refused":
             fields = " ".join(f"{key}={value}" for key, value in report.fields.items())
             raise Violation("entry-refused", f"an error of ours on {node}: {fields}")
 
-    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+    def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0:
             self._check_committed(node, effect)
 
@@ -108,13 +110,13 @@ class SoundLog(Observer):
         """
         manager = self._cluster.nodes[node].manager
         assert manager is not None and manager.replication is not None
-        wanted = (node, effect.resource, effect.operation)
+        action = (node, effect.resource, effect.operation)
         request = next(
-            (r for r in manager.state.pending.values() if (r.executor, r.resource, r.operation) == wanted), None
+            (r for r in manager.state.pending.values() if (r.executor, r.resource, r.operation) == action), None
         )
         if request is None or manager.situation.view is None:
             return
-        ignorant = [
+        unaware = [
             name
             for name, other in self._cluster.nodes.items()
             if other.manager is not None
@@ -123,9 +125,9 @@ class SoundLog(Observer):
             and other.manager.situation.synced
             and request.key not in other.manager.state.pending
         ]
-        if 2 * len(ignorant) >= self._plan.size:
+        if 2 * len(unaware) >= self._plan.size:
             raise Violation(
-                "not-committed", f"{node} runs {effect.resource} {effect.operation}, unknown to {' '.join(ignorant)}"
+                "not-committed", f"{node} runs {effect.resource} {effect.operation}, unknown to {' '.join(unaware)}"
             )
 
 
@@ -139,20 +141,20 @@ class WaitForAll(Observer):
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
 
-    def reported(self, node: str, report: fx.Report) -> None:
-        if is_whole_view(report, self._plan):
+    def on_report(self, node: str, report: fx.Report) -> None:
+        if is_full_view(report, self._plan):
             self._cluster.nodes[node].machine.knows_all = True
 
-    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+    def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.interval_ms == 0 and effect.operation == "start":
             self._check_waited(node, f"starts {effect.resource}")
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         self._check_waited(by, f"fences {target}")
 
-    def _check_waited(self, node: str, what: str) -> None:
+    def _check_waited(self, node: str, action: str) -> None:
         if self._plan.two_node and not self._cluster.nodes[node].machine.knows_all:
-            raise Violation("not-waited", f"{node} {what}, and has not seen its peer since it was started")
+            raise Violation("not-waited", f"{node} {action}, and has not seen its peer since it was started")
 
 
 class FencingChecker(Observer):
@@ -162,13 +164,13 @@ class FencingChecker(Observer):
 
     def __init__(self, cluster: SimulatedCluster, plan: SeedPlan) -> None:
         self._cluster, self._plan = cluster, plan
-        self._last_trouble: dict[str, int] = {}
-        self._shots: dict[str, tuple[int, str]] = {}  # target -> time and node of its latest fencing
+        self._last_fault_at: dict[str, int] = {}
+        self._fencings: dict[str, tuple[int, str]] = {}  # target -> time and node of its latest fencing
 
-    def troubled(self, nodes: Collection[str]) -> None:
-        self._last_trouble.update(dict.fromkeys(nodes, self._cluster.world.now))
+    def on_fault(self, nodes: Collection[str]) -> None:
+        self._last_fault_at.update(dict.fromkeys(nodes, self._cluster.world.now))
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         self._check_cause(by, target)
         self._check_boot(by, target, effect.key)
         self._check_trust(by, target, effect.device)
@@ -190,24 +192,25 @@ class FencingChecker(Observer):
         """
         manager = self._cluster.nodes[by].manager
         assert manager is not None
-        lied = liars(manager.state).get(device)
-        if lied is not None and manager.state.presence(target) is not Presence.ONLINE:
+        false_report = refuted_devices(manager.state).get(device)
+        if false_report is not None and manager.state.presence(target) is not Presence.ONLINE:
             raise Violation(
-                "liar-trusted", f"{by} fences {target} with {device}, which has said of {lied} what was not true"
+                "liar-trusted",
+                f"{by} fences {target} with {device}, which has said of {false_report} what was not true",
             )
 
-    def takes_power(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
         """Check that one of two nodes survives if a network split is the only fault.
 
         With no-quorum-policy=ignore, more than two nodes may split into partitions that each consider the rest to be
         heavier.
         """
-        when, shooter = self._shots.get(by, (-1, ""))
-        self._shots[target] = (self._cluster.world.now, by)
+        when, shooter = self._fencings.get(by, (-1, ""))
+        self._fencings[target] = (self._cluster.world.now, by)
         is_ordered = self._plan.size == 2 or self._plan.policy != "ignore"
         if shooter == target and when >= ordered and is_ordered and set(self._plan.kinds) <= PLAIN_CUTS:
             raise Violation("shot-each-other", f"{by} and {target} switch each other off")
-        self.troubled((target,))
+        self.on_fault((target,))
 
     def _check_cause(self, by: str, target: str) -> None:
         """Check that a node is fenced only if it was affected by a fault, and only with a recorded cause."""
@@ -230,7 +233,7 @@ class FencingChecker(Observer):
         victim = self._cluster.nodes[target]
         if (
             set(self._plan.kinds) == {"kill-engine"}
-            and len(victim.engine_process.failed_at) <= ENDS_MAX
+            and len(victim.engine_process.failed_at) <= LOSSES_MAX
             and victim.manager is not None
         ):
             raise Violation(
@@ -240,7 +243,7 @@ class FencingChecker(Observer):
         if (
             victim.manager is not None
             and victim.engine_process.alive
-            and self._cluster.world.now - self._last_trouble.get(target, -(10**18)) > 90 * SECOND
+            and self._cluster.world.now - self._last_fault_at.get(target, -(10**18)) > 90 * SECOND
             and not (self._cluster.agent_faults.fail or self._cluster.agent_faults.stop_ns)
             and not self._cluster.network.has_cuts()
             and victim.manager_process.stopped_until <= self._cluster.world.now

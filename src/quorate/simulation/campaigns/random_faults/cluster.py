@@ -28,7 +28,7 @@ from quorate.simulation.world import Violation, World
 
 from .agents import RandomRunner, SimpleAgents
 from .arbiter_checkers import ArbiterChecker
-from .checkers import FencingChecker, OneOwner, SoundLog, WaitForAll
+from .checkers import FencingChecker, LogChecker, OneOwner, WaitForAll
 from .plan import WATCHDOG_MS, SeedOutcome, SeedPlan, SimulatedConfiguration, one_service, simulated_configuration
 from .promise_checkers import PromiseChecker, ResetChecker, ServingNodeChecker
 
@@ -46,21 +46,21 @@ class _Tally(Observer):
     def __init__(self, world: World, outcome: SeedOutcome) -> None:
         self._note, self._outcome = world.note, outcome
 
-    def reported(self, node: str, report: fx.Report) -> None:
+    def on_report(self, node: str, report: fx.Report) -> None:
         if report.severity != "debug":
             fields = " ".join(f"{key}={value}" for key, value in report.fields.items())
             self._note(node, f"{report.severity} {report.code} {fields}")
 
-    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+    def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent):
             self._note(node, f"runs {effect.resource} {effect.operation}")
         else:
             self._note(node, f"runs fence {effect.action} {effect.parameters.get('port')}")
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         self._outcome.starts += 1
 
-    def takes_power(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
         self._outcome.fencings += 1
 
 
@@ -77,7 +77,7 @@ class PlannedCluster(SimulatedCluster):
             World(seed), [_manager_settings(plan, name, ids) for name in ids], None, LINKS, ENGINES[plan.engine]
         )
         self.plan = plan
-        self.luck = self.world.stream("faults")
+        self.rng = self.world.stream("faults")
         self.agents = SimpleAgents(self.between)
         for node in self.nodes.values():
             node.make_manager = make_manager
@@ -88,24 +88,24 @@ class PlannedCluster(SimulatedCluster):
         self._arbiter_rules = ArbiterChecker(self, plan, self.one_owner)
         self.observers += [
             self.one_owner,
-            SoundLog(self, plan),
+            LogChecker(self, plan),
             WaitForAll(self, plan),
             FencingChecker(self, plan),
             self._arbiter_rules,
         ]
         self._resets = ResetChecker(self, self.configuration.exclusive)
-        self._serving_node = ServingNodeChecker(self, plan, self.unsettled)
+        self._serving_node = ServingNodeChecker(self, plan, self.unsettled_reason)
         self.observers[:0] = [
             self._resets,
             self._serving_node,
             PromiseChecker(self),
         ]  # these must check a reset before another observer excuses it
-        self._orders = 0  # requests that fence devices have yet to execute, even if no node waits for them
+        self._pending_fencings = 0  # requests that fence devices have yet to execute, even if no node waits for them
         self.acknowledged: set[str] = set()
         self.forced: set[str] = set()  # acknowledged, and written without quorum
         # acknowledged by the remaining minority while the other nodes were known to be down
-        self.by_few: set[str] = set()
-        self.in_trouble = False
+        self.by_minority: set[str] = set()
+        self.in_fault_phase = False
         self.lies = 0  # how often a fence device has falsely reported success
         self.is_device_dead = plan.defence.is_device_dead
         self.scripts = 0  # the number of `--self-fencing` scenarios in progress
@@ -127,12 +127,12 @@ class PlannedCluster(SimulatedCluster):
 
     def between(self, low: int, high: int) -> int:
         # drawing as the base class does would change the run of every seed
-        return self._luck.randint(low, high)
+        return self._rng.randint(low, high)
 
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
         return RandomRunner(node, self)
 
-    def listed(self, device: str) -> str:
+    def list_output(self, device: str) -> str:
         return ""
 
     def fence(self, by: str, effect: fx.RunFenceAgent, done: Callable[[int], None]) -> None:
@@ -146,11 +146,11 @@ class PlannedCluster(SimulatedCluster):
             is_off = action == "status" and target in self.nodes and not self.nodes[target].machine.is_on
             self.world.after(20 * MILLISECOND, lambda: done(2 if is_off else 0))
             return
-        self.notify(lambda observer: observer.fences(by, effect, target))
+        self.notify(lambda observer: observer.on_fence_requested(by, effect, target))
         fails, lies, ordered = self.is_device_dead or self.chance(device.fail), self.chance(device.lie), self.world.now
 
-        def act() -> None:
-            self._orders -= 1
+        def execute() -> None:
+            self._pending_fencings -= 1
             if target not in self.nodes or fails:
                 done(1)
                 return
@@ -162,14 +162,14 @@ class PlannedCluster(SimulatedCluster):
         if hangs:
             self.world.after(timeout, lambda: done(124))
             if self.chance(0.5):
-                self._orders += 1
+                self._pending_fencings += 1
                 self.world.after(delay, lambda: self._switch_late(action, target))
             return
-        self._orders += 1
-        self.world.after(delay, act)
+        self._pending_fencings += 1
+        self.world.after(delay, execute)
 
     def _switch_late(self, action: str, target: str) -> None:
-        self._orders -= 1
+        self._pending_fencings -= 1
         node = self.nodes.get(target)
         if node is not None and action in ("off", "reboot"):
             node.power_off()
@@ -200,14 +200,14 @@ class PlannedCluster(SimulatedCluster):
     def _write(self, node: str, change: protocol.CibChange, name: str) -> None:
         """Request a change, and record it under `name` when it is acknowledged."""
 
-        def answered(answer: protocol.Answer) -> None:
-            if _is_done(answer):
+        def on_answer(answer: protocol.Answer) -> None:
+            if _is_success(answer):
                 (self.forced if change.forced else self.acknowledged).add(name)
                 self.outcome.acknowledged += 1
                 if self._is_minority(node):
-                    self.by_few.add(name)
+                    self.by_minority.add(name)
 
-        self.ask(node, change, answered)
+        self.ask(node, change, on_answer)
 
     def _is_minority(self, node: str) -> bool:
         """Return whether the members that are synchronised with this node lack a majority of the votes."""
@@ -233,10 +233,10 @@ class PlannedCluster(SimulatedCluster):
         xml = f'<primitive id="{resource}"><meta_attributes id="{resource}-meta">{pair}</meta_attributes></primitive>'
         self._modify(node, "managed", "resources", xml)
 
-    def change_settings(self, node: str, following: Agreed) -> None:
+    def change_settings(self, node: str, new_settings: Agreed) -> None:
         """Request new cluster settings through `node`."""
         serial, request = self.new_request("settings")
-        self.ask(node, SettingsChange(serial=serial, request=request, next=following, force=False))
+        self.ask(node, SettingsChange(serial=serial, request=request, next=new_settings, force=False))
 
     def _modify(self, node: str, purpose: str, section: str, xml: str) -> None:
         serial, request = self.new_request(purpose)
@@ -259,18 +259,18 @@ class PlannedCluster(SimulatedCluster):
     def confirm_off(self, node: str, target: str) -> None:
         """Confirm through `node`, as an operator, that `target` is off."""
 
-        def answered(answer: protocol.Answer) -> None:
-            if self.plan.size == 2 and _is_done(answer):
+        def on_answer(answer: protocol.Answer) -> None:
+            if self.plan.size == 2 and _is_success(answer):
                 self.nodes[node].machine.knows_all = True
 
         serial, request = self.new_request("confirm")
-        self.ask(node, protocol.FenceConfirmed(serial=serial, request=request, target=target), answered)
+        self.ask(node, protocol.FenceConfirmed(serial=serial, request=request, target=target), on_answer)
 
-    def say_takeover(self, node: str, target: str, word: str) -> None:
+    def decide_failover(self, node: str, target: str, decision: str) -> None:
         """Submit an operator's decision about the failover from the lost node `target`, through `node`."""
-        self.arbiters.words.add(target)
+        self.arbiters.operator_decisions.add(target)
         serial, request = self.new_request("word")
-        self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, word=word))
+        self.ask(node, protocol.TakeoverAsked(serial=serial, request=request, node=target, word=decision))
 
     def clean_up(self, node: str) -> None:
         """Clean up all failures through `node`."""
@@ -279,13 +279,13 @@ class PlannedCluster(SimulatedCluster):
 
     def set_standby(self, node: str, name: str, value: str) -> None:
         """Put the node `name` into standby or bring it back, through `node`."""
-        self._set_of_node(node, name, "standby", value)
+        self._set_node_attribute(node, name, "standby", value)
 
     def set_maintenance(self, node: str, name: str, value: str) -> None:
         """Begin or end the maintenance of the node `name`, through `node`."""
-        self._set_of_node(node, name, "maintenance", value)
+        self._set_node_attribute(node, name, "maintenance", value)
 
-    def _set_of_node(self, node: str, name: str, attribute: str, value: str) -> None:
+    def _set_node_attribute(self, node: str, name: str, attribute: str, value: str) -> None:
         uuid = self.nodes[name].id
         xml = (
             f'<nodes><node id="{uuid}" uname="{name}"><instance_attributes id="nodes-{uuid}">'
@@ -297,12 +297,12 @@ class PlannedCluster(SimulatedCluster):
         """Load the configuration through the first node that may write, and retry until it is acknowledged."""
         if "configured" in self.acknowledged:
             return
-        able = [
+        writers = [
             name
             for name, node in sorted(self.nodes.items())
             if node.manager is not None and node.manager.situation.rights.write
         ]
-        if able:
+        if writers:
             serial, _ = self.new_request("configure")
             change = protocol.CibChange(
                 serial=serial,
@@ -312,36 +312,38 @@ class PlannedCluster(SimulatedCluster):
                 section="configuration",
                 xml=self.configuration.xml,
             )
-            self._write(able[0], change, "configured")
+            self._write(writers[0], change, "configured")
         self.world.after(2 * SECOND, self.configure)
 
-    def _watch(self) -> None:
+    def _poll_checkers(self) -> None:
         """Call the checkers that poll, once a second."""
         if self.plan.recipe:
             self._arbiter_rules.check_rights()
         if self.plan.defence.watchdog or self.arbiters.models:
             self._resets.poll()
         self._serving_node.poll()
-        self.world.after(SECOND, self._watch)
+        self.world.after(SECOND, self._poll_checkers)
 
     def form(self) -> None:
         """Start all nodes, load the configuration, and wait until the cluster has settled."""
-        self.world.after(SECOND, self._watch)
+        self.world.after(SECOND, self._poll_checkers)
         for i, node in enumerate(self.nodes.values()):
-            self.world.after(self.luck.randint(0, 1500) * MILLISECOND + i, node.boot)
+            self.world.after(self.rng.randint(0, 1500) * MILLISECOND + i, node.boot)
         self.world.after(3 * SECOND, self.configure)
-        self.wait_until(lambda: not self.unsettled(), self.world.now + FORM_NS, "the cluster does not form")
+        self.wait_until(lambda: not self.unsettled_reason(), self.world.now + FORM_NS, "the cluster does not form")
 
-    def wait_until(self, is_done: Callable[[], bool], deadline: int, what: str) -> None:
+    def wait_until(self, is_done: Callable[[], bool], deadline: int, failure: str) -> None:
         while True:
             self.world.run_until(self.world.now + STEP_NS)
             if is_done():
                 return
             if self.world.now > deadline:
-                why = self.unsettled()
-                raise Violation("open-fencing" if why.startswith(OPEN_FENCING) else "no-convergence", f"{what}: {why}")
+                reason = self.unsettled_reason()
+                raise Violation(
+                    "open-fencing" if reason.startswith(OPEN_FENCING) else "no-convergence", f"{failure}: {reason}"
+                )
 
-    def unsettled(self) -> str:
+    def unsettled_reason(self) -> str:
         """Return why the cluster has not settled yet, or "" if it has."""
         managers = {}
         for name, node in self.nodes.items():
@@ -352,16 +354,16 @@ class PlannedCluster(SimulatedCluster):
         dcs = {manager.situation.dc for manager in managers.values()}
         if len(dcs) != 1 or None in dcs:
             return f"no one DC: {sorted(str(dc) for dc in dcs)}"
-        everyone = tuple(sorted(self.nodes))
+        all_nodes = tuple(sorted(self.nodes))
         for name, manager in managers.items():
-            if tuple(sorted(manager.situation.online)) != everyone:
+            if tuple(sorted(manager.situation.online)) != all_nodes:
                 return f"{name} sees {manager.situation.online} online"
             assert manager.replication is not None
             if not manager.replication.is_stable():
                 return f"{name}'s log is not stable"
         if len({manager.replication.index for manager in managers.values() if manager.replication is not None}) > 1:
             return "an entry is on its way"
-        if self._orders:
+        if self._pending_fencings:
             return "a fence device has yet to act"
         if "configured" not in self.acknowledged:
             return "the configuration is not acknowledged"
@@ -371,35 +373,35 @@ class PlannedCluster(SimulatedCluster):
                 return f"{OPEN_FENCING} {fence.request.target} ({fence.request.cause})"
         if not dc.controller.is_idle:
             return f"the DC {dc.situation.dc} is in {dc.controller.state_name}"
-        for resource, wanted in self.configuration.wanted.items():
+        for resource, expected_count in self.configuration.wanted.items():
             owners = self.owners(resource)
-            if len(owners) != wanted:
-                return f"{resource} is active on {owners or 'no node'}, not on {wanted}"
+            if len(owners) != expected_count:
+                return f"{resource} is active on {owners or 'no node'}, not on {expected_count}"
         return ""
 
-    def check_at_rest(self) -> None:
+    def check_idle(self) -> None:
         """Check the idle cluster: the replicas are equal, no acknowledged write is lost, and attributes propagate."""
         digests = {name: node.manager.state.digest() for name, node in self.nodes.items() if node.manager is not None}
         if len(set(digests.values())) != 1:
             raise Violation("replicas-differ", f"at rest the replicas differ: {digests}")
-        some = next(iter(self.nodes.values())).manager
-        assert some is not None
-        self._check_kept(some)
+        manager = next(iter(self.nodes.values())).manager
+        assert manager is not None
+        self._check_writes_kept(manager)
         if "attributes" in self.plan.kinds:
             self._check_attributes()
 
-    def _check_kept(self, some: Manager) -> None:
+    def _check_writes_kept(self, manager: Manager) -> None:
         # After a false fencing report both partitions continue, and no log can keep both histories.
-        judged = self.plan.keeps_writes and not self.lies
+        must_keep = self.plan.keeps_writes and not self.lies
         forks = [fork for node in self.nodes.values() for fork in node.machine.disk.forks.values()]
-        for option in sorted(self.acknowledged - {"configured"}) if judged else ():
-            if some.state.cib.find_id(option) is not None:
+        for option in sorted(self.acknowledged - {"configured"}) if must_keep else ():
+            if manager.state.cib.find_id(option) is not None:
                 continue
-            may_lose = self.forced or option in self.by_few
+            may_lose = self.forced or option in self.by_minority
             if not may_lose or not any(f'"{option}"'.encode() in fork for fork in forks):
                 raise Violation("lost-write", f"the acknowledged change {option} is gone")
         for option in sorted(self.forced):
-            if some.state.cib.find_id(option) is None and not any(f'"{option}"'.encode() in fork for fork in forks):
+            if manager.state.cib.find_id(option) is None and not any(f'"{option}"'.encode() in fork for fork in forks):
                 raise Violation("fork-dropped", f"the forced change {option} is neither in force nor kept anywhere")
 
     def _check_attributes(self) -> None:
@@ -411,14 +413,14 @@ class PlannedCluster(SimulatedCluster):
         for reader, node in sorted(self.nodes.items()):
             assert node.manager is not None
             for i, name in enumerate(names):
-                found = node.manager.state.cib.root.xpath(
+                values = node.manager.state.cib.root.xpath(
                     f"status/node_state[@uname='{name}']/transient_attributes//nvpair[@name='probe-{name}']/@value"
                 )
-                if found != [str(i + 1)]:
-                    raise Violation("attribute-not-told", f"{reader} reads {found!r} for the attribute of {name}")
+                if values != [str(i + 1)]:
+                    raise Violation("attribute-not-told", f"{reader} reads {values!r} for the attribute of {name}")
 
 
-def _file(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
+def _file_settings(plan: SeedPlan, ids: dict[str, int]) -> Agreed:
     """Return the settings in the quorate.toml of every node."""
     defence = plan.defence
     quorum = Quorum(
@@ -453,8 +455,8 @@ def _manager_settings(plan: SeedPlan, name: str, ids: dict[str, int]) -> Manager
     return ManagerConfiguration(
         cluster="simulated",
         node=name,
-        file=_file(plan, ids),
-        nodes=tuple((each, number, 1) for each, number in ids.items()),
+        file=_file_settings(plan, ids),
+        nodes=tuple((node_name, number, 1) for node_name, number in ids.items()),
         two_node=plan.two_node,
         wait_for_all=plan.two_node or plan.defence.wait_for_all,
         arbiters=plan.defence.arbiters,
@@ -467,13 +469,13 @@ def _manager_settings(plan: SeedPlan, name: str, ids: dict[str, int]) -> Manager
     )
 
 
-def _is_done(answer: protocol.Answer) -> bool:
+def _is_success(answer: protocol.Answer) -> bool:
     return isinstance(answer, protocol.Reply) and answer.rc == 0
 
 
-def _patch_set(present: Cib, xml: bytes) -> bytes:
+def _patch_set(current: Cib, xml: bytes) -> bytes:
     """Return the patch set that merges `xml` into a node's current CIB."""
-    wanted = present.copy()
-    apply(wanted, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
-    wanted.version = present.version
-    return diff(present, wanted)
+    updated = current.copy()
+    apply(updated, Operation(kind="modify", section="crm_config", xml=xml, allow_create=True), with_patch=False)
+    updated.version = current.version
+    return diff(current, updated)

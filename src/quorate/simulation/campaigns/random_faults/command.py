@@ -15,11 +15,11 @@ from collections.abc import Sequence
 import msgspec
 
 from quorate.simulation.campaigns.group.mutants import MUTANTS as GROUP_MUTANTS
-from quorate.simulation.campaigns.group.mutants import hunt as hunt_group
+from quorate.simulation.campaigns.group.mutants import find_failing_run as hunt_group
 from quorate.simulation.campaigns.runner import digest_with, outcomes
 
 from . import self_fencing, who_serves
-from .campaign import ENGINES, Progress, Run, hunt, run_seed
+from .campaign import ENGINES, Progress, Run, find_failing_seed, run_seed
 from .mutants import MUTANTS
 from .pairs import run_pairs
 from .plan import RECIPES, SELF_FENCING_RECIPES, SeedOutcome
@@ -28,7 +28,7 @@ from .scenarios import ALL_FAULTS, GENERAL_FAULTS
 GROUP_BUGS = {mutant.name: mutant for mutant in GROUP_MUTANTS}
 
 
-class Chosen(msgspec.Struct, frozen=True, kw_only=True):
+class RunOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The validated options of the command."""
 
     seeds: int | None  # the number of seeds; None: the default for this kind of run
@@ -43,22 +43,22 @@ class Chosen(msgspec.Struct, frozen=True, kw_only=True):
     is_self_fencing: bool = False
 
     @property
-    def numbers(self) -> range:
+    def seed_range(self) -> range:
         return range(self.first, self.first + (100 if self.seeds is None else self.seeds))
 
     @property
-    def again(self) -> str:
+    def replay_options(self) -> str:
         """The command-line options that a replay needs too."""
-        told = {
+        values = {
             "faults": "" if self.kinds == ALL_FAULTS else ",".join(self.kinds),
             "recipes": ",".join(self.recipes),
             "mutant": self.mutant,
         }
         if self.is_self_fencing:
-            told |= {"nodes": ",".join(map(str, self.sizes)), "engine": self.engine}
-            told["faults"] = "" if self.kinds == self_fencing.KINDS else told["faults"]
+            values |= {"nodes": ",".join(map(str, self.sizes)), "engine": self.engine}
+            values["faults"] = "" if self.kinds == self_fencing.KINDS else values["faults"]
         return " --self-fencing" * self.is_self_fencing + "".join(
-            f" --{name} {value}" for name, value in told.items() if value
+            f" --{name} {value}" for name, value in values.items() if value
         )
 
 
@@ -129,7 +129,7 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Chosen:
+def _validate_options(parser: argparse.ArgumentParser, options: argparse.Namespace) -> RunOptions:
     """Validate the options. Exit with an error message if they would run nothing, or something other than what was
     meant.
     """
@@ -156,9 +156,9 @@ def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Cho
     if options.mutant and options.mutant not in MUTANTS and options.mutant not in GROUP_BUGS:
         parser.error(f"no mutant {options.mutant}; there are {', '.join((*MUTANTS, *GROUP_BUGS))}")
     recipes = tuple(name for name in options.recipes.split(",") if name)
-    if strange := [name for name in recipes if name not in defences]:
-        parser.error(f"no defence {', '.join(strange)}; there are {', '.join(defences)}")
-    return Chosen(
+    if unknown_recipes := [name for name in recipes if name not in defences]:
+        parser.error(f"no defence {', '.join(unknown_recipes)}; there are {', '.join(defences)}")
+    return RunOptions(
         seeds=options.seeds,
         first=options.first,
         sizes=sizes,
@@ -172,63 +172,71 @@ def _chosen(parser: argparse.ArgumentParser, options: argparse.Namespace) -> Cho
     )
 
 
-def _with_recipes(parser: argparse.ArgumentParser, chosen: Chosen) -> Chosen:
+def _with_recipes(parser: argparse.ArgumentParser, run_options: RunOptions) -> RunOptions:
     """Narrow the sizes and engines to those that all the named defences support."""
-    if chosen.is_self_fencing and not self_fencing.fitting_recipes(chosen.sizes, chosen.recipes):
+    if run_options.is_self_fencing and not self_fencing.fitting_recipes(run_options.sizes, run_options.recipes):
         parser.error(
-            f"--nodes {','.join(map(str, chosen.sizes))}: no chosen defence of --self-fencing has so many nodes"
+            f"--nodes {','.join(map(str, run_options.sizes))}: no chosen defence of --self-fencing has so many nodes"
         )
-    if not chosen.recipes or chosen.is_self_fencing:
-        return chosen
-    sizes = tuple(size for size in chosen.sizes if all(size in RECIPES[name].sizes for name in chosen.recipes))
-    if not sizes or chosen.engine == "corosync":
-        nodes = ",".join(map(str, chosen.sizes))
+    if not run_options.recipes or run_options.is_self_fencing:
+        return run_options
+    sizes = tuple(
+        size for size in run_options.sizes if all(size in RECIPES[name].sizes for name in run_options.recipes)
+    )
+    if not sizes or run_options.engine == "corosync":
+        nodes = ",".join(map(str, run_options.sizes))
         parser.error(
-            f"--recipes {','.join(chosen.recipes)}: no run of --nodes {nodes} --engine {chosen.engine} can have all of them"
+            f"--recipes {','.join(run_options.recipes)}: no run of --nodes {nodes} --engine {run_options.engine} can have all of them"
         )
-    return msgspec.structs.replace(chosen, sizes=sizes, engine="heartbeat")
+    return msgspec.structs.replace(run_options, sizes=sizes, engine="heartbeat")
 
 
-def _as_hunted(chosen: Chosen) -> Chosen:
+def _options_for_mutant(run_options: RunOptions) -> RunOptions:
     """Return the options with which a mutant is searched for, so that a replay of the seed that caught it fails again."""
-    planted = MUTANTS[chosen.mutant]
-    kinds = planted.kinds or GENERAL_FAULTS
-    engine = "views" if planted.is_of_promises else "heartbeat"
+    mutant = MUTANTS[run_options.mutant]
+    kinds = mutant.kinds or GENERAL_FAULTS
+    engine = "views" if mutant.is_of_promises else "heartbeat"
     return msgspec.structs.replace(
-        chosen, kinds=kinds, sizes=planted.sizes or chosen.sizes, engine=engine, is_self_fencing=planted.is_of_promises
+        run_options,
+        kinds=kinds,
+        sizes=mutant.sizes or run_options.sizes,
+        engine=engine,
+        is_self_fencing=mutant.is_of_promises,
     )
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = _parser()
     options = parser.parse_args(arguments)
-    chosen = _chosen(parser, options)
+    run_options = _validate_options(parser, options)
     if options.who_serves:
-        print(who_serves.table(chosen.recipes, chosen.seeds or who_serves.SEEDS), end="")
+        print(who_serves.format_table(run_options.recipes, run_options.seeds or who_serves.SEEDS), end="")
         return 0
     if options.pairs:
-        kinds = () if chosen.kinds == ALL_FAULTS else chosen.kinds
-        return run_pairs(chosen.recipes, kinds, chosen.jobs, chosen.lines, chosen.first, chosen.seeds)
+        kinds = () if run_options.kinds == ALL_FAULTS else run_options.kinds
+        return run_pairs(
+            run_options.recipes, kinds, run_options.jobs, run_options.lines, run_options.first, run_options.seeds
+        )
     if options.mutants:
-        return _mutants((*MUTANTS, *GROUP_BUGS), chosen)
-    if chosen.mutant and (options.replay is None or chosen.mutant in GROUP_BUGS):
-        return _mutants((chosen.mutant,), chosen)
-    chosen = _as_hunted(chosen) if chosen.mutant else _with_recipes(parser, chosen)
+        return _run_mutants((*MUTANTS, *GROUP_BUGS), run_options)
+    if run_options.mutant and (options.replay is None or run_options.mutant in GROUP_BUGS):
+        return _run_mutants((run_options.mutant,), run_options)
+    run_options = _options_for_mutant(run_options) if run_options.mutant else _with_recipes(parser, run_options)
     run = functools.partial(
         run_seed,
-        sizes=chosen.sizes,
-        kinds=chosen.kinds,
-        mutant=chosen.mutant,
-        engine=chosen.engine,
-        recipes=chosen.recipes or None,
-        is_self_fencing=chosen.is_self_fencing,
+        sizes=run_options.sizes,
+        kinds=run_options.kinds,
+        mutant=run_options.mutant,
+        engine=run_options.engine,
+        recipes=run_options.recipes or None,
+        is_self_fencing=run_options.is_self_fencing,
     )
     if options.replay is not None:
-        return _replay(run, options.replay, chosen)
-    return _campaign(run, chosen)
+        return _replay(run, options.replay, run_options)
+    return _run_campaign(run, run_options)
 
 
-def tell(outcome: SeedOutcome, lines: int, chosen: str) -> None:
+def print_violation(outcome: SeedOutcome, lines: int, replay_options: str) -> None:
     """Print a violation with its trace. `replay_options` are the options of the campaign that a replay needs too."""
     plan = outcome.plan
     token = f"{plan.token_min_ms} to {plan.token_ms}" if plan.token_min_ms else f"{plan.token_ms}"
@@ -241,46 +249,46 @@ def tell(outcome: SeedOutcome, lines: int, chosen: str) -> None:
         print("   ", line)
     print(f"seed {outcome.seed}: VIOLATION {outcome.violation}")
     narrowed = "" if plan.rounds else f" --nodes {plan.size} --engine {plan.engine}"
-    print(f"replay: quorate simulate{narrowed}{chosen} --replay {outcome.seed}", flush=True)
+    print(f"replay: quorate simulate{narrowed}{replay_options} --replay {outcome.seed}", flush=True)
 
 
-def _replay(run: Run, seed: int, chosen: Chosen) -> int:
+def _replay(run: Run, seed: int, run_options: RunOptions) -> int:
     outcome = run(seed)
     if outcome.violation:
-        tell(outcome, chosen.lines, chosen.again)
+        print_violation(outcome, run_options.lines, run_options.replay_options)
         return 1
     print(f"seed {seed}: no violation, {outcome.virtual_s:.0f} s of virtual time, trace digest {outcome.digest:08x}")
     return 0
 
 
-def _mutants(names: Sequence[str], chosen: Chosen) -> int:
+def _run_mutants(names: Sequence[str], run_options: RunOptions) -> int:
     """Search for each of these mutants, of whole clusters and of the group layer, and print one report."""
-    escaped, seeds = [], chosen.numbers
+    escaped, seeds = [], run_options.seed_range
     for name in names:
         began = time.monotonic()
         if name in MUTANTS:
-            outcome = hunt(name, seeds, MUTANTS[name].sizes or chosen.sizes, chosen.jobs)
-            text, found = MUTANTS[name].text, (outcome.seed, outcome.violation) if outcome else None
+            outcome = find_failing_seed(name, seeds, MUTANTS[name].sizes or run_options.sizes, run_options.jobs)
+            text, catch = MUTANTS[name].text, (outcome.seed, outcome.violation) if outcome else None
         else:
             run = hunt_group(GROUP_BUGS[name], seeds)
-            text, found = GROUP_BUGS[name].bug, (run.seed, f"{run.nodes} nodes: {run.violation}") if run else None
-        took = time.monotonic() - began
-        if found is None:
+            text, catch = GROUP_BUGS[name].bug, (run.seed, f"{run.nodes} nodes: {run.violation}") if run else None
+        elapsed = time.monotonic() - began
+        if catch is None:
             escaped.append(name)
-            print(f"{name:28} ESCAPED {len(seeds)} seeds in {took:5.1f} s  ({text})", flush=True)
+            print(f"{name:28} ESCAPED {len(seeds)} seeds in {elapsed:5.1f} s  ({text})", flush=True)
         else:
-            print(f"{name:28} caught by seed {found[0]:4} in {took:5.1f} s: {found[1][:100]}", flush=True)
-    whole = sum(name in MUTANTS for name in names)
+            print(f"{name:28} caught by seed {catch[0]:4} in {elapsed:5.1f} s: {catch[1][:100]}", flush=True)
+    cluster_mutants = sum(name in MUTANTS for name in names)
     print(
         f"{len(names) - len(escaped)} of {len(names)} planted bugs caught "
-        f"({whole} in whole clusters, {len(names) - whole} in the group layer), each within {len(seeds)} seeds"
+        f"({cluster_mutants} in whole clusters, {len(names) - cluster_mutants} in the group layer), each within {len(seeds)} seeds"
     )
     return 1 if escaped else 0
 
 
-def _campaign(run: Run, chosen: Chosen) -> int:
+def _run_campaign(run: Run, run_options: RunOptions) -> int:
     """Run all seeds, print the violations and a summary, and return the exit status."""
-    began, seeds = time.monotonic(), chosen.numbers
+    began, seeds = time.monotonic(), run_options.seed_range
     faults: Counter[str] = Counter()
     engines: Counter[str] = Counter()
     sizes: set[int] = set()
@@ -288,7 +296,7 @@ def _campaign(run: Run, chosen: Chosen) -> int:
     digest = 0
     bad: list[SeedOutcome] = []
     progress = Progress(len(seeds), "seeds")
-    for outcome in outcomes(run, seeds, chosen.jobs, share=1):
+    for outcome in outcomes(run, seeds, run_options.jobs, chunk_size=1):
         # also list the kinds that never occurred
         faults.update({kind: outcome.faults[kind] for kind in outcome.plan.kinds})
         engines[outcome.plan.engine] += 1
@@ -301,11 +309,11 @@ def _campaign(run: Run, chosen: Chosen) -> int:
         digest = digest_with(digest, outcome.seed, outcome.digest)
         if outcome.violation:
             bad.append(outcome)
-            tell(outcome, chosen.lines if len(bad) <= 3 else 0, chosen.again)
+            print_violation(outcome, run_options.lines if len(bad) <= 3 else 0, run_options.replay_options)
         progress.step(f"{len(bad)} violations")
     wall = time.monotonic() - began
-    on = ", ".join(f"{count} on {name}" for name, count in sorted(engines.items()))
-    print(f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({on}): {len(bad)} violations")
+    per_engine = ", ".join(f"{count} on {name}" for name, count in sorted(engines.items()))
+    print(f"{len(seeds)} seeds of {', '.join(map(str, sorted(sizes)))} nodes ({per_engine}): {len(bad)} violations")
     print(
         f"virtual time {virtual / 3600:.1f} h in {wall:.0f} s of real time ({virtual / max(wall, 0.001):.0f} times as fast), {steps} steps"
     )

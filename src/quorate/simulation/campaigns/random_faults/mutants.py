@@ -61,7 +61,7 @@ def mutant(
 
 
 @contextlib.contextmanager
-def planted(name: str) -> Iterator[None]:
+def mutant_applied(name: str) -> Iterator[None]:
     """Apply the patches of the named mutant for the duration of a `with` block."""
     with contextlib.ExitStack() as stack:
         for patch in MUTANTS[name].plant():
@@ -82,26 +82,26 @@ def lost_is_settled() -> list[Any]:
 
 @mutant("a fencing that failed counts as done", kinds="partition device-trouble")
 def failed_fencing_counts() -> list[Any]:
-    original = apply_module._fenced
+    original = apply_module._apply_fence_result
 
-    def fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
+    def on_fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
         changes = {name: getattr(entry, name) for name in entry.__struct_fields__} | {"confirmed": not entry.void}
         return original(state, entries.FenceResult(**changes), rules)
 
-    return [mock.patch.object(apply_module, "_fenced", fenced)]
+    return [mock.patch.object(apply_module, "_apply_fence_result", on_fenced)]
 
 
 @mutant("a fencing request counts as done when it is made", kinds="partition device-trouble")
 def requested_is_fenced() -> list[Any]:
-    original = apply_module._fence
+    original = apply_module._apply_fence_request
 
     def fence(state: Any, entry: entries.FenceRequest) -> Any:
         outcome = original(state, entry)
         if not outcome.void and entry.action != "on":
-            apply_module.settle(state, entry.target, Presence.DOWN)
+            apply_module.mark_stopped(state, entry.target, Presence.DOWN)
         return outcome
 
-    return [mock.patch.object(apply_module, "_fence", fence)]
+    return [mock.patch.object(apply_module, "_apply_fence_request", fence)]
 
 
 @mutant("a device that declared a node off in vain is relied upon the next time", kinds="partition device-lies")
@@ -109,19 +109,19 @@ def liar_trusted() -> list[Any]:
     from quorate.core.fencing import execution
     from quorate.core.fencing import machine as fencer
 
-    return [mock.patch.object(place, "doubted_for", lambda state, target: {}) for place in (execution, fencer)]
+    return [mock.patch.object(module, "doubted_for", lambda state, target: {}) for module in (execution, fencer)]
 
 
 @mutant("both of two nodes shoot at once: nobody is given a head start", sizes=(2,), kinds="partition")
 def no_head_start() -> list[Any]:
     from quorate.core.fencing import race
 
-    return [mock.patch.object(race, "position", lambda *facts: None)]
+    return [mock.patch.object(race, "race_position", lambda *facts: None)]
 
 
 @mutant("what runs on a node that has left the cluster is forgotten, and started elsewhere", kinds="upgrade")
 def holding_forgotten() -> list[Any]:
-    return [mock.patch.object(apply_module, "held", lambda cib, node: ())]
+    return [mock.patch.object(apply_module, "possibly_active", lambda cib, node: ())]
 
 
 @mutant("quorum off by one: half of the votes less one is enough", sizes=(3, 5), kinds="partition")
@@ -146,7 +146,7 @@ def no_wait_for_all() -> list[Any]:
 
 @mutant("acknowledged before it is on the disk (persist after send)", kinds="upheaval")
 def persist_after_send() -> list[Any]:
-    return [mock.patch.object(saving.DiskWrites, "durable", lambda self, index: index)]
+    return [mock.patch.object(saving.DiskWrites, "durable_index", lambda self, index: index)]
 
 
 @mutant("committed when delivered, without acknowledgements", kinds="partition")
@@ -196,14 +196,14 @@ def replicas_diverge() -> list[Any]:
 
 @mutant("each member takes itself for the DC", kinds="standby partition")
 def everybody_is_dc() -> list[Any]:
-    original = log.Replication._maybe_dc
+    original = log.Replication._maybe_pick_dc
 
     def maybe_dc(self: Any) -> None:
         original(self)
         if self.dc is not None and self.identity.node in self._synced:
             self.dc = self.identity.node
 
-    return [mock.patch.object(log.Replication, "_maybe_dc", maybe_dc)]
+    return [mock.patch.object(log.Replication, "_maybe_pick_dc", maybe_dc)]
 
 
 @mutant("a position goes back: the lineage is not recorded", kinds="upheaval")
@@ -212,7 +212,7 @@ def lineage_forgotten() -> list[Any]:
         if self.view is not None and self._synced:
             self.lineage_reached = True
 
-    return [mock.patch.object(log.Replication, "_maybe_lineage", maybe_lineage)]
+    return [mock.patch.object(log.Replication, "_maybe_become_writable", maybe_lineage)]
 
 
 @mutant("an agent that was ended by its timeout counts as having done it", kinds="agent-trouble standby")
@@ -236,10 +236,12 @@ def run_when_delivered() -> list[Any]:
     original = Executor.handle
 
     def handle(self: Any, event: Any, moment: Any) -> Any:
-        out = list(original(self, event, moment))
+        effects = list(original(self, event, moment))
         if isinstance(event, ev.Applied) and isinstance(event.entry, (entries.ActionRequest, entries.ActionCancel)):
-            out += original(self, ev.Committed(entry=event.entry, view_index=event.view_index, mine=event.mine), moment)
-        return out
+            effects += original(
+                self, ev.Committed(entry=event.entry, view_index=event.view_index, mine=event.mine), moment
+            )
+        return effects
 
     return [mock.patch.object(Executor, "handle", handle)]
 
@@ -263,7 +265,7 @@ def fence_without_right() -> list[Any]:
 
 @mutant("a manager that is gone is taken for lost at once, without its grace", kinds="kill-manager stop-process")
 def no_grace() -> list[Any]:
-    original = establish_module._miss
+    original = establish_module._mark_absent
 
     def miss(state: Any, name: str, view: group.View, rules: int) -> None:
         original(state, name, view, rules)
@@ -272,7 +274,7 @@ def no_grace() -> list[Any]:
             record.presence = Presence.DOWN
             apply_module.write_node_state(state, name)
 
-    return [mock.patch.object(establish_module, "_miss", miss)]
+    return [mock.patch.object(establish_module, "_mark_absent", miss)]
 
 
 @mutant(
@@ -281,7 +283,7 @@ def no_grace() -> list[Any]:
 def engine_not_awaited() -> list[Any]:
     from quorate.core.manager.engine_restarts import EngineRestarts
 
-    return [mock.patch.object(EngineRestarts, "sign", lambda self, node, now: None)]
+    return [mock.patch.object(EngineRestarts, "record_sign", lambda self, node, now: None)]
 
 
 @mutant("what the members of the former view acknowledged counts in the next one", kinds="upheaval")
@@ -303,9 +305,9 @@ def stale_view_accepted() -> list[Any]:
 
 @mutant("a fencing stays owed whatever came of it", kinds="power-cut")
 def debt_never_paid() -> list[Any]:
-    original = apply_module._fenced
+    original = apply_module._apply_fence_result
 
-    def fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
+    def on_fenced(state: Any, entry: entries.FenceResult, rules: Any) -> Any:
         outcome = original(state, entry, rules)
         fence = state.fences.get(entry.id)
         if fence is not None:
@@ -313,8 +315,8 @@ def debt_never_paid() -> list[Any]:
         return outcome
 
     return [
-        mock.patch.object(apply_module, "_fenced", fenced),
-        mock.patch.object(establish_module, "_settle_fences", lambda state, hello, carried_out, rules: None),
+        mock.patch.object(apply_module, "_apply_fence_result", on_fenced),
+        mock.patch.object(establish_module, "_void_obsolete_fencings", lambda state, hello, carried_out, rules: None),
     ]
 
 
@@ -322,8 +324,8 @@ def debt_never_paid() -> list[Any]:
 def snapshot_skipped() -> list[Any]:
     original = plan_module.make_plan
 
-    def make_plan(*given: Any) -> Any:
-        return msgspec.structs.replace(original(*given), needs=())
+    def make_plan(*arguments: Any) -> Any:
+        return msgspec.structs.replace(original(*arguments), needs=())
 
     return [mock.patch.object(log, "make_plan", make_plan)]
 
@@ -337,4 +339,4 @@ def orphans_live() -> list[Any]:
 
 @mutant("the journal holds changes that are refused when it is read again, and ends there", kinds="blackout")
 def journal_of_requests() -> list[Any]:
-    return [mock.patch.object(entries.Change, "repeats_itself", True)]
+    return [mock.patch.object(entries.Change, "is_replayable", True)]

@@ -31,13 +31,13 @@ _VETOING = "reference lock-reference"  # defences in which an arbiter may veto
     recipes="lock-eager",
 )
 def lease_from_answer() -> list[Any]:
-    original = Arbitration._tell
+    original = Arbitration._log_answer
 
-    def tell(self: Any, line: Any, asked: Any, answer: ArbiterAnswer, now: int) -> None:
-        asked.asked_at = now
-        original(self, line, asked, answer, now)
+    def patched_report(self: Any, line: Any, question: Any, answer: ArbiterAnswer, now: int) -> None:
+        question.asked_at = now
+        original(self, line, question, answer, now)
 
-    return [mock.patch.object(Arbitration, "_tell", tell)]
+    return [mock.patch.object(Arbitration, "_log_answer", patched_report)]
 
 
 @mutant("the drift of clocks is not taken off a lease", kinds="parted-with-arbiter", recipes="lock-eager")
@@ -47,53 +47,53 @@ def drift_ignored() -> list[Any]:
 
 @mutant("a grant is kept over a change of the view", kinds="partition", recipes="lock-held")
 def grant_kept_over_view() -> list[Any]:
-    original = Arbitration.view_changed
+    original = Arbitration.on_view_changed
 
     def view_changed(self: Any, now: int) -> Any:
-        kept = {name: line.heard for name, line in self._lines.items()}
-        out = original(self, now)
+        grants = {name: line.heard for name, line in self._lines.items()}
+        effects = original(self, now)
         for name, line in self._lines.items():
-            line.heard = kept[name]
+            line.heard = grants[name]
         self._recount(now)
-        return out
+        return effects
 
-    return [mock.patch.object(Arbitration, "view_changed", view_changed)]
+    return [mock.patch.object(Arbitration, "on_view_changed", view_changed)]
 
 
 @mutant("a grant counts for ever", kinds="parted-with-arbiter", recipes=_VOTING)
 def lease_never_ends() -> list[Any]:
-    original = Arbitration.applied
+    original = Arbitration.on_entry_applied
 
-    def applied(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
-        out = original(self, entry, now, mine=mine, index=index)
+    def patched_apply(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
+        effects = original(self, entry, now, mine=mine, index=index)
         line = self._lines[entry.arbiter]
         line.heard = msgspec.structs.replace(line.heard, until=1 << 61)
-        return out
+        return effects
 
-    return [mock.patch.object(Arbitration, "applied", applied)]
+    return [mock.patch.object(Arbitration, "on_entry_applied", patched_apply)]
 
 
 @mutant("a refusal counts as a grant", kinds="partition", recipes=_VOTING)
 def refusal_is_grant() -> list[Any]:
-    original = Arbitration._take_vote
+    original = Arbitration._process_vote_answer
 
-    def take(self: Any, line: Any, asked: Any, answer: ArbiterAnswer, operation: Any, now: int) -> None:
+    def patched_take_vote(self: Any, line: Any, question: Any, answer: ArbiterAnswer, operation: Any, now: int) -> None:
         if answer.verdict is Verdict.HELD:
             changes = {name: getattr(answer, name) for name in answer.__struct_fields__} | {"verdict": Verdict.GRANTED}
             answer = ArbiterAnswer(**changes)
-        original(self, line, asked, answer, operation, now)
+        original(self, line, question, answer, operation, now)
 
-    return [mock.patch.object(Arbitration, "_take_vote", take)]
+    return [mock.patch.object(Arbitration, "_process_vote_answer", patched_take_vote)]
 
 
 @mutant("an objection changes nothing", kinds="partition arbiter-lies", recipes=_VETOING)
 def objection_ignored() -> list[Any]:
-    original = Arbitration.standing
+    original = Arbitration.status
 
-    def standing(self: Any, now: int, *leaving: Any) -> Any:
+    def patched_status(self: Any, now: int, *leaving: Any) -> Any:
         return msgspec.structs.replace(original(self, now, *leaving), objections=(), unheard=())
 
-    return [mock.patch.object(Arbitration, "standing", standing)]
+    return [mock.patch.object(Arbitration, "status", patched_status)]
 
 
 @mutant(
@@ -102,31 +102,31 @@ def objection_ignored() -> list[Any]:
     recipes=_VETOING,
 )
 def silence_is_consent() -> list[Any]:
-    original = Arbitration.standing
+    original = Arbitration.status
 
-    def standing(self: Any, now: int, *leaving: Any) -> Any:
-        found = original(self, now, *leaving)
-        real = tuple(each for each in found.objections if not each.endswith(":silent"))
-        return msgspec.structs.replace(found, objections=real, unheard=())
+    def patched_status(self: Any, now: int, *leaving: Any) -> Any:
+        status = original(self, now, *leaving)
+        explicit = tuple(objection for objection in status.objections if not objection.endswith(":silent"))
+        return msgspec.structs.replace(status, objections=explicit, unheard=())
 
-    return [mock.patch.object(Arbitration, "standing", standing)]
+    return [mock.patch.object(Arbitration, "status", patched_status)]
 
 
 @mutant("the moment of thought has no end", kinds="parted-with-arbiter partition arbiter-down", recipes=_VOTING)
 def thinks_for_ever() -> list[Any]:
     """Never end the grace period in which a node waits for an arbiter's decision."""
-    original = Arbitration.standing
+    original = Arbitration.status
 
-    def standing(self: Any, now: int, *leaving: Any) -> Any:
-        found = original(self, now, *leaving)
-        return msgspec.structs.replace(found, grace=self._grace_until > 0)
+    def patched_status(self: Any, now: int, *leaving: Any) -> Any:
+        status = original(self, now, *leaving)
+        return msgspec.structs.replace(status, grace=self._grace_until > 0)
 
-    return [mock.patch.object(Arbitration, "standing", standing)]
+    return [mock.patch.object(Arbitration, "status", patched_status)]
 
 
 @mutant("a postponed takeover is not waited for", kinds="partition power-cut", recipes="delay manual lock-delay")
 def postponement_ignored() -> list[Any]:
-    return [mock.patch.object(Arbitration, "postponed", lambda self, now: ())]
+    return [mock.patch.object(Arbitration, "postponed_nodes", lambda self, now: ())]
 
 
 @mutant("half of the votes is enough for both sides", kinds="partition", recipes="tie-breaker")
@@ -154,7 +154,7 @@ def minority_shrinks() -> list[Any]:
     original = quorum.is_quorate
 
     def is_quorate(electorate: Any, known: Any) -> Any:
-        here = tuple(n for n in electorate.votes if known.presences.get(n) in (Presence.ONLINE, Presence.GRACED))
-        return original(msgspec.structs.replace(electorate, voters=here, former=None), known)
+        present = tuple(n for n in electorate.votes if known.presences.get(n) in (Presence.ONLINE, Presence.GRACED))
+        return original(msgspec.structs.replace(electorate, voters=present, former=None), known)
 
     return [mock.patch.object(quorum, "is_quorate", is_quorate)]

@@ -88,7 +88,7 @@ def survivor_ignores_promise() -> list[Any]:
         cluster = self._cluster
         record = cluster.promises.records.get(node)
         if record is None or record.is_assumed:
-            return PromiseRecords.assumed(self, node)
+            return PromiseRecords.assumed_promise_of(self, node)
         return desired_promise(cluster.state.cib, cluster.options, cluster.timing, node)
 
     return [mock.patch.object(PromiseRecords, "promise_of", promise_of)]
@@ -98,7 +98,7 @@ def survivor_ignores_promise() -> list[Any]:
     "rule 4: a node that has promised nothing is taken for off at once", kinds="option-while-lost", recipes=_NO_DEVICE
 )
 def no_promise_no_wait() -> list[Any]:
-    return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven", lambda self, expiries: ())]
+    return [mock.patch.object(watchdog_waits.WatchdogWaits, "unproven_nodes", lambda self, expiries: ())]
 
 
 @mutant(
@@ -195,8 +195,8 @@ def wakes_and_goes_on() -> list[Any]:
     original = Enforcer.verdict
 
     def verdict(self: Any, now: int) -> Verdict:
-        found = original(self, now)
-        return Verdict.STARVE if found is Verdict.SELF_FENCE else found
+        result = original(self, now)
+        return Verdict.STARVE if result is Verdict.SELF_FENCE else result
 
     return [mock.patch.object(Enforcer, "verdict", verdict)]
 

@@ -32,7 +32,7 @@ PAIR_FAULTS = (
     "device-trouble",
 )
 ARBITER_PAIR_FAULTS = ("arbiter-down", "arbiter-restart", "arbiter-slow", "arbiter-cut")
-TROUBLE_S = 30
+FAULT_PHASE_S = 30
 Script = tuple[str, tuple[str, ...]]  # a recipe, and one or two faults
 
 
@@ -41,9 +41,9 @@ def scripts(recipes: Sequence[str] = (), kinds: Sequence[str] = ()) -> Iterator[
     for name, recipe in RECIPES.items():
         if 2 not in recipe.sizes or (recipes and name not in recipes):
             continue
-        speaks = bool(PlannedCluster(0, plan_of((name, ()))).arbiters.models)
+        has_arbiter = bool(PlannedCluster(0, plan_of((name, ()))).arbiters.models)
         faults = [
-            kind for kind in (*PAIR_FAULTS, *(ARBITER_PAIR_FAULTS if speaks else ())) if not kinds or kind in kinds
+            kind for kind in (*PAIR_FAULTS, *(ARBITER_PAIR_FAULTS if has_arbiter else ())) if not kinds or kind in kinds
         ]
         yield from ((name, (kind,)) for kind in faults)
         yield from ((name, (first, second)) for first in faults for second in faults)
@@ -55,7 +55,7 @@ def plan_of(script: Script) -> SeedPlan:
     return SeedPlan(
         recipe=name,
         size=2,
-        trouble_ns=TROUBLE_S * SECOND,
+        trouble_ns=FAULT_PHASE_S * SECOND,
         kinds=faults,
         two_node=recipe.two_node,
         policy="stop",
@@ -69,13 +69,13 @@ def run_script(script: Script) -> SeedOutcome:
     return play(PlannedCluster(zlib.crc32(f"{name}/{'/'.join(faults)}".encode()), plan_of(script)))
 
 
-def in_turn(work: Sequence[Script]) -> list[Script]:
+def interleave(work: Sequence[Script]) -> list[Script]:
     """Order the runs round-robin by defence, so that even a part of them covers all defences."""
     by_recipe: dict[str, list[Script]] = {}
     for script in work:
         by_recipe.setdefault(script[0], []).append(script)
     rounds = itertools.zip_longest(*by_recipe.values())
-    return [script for each in rounds for script in each if script is not None]
+    return [script for batch in rounds for script in batch if script is not None]
 
 
 def run_pairs(
@@ -85,13 +85,13 @@ def run_pairs(
 
     Each violation is printed at once, with its trace. A summary per defence follows at the end.
     """
-    everything = in_turn(list(scripts(recipes, kinds)))
-    work = everything[first - 1 :][:count]
+    all_scripts = interleave(list(scripts(recipes, kinds)))
+    work = all_scripts[first - 1 :][:count]
     if not work:
-        print(f"--first {first}: there are {len(everything)} runs, numbered from 1", file=sys.stderr)
+        print(f"--first {first}: there are {len(all_scripts)} runs, numbered from 1", file=sys.stderr)
         return 2
-    chosen = f" --recipes {','.join(recipes)}" if recipes else ""
-    chosen += f" --faults {','.join(kinds)}" if kinds else ""
+    replay_options = f" --recipes {','.join(recipes)}" if recipes else ""
+    replay_options += f" --faults {','.join(kinds)}" if kinds else ""
     runs: Counter[str] = Counter()
     bad: Counter[str] = Counter()
     progress = Progress(len(work), "runs")
@@ -104,10 +104,12 @@ def run_pairs(
                 for line in outcome.trace[-lines:]:
                     print("   ", line)
                 print(f"{name}, {' then '.join(faults)}: VIOLATION {outcome.violation}")
-                print(f"again: quorate simulate --pairs{chosen} --first {number} --seeds 1", flush=True)
+                print(f"again: quorate simulate --pairs{replay_options} --first {number} --seeds 1", flush=True)
             progress.step(f"{bad.total()} violations; the next is --first {number + 1}")
     for name in sorted(runs, key=list(RECIPES).index):
         print(f"{name:18} {runs[name]:4} runs, {bad[name]} violations  ({RECIPES[name].text})")
-    part = f" (numbers {first} to {first + len(work) - 1} of {len(everything)})" if len(work) < len(everything) else ""
+    part = (
+        f" (numbers {first} to {first + len(work) - 1} of {len(all_scripts)})" if len(work) < len(all_scripts) else ""
+    )
     print(f"{len(work)} runs{part} over {len(runs)} defences: {bad.total()} violations", flush=True)
     return 1 if bad else 0

@@ -218,8 +218,8 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
         Without fencing, this needs a permission that only one partition holds at a time, and that expires by itself.
         """
-        lapses = bool(self.recipe) and self.defence.is_exclusive and self.policy != "ignore"
-        return self.stonith or lapses
+        expires = bool(self.recipe) and self.defence.is_exclusive and self.policy != "ignore"
+        return self.stonith or expires
 
     @property
     def needs_majority(self) -> bool:
@@ -227,8 +227,8 @@ class SeedPlan(msgspec.Struct, frozen=True, kw_only=True):
         partition may.
         """
         defence = self.defence
-        fewer = defence.votes or defence.tie_breaker or defence.last_man_standing_ms >= 0
-        return not self.two_node and self.policy != "ignore" and not fewer
+        allows_fewer = defence.votes or defence.tie_breaker or defence.last_man_standing_ms >= 0
+        return not self.two_node and self.policy != "ignore" and not allows_fewer
 
     @property
     def keeps_writes(self) -> bool:
@@ -273,7 +273,7 @@ def _primitive(name: str, interval_s: int) -> str:
     )
 
 
-def _power(names: list[str]) -> str:
+def _fence_device(names: list[str]) -> str:
     return (
         '<primitive id="power" class="stonith" type="fence_sim"><instance_attributes id="power-params">'
         f'<nvpair id="power-hosts" name="pcmk_host_list" value="{" ".join(names)}"/></instance_attributes>'
@@ -283,7 +283,7 @@ def _power(names: list[str]) -> str:
 
 def simulated_configuration(
     names: list[str],
-    luck: random.Random,
+    rng: random.Random,
     policy: str,
     stonith: bool = True,
     accepted: bool = False,
@@ -295,37 +295,37 @@ def simulated_configuration(
     to run without any defence.
     """
     exclusive: set[str] = set()
-    wanted: dict[str, int] = {}
-    parts = [] if watchdog_wait_s else [_power(names)]
-    for i in range(luck.randint(1, 3)):
+    expected: dict[str, int] = {}
+    parts = [] if watchdog_wait_s else [_fence_device(names)]
+    for i in range(rng.randint(1, 3)):
         name = f"service{i + 1}"
-        parts.append(_primitive(name, luck.choice((5, 10, 20))))
+        parts.append(_primitive(name, rng.choice((5, 10, 20))))
         exclusive.add(name)
-        wanted[name] = 1
-    if luck.random() < 0.7:
-        members = [f"member{i + 1}" for i in range(luck.randint(2, 3))]
+        expected[name] = 1
+    if rng.random() < 0.7:
+        members = [f"member{i + 1}" for i in range(rng.randint(2, 3))]
         parts.append(f'<group id="group1">{"".join(_primitive(member, 10) for member in members)}</group>')
         exclusive.update(members)
-        wanted.update(dict.fromkeys(members, 1))
-    if luck.random() < 0.5:
+        expected.update(dict.fromkeys(members, 1))
+    if rng.random() < 0.5:
         parts.append(f'<clone id="everywhere">{_primitive("copy", 10)}</clone>')
-        wanted["copy"] = len(names)
+        expected["copy"] = len(names)
     constraints = []
-    if luck.random() < 0.5:
-        constraints.append(f'<rsc_location id="prefer" rsc="service1" node="{luck.choice(names)}" score="100"/>')
-    if "service2" in wanted and luck.random() < 0.5:
+    if rng.random() < 0.5:
+        constraints.append(f'<rsc_location id="prefer" rsc="service1" node="{rng.choice(names)}" score="100"/>')
+    if "service2" in expected and rng.random() < 0.5:
         constraints.append('<rsc_colocation id="together" rsc="service2" with-rsc="service1" score="INFINITY"/>')
         constraints.append('<rsc_order id="first" first="service1" then="service2"/>')
-    stickiness = luck.choice((0, 100, 1000))
+    stickiness = rng.choice((0, 100, 1000))
     xml = _document(names, parts, constraints, policy, stonith, accepted, stickiness, watchdog_wait_s)
-    return SimulatedConfiguration(xml=xml, exclusive=frozenset(exclusive), wanted=wanted)
+    return SimulatedConfiguration(xml=xml, exclusive=frozenset(exclusive), wanted=expected)
 
 
 def one_service(
     names: list[str], *, stonith: bool, policy: str = "stop", watchdog_wait_s: int = 0, failover_time: str = ""
 ) -> SimulatedConfiguration:
     """Return a configuration with a single service. It has a fence device, unless the watchdogs do the fencing."""
-    parts = [*([] if watchdog_wait_s else [_power(names)]), _primitive("service1", 10)]
+    parts = [*([] if watchdog_wait_s else [_fence_device(names)]), _primitive("service1", 10)]
     xml = _document(names, parts, [], policy, stonith, False, 100, watchdog_wait_s, failover_time)
     return SimulatedConfiguration(xml=xml, exclusive=frozenset({"service1"}), wanted={"service1": 1})
 

@@ -35,8 +35,10 @@ def _is_awake(node: SimulatedNode, now: int) -> bool:
 
 
 def _is_same_view(node: SimulatedNode, other: SimulatedNode) -> bool:
-    mine, theirs = (each.manager.situation.view if each.manager is not None else None for each in (node, other))
-    return mine is not None and theirs is not None and mine.id == theirs.id
+    view, other_view = (
+        member.manager.situation.view if member.manager is not None else None for member in (node, other)
+    )
+    return view is not None and other_view is not None and view.id == other_view.id
 
 
 class PromiseChecker(Observer):
@@ -48,7 +50,7 @@ class PromiseChecker(Observer):
         self._cluster = cluster
         self._tables: dict[str, PromiseTable] = {}  # the table on each node's disk
 
-    def stored_promises(self, node: str) -> None:
+    def on_promises_stored(self, node: str) -> None:
         tables = self._tables
         tables[node] = decode_table(self._cluster.nodes[node].machine.disk.promises)
         for name, own in tables.items():
@@ -62,7 +64,7 @@ class PromiseChecker(Observer):
             ):
                 raise Violation("promise-not-owed", f"{name} has stated {latest.promise}, and its disk has {own.owed}")
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         starter = self._cluster.nodes[node]
         terms = starter.feeder.terms
         if terms is not None and terms.owed.off_ms and terms.owed.has_watchdog and not starter.feeder.is_armed:
@@ -89,37 +91,37 @@ class ResetChecker(Observer):
         # when each node's feeder last stopped while its watchdog kept running
         self._paused_at: dict[str, int] = {}
         # nodes that were paused in this boot without a running watchdog; membership tests only
-        self._has_overslept: set[str] = set()
+        self._paused_unguarded: set[str] = set()
         # such a node -> the node that has started one of its services meanwhile
         self._overtaken: dict[str, str] = {}
 
-    def orders(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
+    def on_agent_requested(self, node: str, effect: fx.RunAgent | fx.RunFenceAgent) -> None:
         if isinstance(effect, fx.RunAgent) and effect.operation == "start":
             self._busy_at[node] = self._cluster.world.now
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         self._started[node].add(resource)
         if resource in self._exclusive:
             self._overtaken |= {
                 owner: node
                 for owner in self._cluster.owners(resource)
-                if owner != node and owner in self._has_overslept
+                if owner != node and owner in self._paused_unguarded
             }
 
-    def ended(self, node: str, effect: fx.RunAgent, rc: int) -> None:
+    def on_action_finished(self, node: str, effect: fx.RunAgent, rc: int) -> None:
         if effect.operation == "stop" and rc == 0:
             self._started[node].discard(effect.resource)
             self._busy_at[node] = self._cluster.world.now
         elif effect.operation != "monitor":
             self._started[node].add(effect.resource)
 
-    def paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
+    def on_paused(self, node: str, *, with_watchdog: bool, with_clock: bool) -> None:
         if with_watchdog or not self._cluster.nodes[node].feeder.is_armed:
-            self._has_overslept.add(node)
+            self._paused_unguarded.add(node)
         else:
             self._paused_at[node] = self._cluster.world.now
 
-    def troubled(self, nodes: Collection[str]) -> None:
+    def on_fault(self, nodes: Collection[str]) -> None:
         self._in_touch_since.clear()
         for name in nodes:
             if not _is_awake(self._cluster.nodes[name], self._cluster.world.now):
@@ -127,9 +129,9 @@ class ResetChecker(Observer):
                     self._cluster.world.now, self._cluster.nodes[name].manager_process.stopped_until
                 )
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self._started[node].clear()
-        self._has_overslept.discard(node)
+        self._paused_unguarded.discard(node)
         self._renewed_after.pop(node, None)
         self._overtaken.pop(node, None)
 
@@ -174,30 +176,30 @@ class ResetChecker(Observer):
             for name, other in cluster.nodes.items()
             if _is_same_view(node, other)
             and _is_awake(other, now)
-            and not (cluster.network.has_cuts() and self._are_parted(node, other))
+            and not (cluster.network.has_cuts() and self._are_separated(node, other))
         )
         votes = electorate.count(members)
         if votes < electorate.needed and len(members) == len(view.nodes):
-            for line in manager.arbitration_inputs.arbitration.lines:
+            for line in manager.arbitration_inputs.arbitration.states:
                 model = cluster.arbiters.model_of(line.arbiter)
-                answers = not model.is_down and not model.slow_ns and model.holder not in model.cut
+                is_answering = not model.is_down and not model.slow_ns and model.holder not in model.cut
                 votes += line.arbiter.weight * (
-                    line.votes and answers and any(model.holds(name, now) for name in members)
+                    line.is_voter and is_answering and any(model.holds(name, now) for name in members)
                 )
         return votes >= electorate.needed
 
-    def _are_parted(self, node: SimulatedNode, other: SimulatedNode) -> bool:
+    def _are_separated(self, node: SimulatedNode, other: SimulatedNode) -> bool:
         return any(
-            self._cluster.network.unreachable_since(*way) is not None
-            for way in ((node.id, other.id), (other.id, node.id))
+            self._cluster.network.unreachable_since(*direction) is not None
+            for direction in ((node.id, other.id), (other.id, node.id))
         )
 
-    def self_fenced(self, node: str, cause: str) -> None:
-        reset, now = self._cluster.nodes[node], self._cluster.world.now
-        if reset.is_paused or reset.gave_up or reset.departed or reset.feeder.state is None:
+    def on_self_fenced(self, node: str, cause: str) -> None:
+        target, now = self._cluster.nodes[node], self._cluster.world.now
+        if target.is_paused or target.gave_up or target.departed or target.feeder.state is None:
             return  # nothing feeds the watchdog
-        promise = reset.feeder.state.report.enforced
-        is_idle = not self._started[node] and not reset.machine.agents and now - self._busy_at[node] > FEEDING_NS
+        promise = target.feeder.state.report.enforced
+        is_idle = not self._started[node] and not target.machine.agents and now - self._busy_at[node] > FEEDING_NS
         if is_idle and not promise.resets_when_idle:
             raise Violation("idle-reset", f"{node} runs no service, and is reset: {cause}")
         renewed_after = self._renewed_after.get(node)
@@ -206,14 +208,14 @@ class ResetChecker(Observer):
         earliest = renewed_after + promise.off_ms * MILLISECOND
         # the feeder may have missed its last cycles
         if (paused_at := self._paused_at.get(node, 0)) > renewed_after:
-            earliest = min(earliest, paused_at + reset.feeder.state.report.reset_ms * MILLISECOND)
+            earliest = min(earliest, paused_at + target.feeder.state.report.reset_ms * MILLISECOND)
         if now < earliest - FEEDING_NS:
             raise Violation(
                 "early-reset", f"{node} was renewed within {(now - renewed_after) // SECOND} s, and is reset: {cause}"
             )
 
-    def reported(self, node: str, report: fx.Report) -> None:
-        if report.code == "taken-for-off" and node not in self._has_overslept and self._started[node]:
+    def on_report(self, node: str, report: fx.Report) -> None:
+        if report.code == "taken-for-off" and node not in self._paused_unguarded and self._started[node]:
             raise Violation(
                 "taken-for-off", f"the others have taken {node} for off, and it runs {report.fields['resources']}"
             )
@@ -239,10 +241,10 @@ class ServingNodeChecker(Observer):
         self._first_attempt_at: int | None = None  # the first fencing attempt since the cut
         self._is_device_new = True
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         self._disturbed_at = self._cluster.world.now
 
-    def troubled(self, nodes: Collection[str]) -> None:
+    def on_fault(self, nodes: Collection[str]) -> None:
         now = self._cluster.world.now
         if self._survivor is None and self._is_promised and now - self._disturbed_at >= CALM_NS:
             self._survivor, self._first_attempt_at = self._serving_at_cut(now), None
@@ -254,9 +256,9 @@ class ServingNodeChecker(Observer):
         """Return the one node that serves, if a healthy and idle cluster was split at this instant."""
         cluster = self._cluster
         first, second = cluster.nodes.values()
-        ways = ((first.id, second.id), (second.id, first.id))
+        directions = ((first.id, second.id), (second.id, first.id))
         if (
-            any(cluster.network.unreachable_since(*way) != now for way in ways)
+            any(cluster.network.unreachable_since(*direction) != now for direction in directions)
             or not self._is_healthy(first, second)
             or self._unsettled()
         ):
@@ -286,7 +288,7 @@ class ServingNodeChecker(Observer):
         if self._survivor is not None and not self._is_healthy(self._cluster.nodes[self._survivor.node]):
             self._survivor = None
 
-    def fences(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
+    def on_fence_requested(self, by: str, effect: fx.RunFenceAgent, target: str) -> None:
         """Drop the expectation if the fence device is too unreliable.
 
         Without an arbiter, the serving node wins the fence race only if the device works before its retries end.
@@ -298,14 +300,14 @@ class ServingNodeChecker(Observer):
         if device.lie or (not self._cluster.arbiters.voting and (device.hang or (device.fail and not may_refuse))):
             self._survivor = None
 
-    def takes_power(self, by: str, target: str, ordered: int) -> None:
+    def on_fence_power_off(self, by: str, target: str, ordered: int) -> None:
         self._is_device_new = False
         self._check(target, f"is fenced by {by}")
 
-    def self_fenced(self, node: str, cause: str) -> None:
+    def on_self_fenced(self, node: str, cause: str) -> None:
         self._check(node, f"is reset: {cause}")
 
-    def _check(self, node: str, what: str) -> None:
+    def _check(self, node: str, event: str) -> None:
         self.poll()
         survivor = self._survivor
         if (
@@ -313,4 +315,4 @@ class ServingNodeChecker(Observer):
             and survivor.node == node
             and self._cluster.nodes[node].machine.services.keys() >= survivor.services
         ):
-            raise Violation("serving-node-fenced", f"only the heartbeats are cut, and {node}, which serves, {what}")
+            raise Violation("serving-node-fenced", f"only the heartbeats are cut, and {node}, which serves, {event}")

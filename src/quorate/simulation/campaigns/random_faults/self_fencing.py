@@ -18,7 +18,7 @@ import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.promises import AUTO, CLEAN_STOP, COMPATIBLE
-from quorate.model.settings.agreed import agreed_in
+from quorate.model.settings.agreed import agreed_settings
 from quorate.simulation.faults import Fault
 from quorate.simulation.faults.nodes import (
     KillManager,
@@ -33,7 +33,7 @@ from quorate.simulation.faults.surroundings import DeviceTrouble, OneWayCut, Par
 
 from .cluster import PlannedCluster
 from .plan import SELF_FENCING_RECIPES, Recipe, SeedPlan, location
-from .scenarios import strike
+from .scenarios import inject_fault
 
 SERVICE = "service1"
 # a seed that simulates packets costs about four times as much
@@ -84,7 +84,7 @@ def _isolate(cluster: PlannedCluster, *nodes: str) -> None:
 
 def _heal(cluster: PlannedCluster) -> None:
     cluster.world.note("fault", "the network heals")
-    Partition.of_all(cluster).mend(cluster)
+    Partition.of_all(cluster).repair(cluster)
     _cut_from_arbiters(cluster)
 
 
@@ -108,7 +108,7 @@ _OPTIONS = {
 }
 
 
-def _set(cluster: PlannedCluster, by: str, name: str, value: str, target: str) -> None:
+def _set_option(cluster: PlannedCluster, by: str, name: str, value: str, target: str) -> None:
     """Change an option through the node `by`. `target` is the node to which "maintenance" applies."""
     if not cluster.plan.changes_options and name in ("stonith-enabled", "no-quorum-policy"):
         return  # only the fence device protects this cluster from split brain
@@ -151,8 +151,11 @@ def long_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
     elif shape < 0.7:
         _inject(cluster, Partition.around(cluster, _half_with(cluster, rng, node)))
     else:
-        ways = [(node, other) for other in rng.sample(others, rng.randint(1, len(others)))]
-        _inject(cluster, OneWayCut(ways=tuple(ways if rng.random() < 0.5 else [(other, node) for node, other in ways])))
+        directions = [(node, other) for other in rng.sample(others, rng.randint(1, len(others)))]
+        _inject(
+            cluster,
+            OneWayCut(ways=tuple(directions if rng.random() < 0.5 else [(other, node) for node, other in directions])),
+        )
     yield int(_failover_ns(cluster) * rng.choice((0.2, 0.5, 0.8, 1.2, 3)) * rng.uniform(0.8, 1.2))
     _heal(cluster)
 
@@ -179,11 +182,11 @@ def option_while_lost(cluster: PlannedCluster, rng: random.Random) -> Steps:
     maybe reboot them.
     """
     node, (name, weaker, stronger) = _serving(cluster, rng), _draw_option(rng)
-    _set(cluster, node, name, weaker, node)
+    _set_option(cluster, node, name, weaker, node)
     yield _ms(rng, 1_000, 3_000)
     _isolate(cluster, node)
     yield _ms(rng, 0, 15_000)
-    _set(cluster, _other(cluster, rng, node), name, stronger, node)
+    _set_option(cluster, _other(cluster, rng, node), name, stronger, node)
     for other in sorted(cluster.nodes.keys() - {node}) if rng.random() < 0.2 else ():
         yield _ms(rng, 1_000, 8_000)
         _reboot(cluster, rng, other)
@@ -206,7 +209,9 @@ def option_at_cut(cluster: PlannedCluster, rng: random.Random) -> Steps:
         if number == cut_before:
             _isolate(cluster, node)
         if number < changes:
-            _set(cluster, node if rng.random() < 0.7 else _other(cluster, rng, node), name, values[number % 2], node)
+            _set_option(
+                cluster, node if rng.random() < 0.7 else _other(cluster, rng, node), name, values[number % 2], node
+            )
             yield rng.randint(0, longest_ms * MILLISECOND)
     yield _failover_ns(cluster) + _ms(rng, 0, 5_000)
     _heal(cluster)
@@ -221,7 +226,7 @@ def option_alone(cluster: PlannedCluster, rng: random.Random) -> Steps:
     is_cut_first = rng.random() < 0.6
     if is_cut_first:
         _cut_from_arbiters(cluster, *half)
-    _set(cluster, node, name, weaker, node)
+    _set_option(cluster, node, name, weaker, node)
     yield _ms(rng, 0, 100)
     _cut_from_arbiters(cluster, *half)
     yield _failover_ns(cluster) + _ms(rng, 0, 5_000)
@@ -262,7 +267,7 @@ def rival_lineages(cluster: PlannedCluster, rng: random.Random) -> Steps:
     _cut_from_arbiters(cluster, *half)
     cluster.ask_change(node)
     yield _failover_ns(cluster) + 2 * SECOND
-    _set(cluster, others[0], "maintenance-mode", "true", node)
+    _set_option(cluster, others[0], "maintenance-mode", "true", node)
     yield 3 * SECOND
     _cut_from_arbiters(cluster, *others)
     yield LEASE_NS + _failover_ns(cluster)
@@ -277,10 +282,11 @@ def arbiter_moves(cluster: PlannedCluster, rng: random.Random) -> Steps:
         _inject(cluster, Partition.around(cluster, half))
         yield rng.randint(0, _failover_ns(cluster))
     manager = cluster.nodes[node].manager
-    agreed = agreed_in(manager.state.cib) if manager is not None else None
+    agreed = agreed_settings(manager.state.cib) if manager is not None else None
     if agreed is not None and agreed.arbiters:
         moved = tuple(
-            msgspec.structs.replace(each, options=location(each.kind, rng.randint(2, 3))) for each in agreed.arbiters
+            msgspec.structs.replace(arbiter, options=location(arbiter.kind, rng.randint(2, 3)))
+            for arbiter in agreed.arbiters
         )
         cluster.world.note("admin", f"the arbiter moves to {moved[0].options} through {node}")
         cluster.excuse()
@@ -363,7 +369,7 @@ def late_start(cluster: PlannedCluster, rng: random.Random) -> Steps:
             other.before_start = None
         _inject(cluster, StopProcess(node=node, which="manager", ns=duration, is_killable=False))
         cluster.set_standby(serving, serving, "off")
-        cluster.world.after(100 * MILLISECOND, lambda: _isolate(cluster, node) if cluster.in_trouble else None)
+        cluster.world.after(100 * MILLISECOND, lambda: _isolate(cluster, node) if cluster.in_fault_phase else None)
 
     for name, node in cluster.nodes.items():
         node.before_start = functools.partial(hang, name)
@@ -453,7 +459,9 @@ def plan_for(
     """Return the plan of a seed. Small and new clusters are drawn more often, because their runs are short."""
     rng = random.Random(f"self-fencing/{seed}")
     fitting = fitting_recipes(sizes, recipes)
-    (recipe,) = rng.choices(fitting, [4 if each.self_fences and each.sizes != (4,) else 1 for each in fitting])
+    (recipe,) = rng.choices(
+        fitting, [4 if candidate.self_fences and candidate.sizes != (4,) else 1 for candidate in fitting]
+    )
     possible_sizes = [size for size in recipe.sizes if size in sizes]
     (size,) = rng.choices(possible_sizes, [10 if size == 3 else 1 for size in possible_sizes])
     (drawn_engine,) = rng.choices(list(ENGINE_WEIGHTS), list(ENGINE_WEIGHTS.values()))
@@ -476,11 +484,11 @@ def plan_for(
     )
 
 
-def play_rounds(cluster: PlannedCluster) -> None:
+def run_rounds(cluster: PlannedCluster) -> None:
     """Run the plan's rounds until the last script has finished."""
-    world, rng = cluster.world, cluster.luck
+    world, rng = cluster.world, cluster.rng
     cluster.arbiters.shares_tokens = rng.random() < 0.3
-    cluster.in_trouble = True
+    cluster.in_fault_phase = True
     for kind in cluster.plan.kinds:
         world.run_until(world.now + _ms(rng, 0, 3_000))
         if kind in SCRIPTS:
@@ -489,14 +497,14 @@ def play_rounds(cluster: PlannedCluster) -> None:
             cluster.scripts += 1
             _continue(cluster, SCRIPTS[kind](cluster, rng))
         else:
-            strike(cluster, kind)
+            inject_fault(cluster, kind)
         end = world.now + rng.choice((0, _ms(rng, 0, 20_000), 1_000 * SECOND))
         while cluster.scripts and world.now < end:
             world.run_until(min(end, world.now + SECOND))
     world.run_until(world.now + (0 if cluster.plan.kinds[-1] in SCRIPTS else _failover_ns(cluster)))
     while cluster.scripts:
         world.run_until(world.now + SECOND)
-    cluster.in_trouble = False
+    cluster.in_fault_phase = False
 
 
 def _continue(cluster: PlannedCluster, steps: Steps) -> None:

@@ -30,30 +30,30 @@ WATCHED_S = 120
 STEP_NS = 200 * MILLISECOND
 
 
-def _part(cluster: PlannedCluster, serving: str) -> None:
+def _split(cluster: PlannedCluster, serving: str) -> None:
     Partition.of_all(cluster).inject(cluster)
 
 
-def _part_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
-    _part(cluster, serving)
+def _split_without_arbiters(cluster: PlannedCluster, serving: str) -> None:
+    _split(cluster, serving)
     for arbiter in cluster.arbiters.models:
         ArbiterDown(arbiter=arbiter).inject(cluster)
 
 
 def _isolate(cluster: PlannedCluster, serving: str) -> None:
     """Cut the serving node off from its peer and from all arbiters."""
-    _part(cluster, serving)
+    _split(cluster, serving)
     for arbiter in cluster.arbiters.models:
         ArbiterCut(arbiter=arbiter, node=serving).inject(cluster)
 
 
-def _power(cluster: PlannedCluster, serving: str) -> None:
+def _cut_power(cluster: PlannedCluster, serving: str) -> None:
     PowerCut(node=serving, is_cord_out=True).inject(cluster)
 
 
-def _power_and_device(cluster: PlannedCluster, serving: str) -> None:
+def _cut_power_and_device(cluster: PlannedCluster, serving: str) -> None:
     DeviceTrouble(fail=1.0).inject(cluster)
-    _power(cluster, serving)
+    _cut_power(cluster, serving)
 
 
 def _hang(cluster: PlannedCluster, serving: str) -> None:
@@ -65,23 +65,23 @@ def _hang(cluster: PlannedCluster, serving: str) -> None:
 def _cut_all(cluster: PlannedCluster, serving: str) -> None:
     """Cut all networks. Both nodes can still reach the fence device, which is slow."""
     cluster.power_switch.ns = (50 * MILLISECOND, SLOW_MS * MILLISECOND)
-    _part(cluster, serving)
+    _split(cluster, serving)
     for arbiter, node in itertools.product(cluster.arbiters.models, cluster.nodes):
         ArbiterCut(arbiter=arbiter, node=node).inject(cluster)
 
 
 SITUATIONS: dict[str, Callable[[PlannedCluster, str], None]] = {
-    "the active node loses its power": _power,
-    "the active node loses its power, and the power switch does not work": _power_and_device,
-    "the heartbeats are cut": _part,
-    "the heartbeats are cut, and no arbiter answers": _part_without_arbiters,
+    "the active node loses its power": _cut_power,
+    "the active node loses its power, and the power switch does not work": _cut_power_and_device,
+    "the heartbeats are cut": _split,
+    "the heartbeats are cut, and no arbiter answers": _split_without_arbiters,
     "the active node loses all networks": _isolate,
     "the manager of the other node hangs": _hang,
     "all networks are cut, and the power switch is slow": _cut_all,
 }
 
 
-def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
+def run_situation(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     """Run one seed. Return which node serves at the end, and for how many seconds none did.
 
     At least one of the two nodes should stay up; otherwise the result is `BOTH_OFF`.
@@ -89,7 +89,7 @@ def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     cluster = PlannedCluster(seed, plan_of((recipe, ())))
     cluster.configuration = one_service(sorted(cluster.nodes), stonith=RECIPES[recipe].stonith, failover_time=AUTO)
     cluster.form()
-    cluster.in_trouble = True
+    cluster.in_fault_phase = True
     cluster.world.run_until(cluster.world.now + SETTLED_S * SECOND)
     (before,) = cluster.owners(SERVICE)
     began = cluster.world.now
@@ -111,20 +111,26 @@ def outcome(recipe: str, situation: str, seed: int) -> tuple[str, int]:
     return "the same node" if served == before else "the other node", max(1, round(gap / SECOND)) if gap else 0
 
 
-def cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
+def format_cell(recipe: str, situation: str, seeds: int = SEEDS) -> str:
     """Format the results of all seeds, with the longest outage. If the seeds differ, add how many had each result."""
-    pauses: dict[str, list[int]] = {}
+    outages: dict[str, list[int]] = {}
     for seed in range(1, seeds + 1):
-        who, seconds = outcome(recipe, situation, seed)
-        pauses.setdefault(who, []).append(seconds)
-    told = []
-    for who, found in sorted(pauses.items(), key=lambda each: -len(each[1])):
-        after = "" if who in ("nobody", BOTH_OFF) else f", after {max(found)} s" if max(found) else ", without a pause"
-        told.append(who + after + (f" ({len(found)} of {seeds})" if len(pauses) > 1 else ""))
-    return "; ".join(told)
+        result, seconds = run_situation(recipe, situation, seed)
+        outages.setdefault(result, []).append(seconds)
+    parts = []
+    for result, durations in sorted(outages.items(), key=lambda item: -len(item[1])):
+        after = (
+            ""
+            if result in ("nobody", BOTH_OFF)
+            else f", after {max(durations)} s"
+            if max(durations)
+            else ", without a pause"
+        )
+        parts.append(result + after + (f" ({len(durations)} of {seeds})" if len(outages) > 1 else ""))
+    return "; ".join(parts)
 
 
-def table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
+def format_table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
     """Format the whole table as Markdown."""
     names = [name for name, recipe in RECIPES.items() if 2 in recipe.sizes and (not recipes or name in recipes)]
     lines = [f"| Defence | {' | '.join(SITUATIONS)} |", "|---" * (len(SITUATIONS) + 1) + "|"]
@@ -132,7 +138,7 @@ def table(recipes: Sequence[str] = (), seeds: int = SEEDS) -> str:
     for name in names:
         cells = []
         for situation in SITUATIONS:
-            cells.append(cell(name, situation, seeds))
+            cells.append(format_cell(name, situation, seeds))
             progress.step()
         lines.append(f"| `{name}`: {RECIPES[name].text} | {' | '.join(cells)} |")
     return "\n".join(lines) + "\n"

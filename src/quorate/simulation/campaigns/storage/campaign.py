@@ -6,33 +6,41 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from quorate.simulation.campaigns.runner import Bug, Totals, asked_for, counted, planted, print_violation, run_campaign
+from quorate.simulation.campaigns.runner import (
+    Bug,
+    Totals,
+    format_counts,
+    parse_options,
+    planted,
+    print_violation,
+    run_campaign,
+)
 
 from .mutants import BUGS
 from .run import Pair, StorageOutcome
-from .scenarios import ACTS
+from .scenarios import SCENARIOS
 
 DESCRIPTION = "Two controllers that serve one volume, in virtual time: takeovers, and a fault at any step of them."
 
 
 def run_seed(seed: int, kinds: tuple[str, ...] = (), bug: Bug | None = None) -> StorageOutcome:
     with planted(bug):
-        return Pair(seed, kinds).run(ACTS)
+        return Pair(seed, kinds).run(SCENARIOS)
 
 
 def main(arguments: Sequence[str]) -> int:
-    options, kinds = asked_for(arguments, "--storage", DESCRIPTION, ACTS, BUGS)
-    return run_campaign(options, kinds, BUGS, run_seed, _told)
+    options, kinds = parse_options(arguments, "--storage", DESCRIPTION, SCENARIOS, BUGS)
+    return run_campaign(options, kinds, BUGS, run_seed, _print_report)
 
 
-def _told(found: Iterable[StorageOutcome], lines: int, chosen: str) -> int:
+def _print_report(outcomes: Iterable[StorageOutcome], trace_lines: int, option_text: str) -> int:
     """Print the violations and the totals, and return the exit status."""
     totals, writes = Totals(), 0
-    for outcome in found:
+    for outcome in outcomes:
         writes += outcome.writes
         is_first = totals.add(outcome)
         if outcome.violation:
-            print_violation(outcome, lines if is_first else 0, f"--storage{chosen}")
+            print_violation(outcome, trace_lines if is_first else 0, f"--storage{option_text}")
     print(f"{totals.headline()}, {writes} writes, digest {totals.digest:08x}")
-    print(f"acts: {counted(totals.acts)}")
+    print(f"acts: {format_counts(totals.acts)}")
     return 1 if totals.bad_seeds else 0

@@ -20,7 +20,7 @@ from .shelf import BLOCKS, Shelf
 
 PING_NS, GIVE_UP_NS = 5 * SECOND, 7 * SECOND
 WIRE_NS = MILLISECOND // 2
-AGAIN_NS = SECOND  # the interval between two login attempts
+LOGIN_RETRY_NS = SECOND  # the interval between two login attempts
 
 
 class Kernel(Protocol):
@@ -37,12 +37,12 @@ class Controller(Protocol):
 
     name: str
     computer: Computer
-    still_ns: int  # the total time for which it has been frozen
+    frozen_ns: int  # the total time for which it has been frozen
 
     @property
     def kernel(self) -> Kernel: ...
     @property
-    def answers(self) -> bool: ...
+    def is_responsive(self) -> bool: ...
 
 
 class Connection:
@@ -59,11 +59,15 @@ class Connection:
         self.is_up = True  # as the client sees it
         self.is_known_lost = False  # the controller knows that one of the two ends has closed it
         # when the controller last heard from the client; None while it is healthy
-        self.heard_at: int | None = None
-        self.still_ns = 0  # the controller's `frozen_ns` when the contact was lost
+        self.last_contact_at: int | None = None
+        self.frozen_ns = 0  # the controller's `frozen_ns` when the contact was lost
 
     def silent_ns(self, now: int) -> int:
-        return 0 if self.heard_at is None else now - self.heard_at - (self.controller.still_ns - self.still_ns)
+        return (
+            0
+            if self.last_contact_at is None
+            else now - self.last_contact_at - (self.controller.frozen_ns - self.frozen_ns)
+        )
 
 
 class Write:
@@ -71,14 +75,14 @@ class Write:
 
     def __init__(self, block: int, number: int) -> None:
         self.block, self.number = block, number
-        self.by: Connection | None = None
+        self.path: Connection | None = None
 
 
 class Client:
     """A client with a path to each controller."""
 
-    def __init__(self, world: World, shelf: Shelf, luck: random.Random) -> None:
-        self.world, self.shelf, self.luck = world, shelf, luck
+    def __init__(self, world: World, shelf: Shelf, rng: random.Random) -> None:
+        self.world, self.shelf, self.rng = world, shelf, rng
         self.controllers: Mapping[str, Controller] = {}  # by name
         # controllers whose cable to the client is unplugged; used for membership tests only
         self.cut: set[str] = set()
@@ -93,7 +97,7 @@ class Client:
 
     def begin(self) -> None:
         for block in range(BLOCKS):
-            self.world.after(self.luck.randint(0, SECOND), lambda block=block: self._write(block))  # type: ignore[misc]
+            self.world.after(self.rng.randint(0, SECOND), lambda block=block: self._write(block))  # type: ignore[misc]
         self._log_in()
 
     def _write(self, block: int) -> None:
@@ -102,15 +106,17 @@ class Client:
 
     def _send(self, write: Write) -> None:
         """Send a write over the best path. If there is no path, the write waits."""
-        paths = [each for each in self.connections.values() if each.is_up]
+        paths = [connection for connection in self.connections.values() if connection.is_up]
         if not paths:
-            write.by = None
+            write.path = None
             return
-        path = min(paths, key=lambda each: each.controller.kernel.facts.best != each.controller.name)
-        write.by = path
-        self._to(path, lambda: path.controller.kernel.submit(write, path, lambda ok: self._answered(write, path, ok)))
+        path = min(paths, key=lambda connection: connection.controller.kernel.facts.best != connection.controller.name)
+        write.path = path
+        self._transmit(
+            path, lambda: path.controller.kernel.submit(write, path, lambda ok: self._on_reply(write, path, ok))
+        )
 
-    def _to(self, path: Connection, action: Callable[[], None]) -> None:
+    def _transmit(self, path: Connection, action: Callable[[], None]) -> None:
         def arrive() -> None:
             if path.is_up and path.controller.name in self.cut:
                 self.world.after(SECOND, arrive)  # the sender retransmits it
@@ -119,79 +125,84 @@ class Client:
 
         self.world.after(WIRE_NS, arrive)
 
-    def _answered(self, write: Write, path: Connection, ok: bool) -> None:
+    def _on_reply(self, write: Write, path: Connection, ok: bool) -> None:
         """Carry the controller's reply to the client, and retry the write if it failed."""
 
-        def again() -> None:
-            if write.by is path and self.waiting.get(write.block) is write:
+        def retry() -> None:
+            if write.path is path and self.waiting.get(write.block) is write:
                 self._send(write)
 
         def arrive() -> None:
-            if not path.is_up or write.by is not path or self.waiting.get(write.block) is not write:
+            if not path.is_up or write.path is not path or self.waiting.get(write.block) is not write:
                 return
             if path.controller.name in self.cut:
                 self.world.after(SECOND, arrive)
             elif not ok:
-                self.world.after(SECOND, again)  # the path has failed; the path checker will restore it
+                self.world.after(SECOND, retry)  # the path has failed; the path checker will restore it
             else:
-                self._acknowledged(write)
+                self._on_acknowledged(write)
 
         self.world.after(WIRE_NS, arrive)
 
-    def _acknowledged(self, write: Write) -> None:
+    def _on_acknowledged(self, write: Write) -> None:
         del self.waiting[write.block]
         self.shelf.acknowledge(write.block, write.number)
         self.count += 1
-        self.world.after(self.luck.randint(10, 1_500) * MILLISECOND, lambda: self._write(write.block))
+        self.world.after(self.rng.randint(10, 1_500) * MILLISECOND, lambda: self._write(write.block))
 
     def _log_in(self) -> None:
         for name, controller in self.controllers.items():
-            has_one = name in self.connections and self.connections[name].is_up
-            if not has_one and name not in self.cut and controller.answers and controller.kernel.facts.is_open:
+            is_connected = name in self.connections and self.connections[name].is_up
+            if (
+                not is_connected
+                and name not in self.cut
+                and controller.is_responsive
+                and controller.kernel.facts.is_open
+            ):
                 self.connections[name] = connection = Connection(self, controller)
                 controller.kernel.connections.append(connection)
                 for write in self.waiting.values():
-                    if write.by is None:
+                    if write.path is None:
                         self._send(write)
-        self.world.after(AGAIN_NS, self._log_in)
+        self.world.after(LOGIN_RETRY_NS, self._log_in)
 
-    def lose_sight(self, name: str) -> None:
+    def on_controller_silent(self, name: str) -> None:
         """Start the timeout for a controller that has gone silent, because it was unplugged, lost power or froze."""
         path = self.connections.get(name)
-        if path is None or not path.is_up or path.heard_at is not None:
+        if path is None or not path.is_up or path.last_contact_at is not None:
             return
         now = self.world.now
-        path.still_ns = path.controller.still_ns
-        path.heard_at = now if self.luck.random() < 0.3 else now - self.luck.randint(0, PING_NS)
-        wait = GIVE_UP_NS if path.heard_at == now else path.heard_at + PING_NS + GIVE_UP_NS - now
+        path.frozen_ns = path.controller.frozen_ns
+        path.last_contact_at = now if self.rng.random() < 0.3 else now - self.rng.randint(0, PING_NS)
+        wait = GIVE_UP_NS if path.last_contact_at == now else path.last_contact_at + PING_NS + GIVE_UP_NS - now
         self.world.after(wait, lambda: self._give_up(path))
 
-    def see_again(self, name: str) -> None:
+    def on_controller_back(self, name: str) -> None:
         """Resume or close the connection to a controller that may be reachable again."""
         path = self.connections.get(name)
-        if path is None or name in self.cut or not path.controller.answers:
+        if path is None or name in self.cut or not path.controller.is_responsive:
             return
         if path.is_up and path.is_known_lost:  # the controller answers a packet of a closed connection with a reset
-            self.end(path)
+            self.disconnect(path)
         elif path.is_up:
-            path.heard_at = None
+            path.last_contact_at = None
         else:  # the client retransmits its close with a growing backoff
-            self.world.after(self.luck.randint(0, 4_000) * MILLISECOND, lambda: self._tell_end(path))
+            self.world.after(self.rng.randint(0, 4_000) * MILLISECOND, lambda: self._notify_close(path))
 
-    def _tell_end(self, path: Connection) -> None:
-        if path.controller.name not in self.cut and path.controller.answers:
+    def _notify_close(self, path: Connection) -> None:
+        if path.controller.name not in self.cut and path.controller.is_responsive:
             path.is_known_lost = True
 
     def _give_up(self, path: Connection) -> None:
-        if path.heard_at is not None:
-            self.end(path)
+        if path.last_contact_at is not None:
+            self.disconnect(path)
 
-    def end(self, path: Connection) -> None:
+    def disconnect(self, path: Connection) -> None:
         """Close a connection and resend its writes. The controller is notified if it is reachable."""
         if not path.is_up:
             return
         path.is_up = False
-        self._tell_end(path)
+        self._notify_close(path)
         for write in self.waiting.values():
-            if write.by is path:
+            if write.path is path:
                 self._send(write)

@@ -1,7 +1,7 @@
 """A simulated storage controller: its kernel, which handles requests, and the holder process that drives the volume
 export.
 
-`Front` is the state machine of the volume export, and the holder process ("keeper") runs it. The controller that owns
+`VolumeExport` is the state machine of the volume export, and the holder process ("keeper") runs it. The controller that owns
 the disks "lends" the volume: it exports it to its peer, which forwards its own clients' requests there.
 
 The kernel keeps working without the holder process. A frozen controller buffers what arrives and executes it when it
@@ -18,14 +18,14 @@ import msgspec
 from quorate.core.volume_export import interface
 from quorate.core.volume_export.clients import Clients
 from quorate.core.volume_export.interface import Facts, Notice, State, Table
-from quorate.core.volume_export.machine import Front
+from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import Computer, Violation, World
 
 from .client import PING_NS, WIRE_NS, Client, Connection, Write
 from .shelf import Shelf
 
-LOOK_NS = SECOND
+POLL_NS = SECOND
 SILENT_NS = PING_NS + SECOND  # a client counts as silent after its ping is due, but before it gives up
 BORROWER_SILENT_NS = 3 * SECOND
 REMOTE_TIMEOUT_NS = 3 * SECOND
@@ -64,8 +64,8 @@ class Kernel:
         self.facts = Facts()
         self.queue: list[Request] = []
         self.connections: list[Connection] = []
-        self.lending = self.session = self.found = self.put_at = 0
-        self.under_way: set[int] = set()  # forwarded requests without a reply; membership tests only
+        self.lending = self.session = self.discovered = self.put_at = 0
+        self.in_flight: set[int] = set()  # forwarded requests without a reply; membership tests only
 
     @property
     def reaches_peer(self) -> bool:
@@ -94,27 +94,27 @@ class Kernel:
     def _forward(self, request: Request) -> None:
         self._number += 1
         number, lending = self._number, self.session
-        self.under_way.add(number)
+        self.in_flight.add(number)
 
-        def end(ok: bool) -> None:
-            if number not in self.under_way:
+        def finish(ok: bool) -> None:
+            if number not in self.in_flight:
                 return
-            self.under_way.discard(number)
+            self.in_flight.discard(number)
             if ok:
                 request.reply(True)
             else:
                 self._fail_path(request)
 
-        def answered(ok: bool) -> None:
+        def on_reply(ok: bool) -> None:
             if self.wires["between"]:
-                self.world.after(WIRE_NS, lambda: self.computer.receive(lambda: end(ok)))
+                self.world.after(WIRE_NS, lambda: self.computer.receive(lambda: finish(ok)))
 
         if self.reaches_peer:
             peer = self.peer
             self.world.after(
-                WIRE_NS, lambda: peer.computer.receive(lambda: peer.serve(lending, request.write, answered))
+                WIRE_NS, lambda: peer.computer.receive(lambda: peer.serve(lending, request.write, on_reply))
             )
-        self.world.after(REMOTE_TIMEOUT_NS, lambda: self.computer.receive(lambda: end(False)))
+        self.world.after(REMOTE_TIMEOUT_NS, lambda: self.computer.receive(lambda: finish(False)))
 
     def serve(self, lending: int, write: Write, reply: Reply) -> None:
         """Handle a request that the peer has forwarded. Refuse it if it belongs to an earlier export."""
@@ -123,13 +123,13 @@ class Kernel:
         else:
             self.submit(write, None, reply)
 
-    def blocks(self, step: interface.Step) -> bool:
+    def is_blocked(self, step: interface.Step) -> bool:
         """Return whether the step has to wait for requests in flight."""
         if isinstance(step, interface.Put):
-            return bool(self.under_way)
-        return isinstance(step, interface.TakeBack) and any(each.path is None for each in self.queue)
+            return bool(self.in_flight)
+        return isinstance(step, interface.TakeBack) and any(request.path is None for request in self.queue)
 
-    def carry_out(self, step: interface.Step) -> str:
+    def execute(self, step: interface.Step) -> str:
         """Execute a step. Return why it failed, or "" on success."""
         change: dict[str, object] = {}
         match step:
@@ -150,12 +150,12 @@ class Kernel:
             case interface.TakeBack():
                 self.lending = 0
             case interface.Find():
-                self.found = self.peer.lending if self.reaches_peer and not self.peer.computer.is_paused else 0
-                return "" if self.found else f"{step.owner} does not lend"
+                self.discovered = self.peer.lending if self.reaches_peer and not self.peer.computer.is_paused else 0
+                return "" if self.discovered else f"{step.owner} does not lend"
             case interface.LogIn():
-                if not self.found or self.found != self.peer.lending or not self.reaches_peer:
+                if not self.discovered or self.discovered != self.peer.lending or not self.reaches_peer:
                     return f"cannot log in at {step.owner}"
-                self.session = self.found
+                self.session = self.discovered
             case interface.LogOut():
                 self.session = 0
             case interface.Prefer(node=node):
@@ -185,12 +185,12 @@ class Kernel:
 
     def _close(self) -> None:
         connections, self.connections = self.connections, []
-        for each in connections:
-            each.is_known_lost = True
-            if self.name not in each.client.cut:
-                self.world.after(WIRE_NS, lambda each=each: each.client.end(each))  # type: ignore[misc]
+        for connection in connections:
+            connection.is_known_lost = True
+            if self.name not in connection.client.cut:
+                self.world.after(WIRE_NS, lambda connection=connection: connection.client.end(connection))  # type: ignore[misc]
 
-    def seen(self) -> Facts:
+    def observed_facts(self) -> Facts:
         """Return the state of the kernel as the holder process reads it."""
         return msgspec.structs.replace(
             self.facts,
@@ -204,23 +204,23 @@ class Kernel:
 class Controller:
     """A storage controller with its holder process. If only that process has died, `front` is None."""
 
-    def __init__(self, name: str, world: World, shelf: Shelf, client: Client, luck: random.Random) -> None:
-        self.name, self.world, self.shelf, self.client, self.luck = name, world, shelf, client, luck
+    def __init__(self, name: str, world: World, shelf: Shelf, client: Client, rng: random.Random) -> None:
+        self.name, self.world, self.shelf, self.client, self.rng = name, world, shelf, client, rng
         self.computer = Computer(world, name)
         self.computer.switch_on()
         self.kernel = Kernel(name, world, shelf, self.computer)
-        self.front: Front | None = None
+        self.front: VolumeExport | None = None
         self.slow_until = 0
-        self.still_ns = self._paused_at = 0
+        self.frozen_ns = self._paused_at = 0
         self.failing = 0  # this many of the next steps fail
         self._replies: dict[int, Callable[[int], None]] = {}
         self._number = 0
         self._step: interface.Step | None = None
         self._clients = Clients(SILENT_NS)
-        self._peer_heard_at = 0
+        self._peer_contact_at = 0
 
     @property
-    def answers(self) -> bool:
+    def is_responsive(self) -> bool:
         return self.computer.is_on and not self.computer.is_paused
 
     def ask(
@@ -234,23 +234,25 @@ class Controller:
         """Run an agent action. It starts a holder process if there is none."""
 
         def run() -> None:
-            self._start_keeper()
+            self._start_holder()
             self._number += 1
             self._replies[self._number] = reply
-            self._tell(
-                interface.Asked(number=self._number, action=action, owner=owner, successor=successor, notice=notice)
+            self._dispatch(
+                interface.AgentRequest(
+                    number=self._number, action=action, owner=owner, successor=successor, notice=notice
+                )
             )
 
         self.computer.receive(run)
 
-    def _start_keeper(self) -> None:
+    def _start_holder(self) -> None:
         if self.front is None:
-            self.front = Front(self.name, (self.kernel.peer.name,), self.kernel.seen(), self.world.now)
+            self.front = VolumeExport(self.name, (self.kernel.peer.name,), self.kernel.observed_facts(), self.world.now)
             self._clients = Clients(SILENT_NS)
-            self._peer_heard_at = self.world.now
-            self._look()
+            self._peer_contact_at = self.world.now
+            self._poll()
 
-    def _tell(self, event: interface.Event) -> None:
+    def _dispatch(self, event: interface.Event) -> None:
         if self.front is None:
             return
         for effect in self.front.handle(event, self.world.now):
@@ -258,75 +260,81 @@ class Controller:
                 case interface.AgentAnswer(number=number, code=code):
                     self._replies.pop(number)(code)
                 case interface.SetTimer(name=name, at=at):
-                    self.computer.set_timer(name, at, lambda name=name: self._tell(interface.TimerFired(name=name)))  # type: ignore[misc]
+                    self.computer.set_timer(name, at, lambda name=name: self._dispatch(interface.TimerFired(name=name)))  # type: ignore[misc]
                 case interface.LogLine(text=text):
                     self.world.note(self.name, text)
                 case _:
-                    self._begin(effect)
+                    self._begin_step(effect)
 
-    def _begin(self, step: interface.Step) -> None:
+    def _begin_step(self, step: interface.Step) -> None:
         self._step, self.kernel.step_began_at = step, self.world.now
-        took = self.luck.randint(5, 80) if self.world.now >= self.slow_until else self.luck.randint(300, 2_000)
-        end = self.world.now + took * MILLISECOND
-        self.computer.set_timer("step", end, lambda: self._end(step, self.world.now + DRAIN_NS))
+        duration_ms = self.rng.randint(5, 80) if self.world.now >= self.slow_until else self.rng.randint(300, 2_000)
+        end = self.world.now + duration_ms * MILLISECOND
+        self.computer.set_timer("step", end, lambda: self._finish_step(step, self.world.now + DRAIN_NS))
 
-    def _end(self, step: interface.Step, longest: int) -> None:
-        why, client_lost, is_done = "", False, True
-        if self.kernel.blocks(step):
-            if self.world.now < longest:
-                self.computer.set_timer("step", self.world.now + 100 * MILLISECOND, lambda: self._end(step, longest))
+    def _finish_step(self, step: interface.Step, deadline: int) -> None:
+        error, client_lost, is_done = "", False, True
+        if self.kernel.is_blocked(step):
+            if self.world.now < deadline:
+                self.computer.set_timer(
+                    "step", self.world.now + 100 * MILLISECOND, lambda: self._finish_step(step, deadline)
+                )
                 return
-            why, is_done = "requests that are under way do not end", False
+            error, is_done = "requests that are under way do not end", False
         elif isinstance(step, interface.Put) and step.checked and self.has_lost_client():
             client_lost, is_done = True, False
         if is_done and self.failing:
             self.failing -= 1
-            why, is_done = "an error", self.luck.random() < 0.5
+            error, is_done = "an error", self.rng.random() < 0.5
         if is_done:
-            why = self.kernel.carry_out(step) or why
+            error = self.kernel.execute(step) or error
             if isinstance(step, interface.Put) and step.table is Table.FAIL and not self.kernel.facts.is_open:
                 self._clients.forget()
         self._step = None
-        self.world.note(self.name, f"{step} {why or ('client lost' if client_lost else '')}")
-        self._tell(interface.Done(facts=self.kernel.seen(), why=why, client_lost=client_lost))
+        self.world.note(self.name, f"{step} {error or ('client lost' if client_lost else '')}")
+        self._dispatch(interface.Done(facts=self.kernel.observed_facts(), why=error, client_lost=client_lost))
 
     def has_lost_client(self) -> bool:
         now, kernel = self.world.now, self.kernel
-        established = {str(each.number): each.silent_ns(now) for each in kernel.connections if not each.is_known_lost}
-        return self._clients.look(
+        established = {
+            str(connection.number): connection.silent_ns(now)
+            for connection in kernel.connections
+            if not connection.is_known_lost
+        }
+        return self._clients.poll(
             established, now, flows=kernel.facts.state in (State.REAL, State.REMOTE) and not kernel.queue
         )
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         now, kernel, peer = self.world.now, self.kernel, self.kernel.peer
         client_lost = self.has_lost_client()
         if kernel.reaches_peer and not peer.computer.is_paused or not kernel.lending or peer.session != kernel.lending:
-            self._peer_heard_at = now
-        looked = interface.Looked(
+            self._peer_contact_at = now
+        event = interface.PollResult(
             flows=None if isinstance(self._step, interface.Put) else kernel.facts.flows,
             client_lost=client_lost,
-            borrower_silent=now - self._peer_heard_at >= BORROWER_SILENT_NS,
+            borrower_silent=now - self._peer_contact_at >= BORROWER_SILENT_NS,
             copies=self.shelf.copies,
         )
-        self.computer.set_timer("look", now + LOOK_NS, self._look)
-        self._tell(looked)
+        self.computer.set_timer("look", now + POLL_NS, self._poll)
+        self._dispatch(event)
 
-    def kill_keeper(self, *, is_guarded: bool = True) -> None:
+    def kill_holder(self, *, is_guarded: bool = True) -> None:
         """Kill the holder process. A step that it has begun may still be executed.
 
         Its guardian process starts a new one, unless it has died too.
         """
         if self.front is None:
             return
-        if is_guarded and self.luck.random() < 0.7:
-            self.computer.set_timer("guardian", self.world.now + SECOND, self._start_keeper)
+        if is_guarded and self.rng.random() < 0.7:
+            self.computer.set_timer("guardian", self.world.now + SECOND, self._start_holder)
         self.front = None
         for name in ("look", "step", "return", "limit", "again"):
             self.computer.cancel_timer(name)
         step, self._step = self._step, None
-        if step is not None and not self.kernel.blocks(step) and self.luck.random() < 0.5:
+        if step is not None and not self.kernel.is_blocked(step) and self.rng.random() < 0.5:
             if not (isinstance(step, interface.Put) and step.checked):
-                self.kernel.carry_out(step)
+                self.kernel.execute(step)
         replies, self._replies = self._replies, {}
         for reply in replies.values():
             reply(1)
@@ -340,23 +348,23 @@ class Controller:
         self.failing = 0
         self.kernel.reset()
         self.shelf.lose_power(self.name)
-        self.client.lose_sight(self.name)
+        self.client.on_controller_silent(self.name)
 
     def boot(self) -> None:
         """Boot the controller. The client finds that its connection is unknown there."""
         self.computer.switch_on()
         if self.name in self.client.connections:
-            self.client.end(self.client.connections[self.name])
+            self.client.disconnect(self.client.connections[self.name])
 
     def freeze(self) -> None:
         if not self.computer.is_paused:
             self._paused_at = self.world.now
         self.computer.pause()
-        self.client.lose_sight(self.name)
+        self.client.on_controller_silent(self.name)
 
     def thaw(self) -> None:
         if self.computer.is_paused:
             self.kernel.woke_at = self.world.now
-            self.still_ns += self.world.now - self._paused_at
+            self.frozen_ns += self.world.now - self._paused_at
             self.computer.resume()
-            self.client.see_again(self.name)
+            self.client.on_controller_back(self.name)

@@ -1,4 +1,4 @@
-"""Mutants (deliberate bugs) of the volume export (`Front`). The storage simulation must catch each of them.
+"""Mutants (deliberate bugs) of the volume export (`VolumeExport`). The storage simulation must catch each of them.
 
 Each function returns the patches of one mutant. Its decorator gives a description and the scenarios that expose it. In
 the descriptions, "front" is the volume export, "keeper" is the process that holds it, and "lending" is the export of
@@ -15,7 +15,7 @@ import msgspec
 
 from quorate.core.volume_export import machine, steps
 from quorate.core.volume_export.interface import CloseSessions, Facts
-from quorate.core.volume_export.machine import Front
+from quorate.core.volume_export.machine import VolumeExport
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.runner import Bug, register
 
@@ -32,7 +32,7 @@ def sent_on_late() -> list[Any]:
 
 @bug("requests wait until somebody says what to do", "move between")
 def hold_without_end() -> list[Any]:
-    return [mock.patch.object(Front, "_watch_hold", lambda self, now, is_seen: None)]
+    return [mock.patch.object(VolumeExport, "_limit_hold", lambda self, now, is_seen: None)]
 
 
 @bug("a front that was remote waits for a move that was called off", "called-off")
@@ -42,17 +42,17 @@ def nobody_says() -> list[Any]:
 
 @bug("a node that stood still goes on as if nothing had happened", "still-hold")
 def standstill_unnoticed() -> list[Any]:
-    return [mock.patch.object(Front, "_wake", lambda self, slept_ns, now: None)]
+    return [mock.patch.object(VolumeExport, "_on_stall", lambda self, slept_ns, now: None)]
 
 
 @bug("a controller that stood still may go on writing through its peer", "far-path")
 def borrower_trusted() -> list[Any]:
-    original = Front._looked
+    original = VolumeExport._on_poll
 
-    def looked(self: Front, event: Any) -> None:
+    def on_poll(self: VolumeExport, event: Any) -> None:
         original(self, msgspec.structs.replace(event, borrower_silent=False))
 
-    return [mock.patch.object(Front, "_looked", looked)]
+    return [mock.patch.object(VolumeExport, "_on_poll", on_poll)]
 
 
 @bug("the journal answers at once while it has one copy", "mirror")
@@ -62,13 +62,13 @@ def write_back_alone() -> list[Any]:
 
 @bug("a keeper that was started again sends on what waits, without knowing for how long it does", "long-hold")
 def queue_trusted() -> list[Any]:
-    original = Front.__init__
+    original = VolumeExport.__init__
 
-    def begin(self: Front, *given: Any, **named: Any) -> None:
-        original(self, *given, **named)
+    def patched_init(self: VolumeExport, *args: Any, **kwargs: Any) -> None:
+        original(self, *args, **kwargs)
         self.known.must_close = False
 
-    return [mock.patch.object(Front, "__init__", begin)]
+    return [mock.patch.object(VolumeExport, "__init__", patched_init)]
 
 
 @bug("clients are sent away, and what they left is kept", "port between")
@@ -87,13 +87,17 @@ def left_overs_kept() -> list[Any]:
 def lends_on() -> list[Any]:
     original = steps._to_remote
     return [
-        mock.patch.object(steps, "_to_remote", lambda owner, facts, known: original(owner, _unlent(facts), known)),
-        mock.patch.object(steps, "_to_hold", lambda me, owner, facts, known: _hold(me, owner, _unlent(facts), known)),
+        mock.patch.object(
+            steps, "_to_remote", lambda owner, facts, known: original(owner, _without_lending(facts), known)
+        ),
+        mock.patch.object(
+            steps, "_to_hold", lambda me, owner, facts, known: _hold(me, owner, _without_lending(facts), known)
+        ),
     ]
 
 
 _hold = steps._to_hold
 
 
-def _unlent(facts: Any) -> Any:
+def _without_lending(facts: Any) -> Any:
     return msgspec.structs.replace(facts, lends=False)

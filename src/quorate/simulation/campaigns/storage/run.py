@@ -16,17 +16,17 @@ import msgspec
 from quorate.core.volume_export.interface import State
 from quorate.core.volume_export.machine import HOLD_LIMIT_NS
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.simulation.world import Violation, World, violation_of
+from quorate.simulation.world import Violation, World, format_violation
 
 from .client import Client
 from .controller import Controller
 from .scheduler import Scheduler
 from .shelf import Shelf
 
-FORM_NS, PEACE_NS = 30 * SECOND, 120 * SECOND
+FORM_NS, SETTLE_NS = 30 * SECOND, 120 * SECOND
 HOLD_SLACK_S = 12  # allows for a hung step, or for a holder process that the next monitor restarts
 MIRROR_SLACK_S = 5
-VAIN_S = 10  # the longest hold after a move was cancelled
+NEEDLESS_HOLD_S = 10  # the longest hold after a move was cancelled
 STEPS = ("pre-demote", "demote", "stop-set", "start-set", "promote", "post-promote")
 
 
@@ -48,40 +48,40 @@ class Pair:
 
     def __init__(self, seed: int, kinds: tuple[str, ...] = ()) -> None:
         self.seed = seed
-        self.luck = random.Random(f"{seed}/storage")
+        self.rng = random.Random(f"{seed}/storage")
         self.world, self.shelf = World(seed), Shelf()
-        self.client = Client(self.world, self.shelf, self.luck)
+        self.client = Client(self.world, self.shelf, self.rng)
         self.controllers = {
-            name: Controller(name, self.world, self.shelf, self.client, self.luck) for name in ("c1", "c2")
+            name: Controller(name, self.world, self.shelf, self.client, self.rng) for name in ("c1", "c2")
         }
-        one, other = (each.kernel for each in self.controllers.values())
-        one.peer, other.peer, other.wires = other, one, one.wires
+        first, second = (controller.kernel for controller in self.controllers.values())
+        first.peer, second.peer, second.wires = second, first, first.wires
         self.client.controllers = self.controllers
-        self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.luck, fences=self.luck.random() < 0.8)
+        self.scheduler = Scheduler(self.world, self.controllers, self.shelf, self.rng, fences=self.rng.random() < 0.8)
         self.outcome = StorageOutcome(seed=seed)
-        self.is_peace = False  # no new fault may be injected
+        self.faults_disabled = False  # no new fault may be injected
         self._kinds = kinds
         self._held_s = dict.fromkeys(self.controllers, 0)
-        self._vain_s = dict.fromkeys(self.controllers, 0)  # it holds while its peer serves and lends
+        self._needless_hold_s = dict.fromkeys(self.controllers, 0)  # it holds while its peer serves and lends
         self._alone_s = 0  # the journal is in write-back mode with one copy
 
-    def run(self, acts: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
+    def run(self, scenarios: Mapping[str, Callable[[Pair], str]]) -> StorageOutcome:
         try:
             self.client.begin()
             self.scheduler.begin()
-            self._watch()
+            self._check_limits()
             self._settle("the pair does not form", FORM_NS)
-            for _ in range(self.luck.randint(3, 6)):
-                name = self.luck.choice(self._kinds or tuple(acts))
-                self.is_peace = False
-                told = acts[name](self)
+            for _ in range(self.rng.randint(3, 6)):
+                name = self.rng.choice(self._kinds or tuple(scenarios))
+                self.faults_disabled = False
+                summary = scenarios[name](self)
                 self.outcome.acts[name] += 1
-                self.world.note("act", f"{name}: {told}")
-                self.world.run_until(self.world.now + self.luck.randint(0, 25) * SECOND)
+                self.world.note("act", f"{name}: {summary}")
+                self.world.run_until(self.world.now + self.rng.randint(0, 25) * SECOND)
                 self._heal()
-                self._settle(f"after {name}: {told}", PEACE_NS)
+                self._settle(f"after {name}: {summary}", SETTLE_NS)
         except Exception as error:
-            self.outcome.violation = violation_of(error)
+            self.outcome.violation = format_violation(error)
         self.outcome.virtual_s, self.outcome.digest = self.world.now / SECOND, self.world.digest
         self.outcome.writes = self.client.count
         if self.outcome.violation:
@@ -94,30 +94,30 @@ class Pair:
 
     @property
     def other(self) -> Controller:
-        return next(each for each in self.controllers.values() if each is not self.serving)
+        return next(controller for controller in self.controllers.values() if controller is not self.serving)
 
     def at_some_step(self, fail: Callable[[], None]) -> str:
         """Schedule `fail` for a random step of the next transition, or soon after it. Return a description of that
         moment.
         """
-        chosen = self.luck.choice(STEPS)
-        delay = self.luck.choice((0, self.luck.randint(0, 100), self.luck.randint(0, 3_000))) * MILLISECOND
+        step = self.rng.choice(STEPS)
+        delay = self.rng.choice((0, self.rng.randint(0, 100), self.rng.randint(0, 3_000))) * MILLISECOND
 
-        self.after_step(chosen, lambda: self.world.after(delay, fail))
-        return f"at {chosen} + {delay // MILLISECOND} ms"
+        self.after_step(step, lambda: self.world.after(delay, fail))
+        return f"at {step} + {delay // MILLISECOND} ms"
 
-    def after_step(self, chosen: str, happen: Callable[[], object]) -> None:
+    def after_step(self, target_step: str, action: Callable[[], object]) -> None:
         """Call `action` once, when `target_step` begins."""
 
-        def reached(step: str) -> None:
-            if step == chosen and not self.is_peace:
+        def on_step(step: str) -> None:
+            if step == target_step and not self.faults_disabled:
                 self.scheduler.on_step = lambda name: None
-                happen()
+                action()
 
-        self.scheduler.on_step = reached
+        self.scheduler.on_step = on_step
 
     def _heal(self) -> None:
-        self.is_peace = True
+        self.faults_disabled = True
         self.scheduler.on_step = lambda name: None
         self.client.cut.clear()
         self.controllers["c1"].kernel.wires["between"] = True
@@ -125,21 +125,21 @@ class Pair:
         for controller in self.controllers.values():
             controller.failing = controller.slow_until = 0
             controller.thaw()
-            self.client.see_again(controller.name)
+            self.client.on_controller_back(controller.name)
 
-    def _settle(self, what: str, longest_ns: int) -> None:
+    def _settle(self, context: str, longest_ns: int) -> None:
         end = self.world.now + longest_ns
-        begun = dict(enumerate(self.shelf.acknowledged))
-        while why := self._unsettled(begun):
+        baseline = dict(enumerate(self.shelf.acknowledged))
+        while reason := self._unsettled_reason(baseline):
             if self.world.now >= end:
-                raise Violation("no-rest", f"{what}: {why}")
+                raise Violation("no-rest", f"{context}: {reason}")
             self.world.run_until(self.world.now + SECOND)
             for controller in self.controllers.values():
                 if not controller.computer.is_on:
                     controller.boot()
         self.shelf.check()
 
-    def _unsettled(self, begun: dict[int, int]) -> str:
+    def _unsettled_reason(self, baseline: dict[int, int]) -> str:
         """Return why the pair has not settled yet, or "" if it has. `baseline` holds the earlier acknowledged write of
         each block.
         """
@@ -148,15 +148,22 @@ class Pair:
             return " and ".join(f"{name} is {state.value}" for name, state in states.items())
         if states.get(self.scheduler.home) is not State.REAL:
             return f"the set is not on {self.scheduler.home}"
-        if any(not each.kernel.facts.is_open or each.kernel.queue for each in self.controllers.values()):
+        if any(
+            not controller.kernel.facts.is_open or controller.kernel.queue for controller in self.controllers.values()
+        ):
             return "requests wait"
-        waits = [block for block, number in begun.items() if self.shelf.acknowledged[block] <= number]
-        return f"no write to block {waits[0]}" if waits else ""
+        stalled = [block for block, number in baseline.items() if self.shelf.acknowledged[block] <= number]
+        return f"no write to block {stalled[0]}" if stalled else ""
 
-    def _holds_in_vain(self, controller: Controller) -> bool:
+    def _is_holding_needlessly(self, controller: Controller) -> bool:
         """Return whether the controller holds although its peer has served since before the hold, and still lends."""
         own, lender = controller.kernel, controller.kernel.peer
-        if controller.front is None or not controller.answers or not own.reaches_peer or lender.computer.is_paused:
+        if (
+            controller.front is None
+            or not controller.is_responsive
+            or not own.reaches_peer
+            or lender.computer.is_paused
+        ):
             return False
         return (
             own.facts.state is State.HELD
@@ -165,28 +172,35 @@ class Pair:
             and lender.put_at < own.put_at
         )
 
-    def _watch(self) -> None:
+    def _check_limits(self) -> None:
         """Check once a second how long requests have been held, and whether the journal writes back with one copy.
 
         A second does not count if the controller has no holder process and no scheduler can start one, because nothing
         could end the hold.
         """
         for name, controller in self.controllers.items():
-            waits = controller.answers and any(each.path is not None for each in controller.kernel.queue)
-            is_kept = controller.front is not None or self.world.now >= self.scheduler.away_until
-            self._held_s[name] = self._held_s[name] + is_kept if waits else 0
+            is_holding = controller.is_responsive and any(
+                request.path is not None for request in controller.kernel.queue
+            )
+            counts = controller.front is not None or self.world.now >= self.scheduler.down_until
+            self._held_s[name] = self._held_s[name] + counts if is_holding else 0
             if self._held_s[name] > HOLD_LIMIT_NS // SECOND + HOLD_SLACK_S:
                 raise Violation("held-too-long", f"requests have waited on {name} for {self._held_s[name]} s")
-            is_vain = (
-                self._holds_in_vain(controller) and not controller.failing and self.world.now >= controller.slow_until
+            is_needless = (
+                self._is_holding_needlessly(controller)
+                and not controller.failing
+                and self.world.now >= controller.slow_until
             )
-            self._vain_s[name] = self._vain_s[name] + 1 if is_vain else 0
-            if self._vain_s[name] > VAIN_S:
+            self._needless_hold_s[name] = self._needless_hold_s[name] + 1 if is_needless else 0
+            if self._needless_hold_s[name] > NEEDLESS_HOLD_S:
                 raise Violation("held-in-vain", f"{name} waits for a move that was called off")
         is_alone = (
-            self.shelf.write_back and self.shelf.copies < 2 and self.serving.answers and self.serving.front is not None
+            self.shelf.write_back
+            and self.shelf.copies < 2
+            and self.serving.is_responsive
+            and self.serving.front is not None
         )
         self._alone_s = self._alone_s + 1 if is_alone else 0
         if self._alone_s > MIRROR_SLACK_S:
             raise Violation("write-back-alone", f"for {self._alone_s} s the journal has answered from one copy")
-        self.world.after(SECOND, self._watch)
+        self.world.after(SECOND, self._check_limits)

@@ -14,34 +14,34 @@ from quorate.model.ids import SECOND
 from .controller import Controller
 from .run import Pair
 
-ACTS: dict[str, Callable[[Pair], str]] = {}
+SCENARIOS: dict[str, Callable[[Pair], str]] = {}
 
 
 def act(run: Callable[[Pair], str]) -> Callable[[Pair], str]:
     """Register a function as a scenario."""
-    ACTS[run.__name__.replace("_", "-")] = run
+    SCENARIOS[run.__name__.replace("_", "-")] = run
     return run
 
 
-def _fault(pair: Pair) -> str:
+def _schedule_fault(pair: Pair) -> str:
     """Schedule a fault on one of the two controllers at one of the coming steps, and return its description."""
-    if pair.luck.random() < 0.3:
+    if pair.rng.random() < 0.3:
         return "and nothing else"
-    controller = pair.luck.choice(tuple(pair.controllers.values()))
+    controller = pair.rng.choice(tuple(pair.controllers.values()))
     faults: dict[str, Callable[[], None]] = {
         "power": controller.power_off,
-        "freeze": lambda: _freeze(pair, controller, pair.luck.randint(1, 15)),
-        "keeper": controller.kill_keeper,
-        "no-scheduler": lambda: pair.scheduler.go_away(pair.luck.randint(1, 40) * SECOND),
-        "errors": lambda: setattr(controller, "failing", pair.luck.randint(1, 3)),
+        "freeze": lambda: _freeze(pair, controller, pair.rng.randint(1, 15)),
+        "keeper": controller.kill_holder,
+        "no-scheduler": lambda: pair.scheduler.lose_dc(pair.rng.randint(1, 40) * SECOND),
+        "errors": lambda: setattr(controller, "failing", pair.rng.randint(1, 3)),
         "slow": lambda: setattr(controller, "slow_until", pair.world.now + 10 * SECOND),
-        "cable": lambda: _cut(pair, controller),
-        "between": lambda: _part(pair),
+        "cable": lambda: _unplug_client(pair, controller),
+        "between": lambda: _cut_interconnect(pair),
     }
-    kind = pair.luck.choice(tuple(faults))
+    kind = pair.rng.choice(tuple(faults))
 
     def fail() -> None:
-        if not pair.is_peace:
+        if not pair.faults_disabled:
             pair.world.note("fault", f"{kind} {controller.name}")
             faults[kind]()
 
@@ -49,22 +49,22 @@ def _fault(pair: Pair) -> str:
 
 
 def _freeze(pair: Pair, controller: Controller, seconds: int) -> None:
-    if controller.answers:
+    if controller.is_responsive:
         controller.freeze()
         pair.world.after(seconds * SECOND, controller.thaw)
 
 
-def _cut(pair: Pair, controller: Controller) -> None:
+def _unplug_client(pair: Pair, controller: Controller) -> None:
     pair.client.cut.add(controller.name)
-    pair.client.lose_sight(controller.name)
+    pair.client.on_controller_silent(controller.name)
 
 
-def _join(pair: Pair, controller: Controller) -> None:
+def _plug_in_client(pair: Pair, controller: Controller) -> None:
     pair.client.cut.discard(controller.name)
-    pair.client.see_again(controller.name)
+    pair.client.on_controller_back(controller.name)
 
 
-def _part(pair: Pair) -> None:
+def _cut_interconnect(pair: Pair) -> None:
     pair.controllers["c1"].kernel.wires["between"] = False
 
 
@@ -72,7 +72,7 @@ def _part(pair: Pair) -> None:
 def move(pair: Pair) -> str:
     """Move the set to the other controller (D3, and the second half of D4)."""
     pair.scheduler.home = pair.other.name
-    return f"to {pair.scheduler.home}, {_fault(pair)}"
+    return f"to {pair.scheduler.home}, {_schedule_fault(pair)}"
 
 
 @act
@@ -80,31 +80,31 @@ def power(pair: Pair) -> str:
     """Cut the power of the serving controller (D2) or of its peer. It comes back as the controller without the set
     (D4).
     """
-    controller = pair.luck.choice((pair.serving, pair.serving, pair.other))
+    controller = pair.rng.choice((pair.serving, pair.serving, pair.other))
     pair.scheduler.home = next(name for name in pair.controllers if name != controller.name)
-    told = _fault(pair)
+    fault = _schedule_fault(pair)
     controller.power_off()
-    return f"of {controller.name} is cut, {told}"
+    return f"of {controller.name} is cut, {fault}"
 
 
 @act
 def port(pair: Pair) -> str:
     """Unplug the client's cable to the serving controller, and move the set because of that (D3)."""
     controller = pair.serving
-    _cut(pair, controller)
+    _unplug_client(pair, controller)
     pair.scheduler.home = pair.other.name
-    return f"of {controller.name} is cut, {_fault(pair)}"
+    return f"of {controller.name} is cut, {_schedule_fault(pair)}"
 
 
 @act
 def freeze(pair: Pair) -> str:
     """Freeze a controller, sometimes while the set moves."""
-    controller, seconds = pair.luck.choice(tuple(pair.controllers.values())), pair.luck.randint(1, 30)
-    if pair.luck.random() < 0.5:
+    controller, seconds = pair.rng.choice(tuple(pair.controllers.values())), pair.rng.randint(1, 30)
+    if pair.rng.random() < 0.5:
         pair.scheduler.home = pair.other.name
-    told = _fault(pair)
+    fault = _schedule_fault(pair)
     _freeze(pair, controller, seconds)
-    return f"{controller.name} stands still for {seconds} s, {told}"
+    return f"{controller.name} stands still for {seconds} s, {fault}"
 
 
 @act
@@ -112,34 +112,34 @@ def called_off(pair: Pair) -> str:
     """Notify the peer that the set will move, and then do not move it, as when the serving controller is lost for a
     moment.
     """
-    near, far = pair.serving, pair.other
-    far.ask(
+    owner, peer = pair.serving, pair.other
+    peer.ask(
         "notify",
         lambda code: None,
-        notice=Notice(is_before=True, operation="demote", nodes=(near.name,)),
-        successor=far.name,
+        notice=Notice(is_before=True, operation="demote", nodes=(owner.name,)),
+        successor=peer.name,
     )
     pair.world.run_until(pair.world.now + 15 * SECOND)
-    return f"{near.name} keeps the set"
+    return f"{owner.name} keeps the set"
 
 
 @act
 def long_hold(pair: Pair) -> str:
     """Begin a move and interrupt it. Meanwhile the client loses the demoted controller and finds it again."""
-    former, seconds = pair.serving, pair.luck.randint(8, 14)
+    former, seconds = pair.serving, pair.rng.randint(8, 14)
     pair.scheduler.home = pair.other.name
-    loses_keeper = pair.luck.random() < 0.4
+    loses_holder = pair.rng.random() < 0.4
 
-    def trouble() -> None:
-        pair.scheduler.go_away(pair.luck.choice((16, 18, 20, 30) if loses_keeper else (10, 12, 14, 30)) * SECOND)
-        pair.world.after(SECOND, lambda: _cut(pair, former))  # by then it holds a request for each block
-        pair.world.after((seconds + 1) * SECOND, lambda: _join(pair, former))
-        if loses_keeper:
-            pair.world.after(3 * SECOND, lambda: former.kill_keeper(is_guarded=False))
+    def inject() -> None:
+        pair.scheduler.lose_dc(pair.rng.choice((16, 18, 20, 30) if loses_holder else (10, 12, 14, 30)) * SECOND)
+        pair.world.after(SECOND, lambda: _unplug_client(pair, former))  # by then it holds a request for each block
+        pair.world.after((seconds + 1) * SECOND, lambda: _plug_in_client(pair, former))
+        if loses_holder:
+            pair.world.after(3 * SECOND, lambda: former.kill_holder(is_guarded=False))
 
-    pair.after_step("stop-set", trouble)
+    pair.after_step("stop-set", inject)
     pair.world.run_until(pair.world.now + (seconds + 10) * SECOND)
-    return f"the port of {former.name} is out for {seconds} s{', and its keeper is dead' if loses_keeper else ''}"
+    return f"the port of {former.name} is out for {seconds} s{', and its keeper is dead' if loses_holder else ''}"
 
 
 @act
@@ -149,16 +149,16 @@ def still_hold(pair: Pair) -> str:
     When it resumes, it executes its last instruction, which was to forward the queued requests.
     """
     pair.scheduler.fences = False
-    former, seconds = pair.serving, pair.luck.randint(4, 12)
-    step = pair.luck.choice(("stop-set", "post-promote"))
+    former, seconds = pair.serving, pair.rng.randint(4, 12)
+    step = pair.rng.choice(("stop-set", "post-promote"))
     pair.scheduler.home = pair.other.name
 
-    def trouble() -> None:
+    def inject() -> None:
         _freeze(pair, former, seconds)
         if step == "stop-set":
-            pair.after_step("promote", lambda: pair.scheduler.go_away(30 * SECOND))
+            pair.after_step("promote", lambda: pair.scheduler.lose_dc(30 * SECOND))
 
-    pair.after_step(step, trouble)
+    pair.after_step(step, inject)
     pair.world.run_until(pair.world.now + 25 * SECOND)
     return f"{former.name} stands still for {seconds} s at {step}"
 
@@ -171,33 +171,33 @@ def far_path(pair: Pair) -> str:
     The client continues through the owner of the set, and then the frozen controller resumes.
     """
     pair.scheduler.fences = False
-    near, far = pair.serving, pair.other
-    _cut(pair, near)
-    after, seconds = pair.luck.randint(12, 16), pair.luck.randint(8, 16)
+    owner, peer = pair.serving, pair.other
+    _unplug_client(pair, owner)
+    after, seconds = pair.rng.randint(12, 16), pair.rng.randint(8, 16)
 
-    def trouble() -> None:
-        _freeze(pair, far, seconds)
-        pair.world.after(SECOND, lambda: _join(pair, near))  # until then all requests go to the peer
+    def inject() -> None:
+        _freeze(pair, peer, seconds)
+        pair.world.after(SECOND, lambda: _plug_in_client(pair, owner))  # until then all requests go to the peer
 
-    pair.world.after(after * SECOND, trouble)
+    pair.world.after(after * SECOND, inject)
     pair.world.run_until(pair.world.now + (after + seconds) * SECOND)
-    return f"{far.name} stands still for {seconds} s"
+    return f"{peer.name} stands still for {seconds} s"
 
 
 @act
 def between(pair: Pair) -> str:
     """Cut the cable between the controllers. The cluster's other links keep working."""
-    _part(pair)
-    if pair.luck.random() < 0.5:
+    _cut_interconnect(pair)
+    if pair.rng.random() < 0.5:
         pair.scheduler.home = pair.other.name
-    return f"cut, {_fault(pair)}"
+    return f"cut, {_schedule_fault(pair)}"
 
 
 @act
 def keeper(pair: Pair) -> str:
     """Kill the process that holds the volume export on one controller."""
-    controller = pair.luck.choice(tuple(pair.controllers.values()))
-    controller.kill_keeper()
+    controller = pair.rng.choice(tuple(pair.controllers.values()))
+    controller.kill_holder()
     return f"of {controller.name} is killed"
 
 

@@ -35,12 +35,12 @@ class Scheduler:
     """
 
     def __init__(
-        self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, luck: random.Random, *, fences: bool
+        self, world: World, controllers: Mapping[str, Controller], shelf: Shelf, rng: random.Random, *, fences: bool
     ) -> None:
-        self.world, self.controllers, self.shelf, self.luck, self.fences = world, controllers, shelf, luck, fences
+        self.world, self.controllers, self.shelf, self.rng, self.fences = world, controllers, shelf, rng, fences
         self.home = next(iter(controllers))  # the controller on which the set should run
         self.on_step: Callable[[str], None] = lambda name: None  # called before each step of a transition
-        self.away_until = 0  # no scheduler runs until this time
+        self.down_until = 0  # no scheduler runs until this time
         self.codes: dict[str, int] = {}  # the last reported OCF code of each export
         self._seen_at = dict.fromkeys(controllers, 0)
         self._lost: set[str] = set()  # silent nodes that are assumed to be off; membership tests only
@@ -52,21 +52,21 @@ class Scheduler:
     def begin(self) -> None:
         """Advance the scheduler by one poll, and schedule the next poll."""
         for name, controller in self.controllers.items():
-            if controller.answers:
+            if controller.is_responsive:
                 self._seen_at[name] = self.world.now
                 self._lost.discard(name)
-        if self.world.now >= self.away_until and (
+        if self.world.now >= self.down_until and (
             self.world.now >= self._until or (callable(self._wait) and self._wait())
         ):
             self._wait = next(self._steps)
             self._until = self.world.now + (ACTION_NS if callable(self._wait) else self._wait)
         self.world.after(POLL_NS, self.begin)
 
-    def go_away(self, duration: int) -> None:
+    def lose_dc(self, duration: int) -> None:
         """Simulate the loss of the DC in the middle of a transition. After `duration`, the next DC probes the current
         state.
         """
-        self.away_until = self.world.now + duration
+        self.down_until = self.world.now + duration
         self._steps = self._run()
         self._wait, self._until = 0, 0
         self._monitored_at = -MONITOR_NS
@@ -77,27 +77,27 @@ class Scheduler:
             yield 200 * MILLISECOND
 
     def _transition(self) -> Steps:
-        yield from self._settle_lost()
+        yield from self._fence_lost_nodes()
         online = [name for name in self.controllers if name not in self._lost and self._is_seen(name)]
         if not online:
             return
         yield from self._monitor(online)
-        at = next((name for name in online if name in self.shelf.active and self.shelf.owner == name), "")
+        owner = next((name for name in online if name in self.shelf.active and self.shelf.owner == name), "")
         home = self.home if self.home in online else online[0]
         for name in online:
             if self.codes.get(name) in PROMOTED and (
-                name != home or at != home or self.codes[name] != ExitCode.PROMOTED
+                name != home or owner != home or self.codes[name] != ExitCode.PROMOTED
             ):
                 yield from self._demote(name, online, home)
-        if at and at != home and not (yield from self._stop_set(at)):
+        if owner and owner != home and not (yield from self._stop_set(owner)):
             return
-        if at != home and not (yield from self._start_set(home)):
+        if owner != home and not (yield from self._start_set(home)):
             return
-        yield from self._start_fronts(online, home)
+        yield from self._start_exports(online, home)
         if self.codes.get(home) == ExitCode.OK:
             yield from self._promote(home, online)
 
-    def _settle_lost(self) -> Steps:
+    def _fence_lost_nodes(self) -> Steps:
         for name, controller in self.controllers.items():
             if not self._is_seen(name) and name not in self._lost:
                 if self.fences:
@@ -122,7 +122,7 @@ class Scheduler:
             if self.controllers[name].kernel.facts.table.value != "real":
                 self.shelf.stop(name)
 
-    def _start_fronts(self, online: list[str], home: str) -> Steps:
+    def _start_exports(self, online: list[str], home: str) -> Steps:
         for name in online:
             if self.codes.get(name) == ExitCode.NOT_RUNNING:
                 owner = home if name != home and self.codes.get(home) in PROMOTED else ""
@@ -150,8 +150,8 @@ class Scheduler:
         The volume group cannot be closed while an export has the volume open. In that case the node is fenced.
         """
         self.on_step("stop-set")
-        yield self.luck.randint(100, 2_500) * MILLISECOND
-        if not self._is_seen(name) or not self.controllers[name].answers:
+        yield self.rng.randint(100, 2_500) * MILLISECOND
+        if not self._is_seen(name) or not self.controllers[name].is_responsive:
             return False
         if self.controllers[name].kernel.facts.table.value == "real":
             self.world.note("cluster", f"the set cannot be stopped on {name}")
@@ -162,26 +162,26 @@ class Scheduler:
 
     def _start_set(self, name: str) -> Generator[Wait, None, bool]:
         self.on_step("start-set")
-        yield self.luck.randint(100, 2_500) * MILLISECOND
+        yield self.rng.randint(100, 2_500) * MILLISECOND
         others_are_off = all(other == name or other in self._lost for other in self.controllers)
-        return self.controllers[name].answers and self.shelf.start(name, others_are_off)
+        return self.controllers[name].is_responsive and self.shelf.start(name, others_are_off)
 
     def _notify(self, online: list[str], notice: Notice, successor: str = "") -> Steps:
-        answers: list[int] = []
-        asked = [name for name in online if name in self.codes and self.codes[name] != ExitCode.NOT_RUNNING]
-        for name in asked:
-            self.controllers[name].ask("notify", answers.append, notice=notice, successor=successor)
-        yield lambda: len(answers) == len(asked) or not all(self._is_seen(name) for name in asked)
+        results: list[int] = []
+        recipients = [name for name in online if name in self.codes and self.codes[name] != ExitCode.NOT_RUNNING]
+        for name in recipients:
+            self.controllers[name].ask("notify", results.append, notice=notice, successor=successor)
+        yield lambda: len(results) == len(recipients) or not all(self._is_seen(name) for name in recipients)
 
     def _call(self, name: str, action: str, owner: str = "", successor: str = "") -> Steps:
-        answers: list[int] = []
-        self.controllers[name].ask(action, answers.append, owner, successor=successor)
-        yield lambda: bool(answers) or not self._is_seen(name)
-        if not answers:
+        results: list[int] = []
+        self.controllers[name].ask(action, results.append, owner, successor=successor)
+        yield lambda: bool(results) or not self._is_seen(name)
+        if not results:
             if self._is_seen(name) and action != "monitor":  # the action has timed out
                 self.codes[name] = ExitCode.ERROR
             return
-        code = answers[0]
+        code = results[0]
         if code == ExitCode.OK and action != "monitor":
             code = {"promote": ExitCode.PROMOTED, "stop": ExitCode.NOT_RUNNING}.get(action, ExitCode.OK)
         elif code == ExitCode.DEGRADED:

@@ -1,6 +1,6 @@
 """The invariants of the two-node store, checked against the simulator's ground truth.
 
-A node is "open" when it serves requests. A claim is a named lock that one node holds. `Crew` is the in-sync replica
+A node is "open" when it serves requests. A claim is a named lock that one node holds. `ReplicaSet` is the in-sync replica
 set: the disks that hold all values. Its generation grows with each change of that set.
 
 1. The history of each key is linearizable: replies carry revisions, each revision has the same content on both nodes,
@@ -43,39 +43,39 @@ class Checks:
         self._pair = pair
         self.truth: dict[int, tuple[Event, ...]] = {}  # the events of each revision
         self.acknowledged = 0  # the number of acknowledged log entries
-        self.answered = 0  # the highest revision that any client has seen
-        self._followed: dict[str, int | None] = {}  # the last revision that each node's watcher has seen
+        self.highest_revision = 0  # the highest revision that any client has seen
+        self._watched: dict[str, int | None] = {}  # the last revision that each node's watcher has seen
         self._generations: dict[str, int] = {}  # by disk
-        self._crews: dict[int, tuple[str, ...]] = {}  # by generation
+        self._replica_sets: dict[int, tuple[str, ...]] = {}  # by generation
         self._given_up: set[str] = set()  # disks whose loss an operator has accepted
         self.barred: set[str] = set()  # those that have not rejoined since; they may not continue alone
-        self._able_since: dict[str, int] = {}  # since when each node can accept changes
-        self.ends: dict[int, int] = {}  # the earliest time at which each lease may expire
+        self._writable_since: dict[str, int] = {}  # since when each node can accept changes
+        self.lease_deadlines: dict[int, int] = {}  # the earliest time at which each lease may expire
         self.owners: dict[int, tuple[Node, str]] = {}  # the node and the boot that own each lease
         self.lease_of: dict[bytes, int] = {}  # the lease to which a key is attached
 
-    def begun(self, node: Node) -> None:
-        self._followed[node.name] = None
-        self._able_since.pop(node.name, None)
+    def on_process_started(self, node: Node) -> None:
+        self._watched[node.name] = None
+        self._writable_since.pop(node.name, None)
 
-    def accepted(self, node: Node, given_up: str) -> None:
+    def on_loss_accepted(self, node: Node, given_up: str) -> None:
         """Record that an operator has accepted the loss of what this node lacks. `given_up` is the other node's disk."""
         assert node.store is not None
         self.acknowledged = node.store.log.length
         self._given_up.add(given_up)
         self.barred.add(given_up)
 
-    def gives_up(self, node: Node) -> None:
+    def on_values_discarded(self, node: Node) -> None:
         """Check that a node discards its values, which it saves to a file for the operator, only if their loss was
         accepted.
         """
         if node.store is not None and node.store.disk not in self._given_up:
             raise Violation("fork", f"{node.name} gives up values, and no person has said so")
 
-    def started_anew(self, node: Node) -> None:
-        self._followed[node.name] = None
+    def on_watch_reset(self, node: Node) -> None:
+        self._watched[node.name] = None
 
-    def changed(self, node: Node, events: tuple[Event, ...]) -> None:
+    def on_changed(self, node: Node, events: tuple[Event, ...]) -> None:
         """Check the events of one revision that a node reports to its watchers."""
         revision = events[0].revision
         if self.truth.setdefault(revision, events) != events:
@@ -85,22 +85,22 @@ class Checks:
             raise Violation(
                 "half-restored", f"{node.name} has {restored} of 3 values of a backup in revision {revision}"
             )
-        last = self._followed[node.name]
+        last = self._watched[node.name]
         if last is not None and revision != last + 1:
             raise Violation("follower", f"{node.name} tells of revision {revision} after {last}")
-        self._followed[node.name] = revision
+        self._watched[node.name] = revision
         for event in events:
             lease = self.lease_of.get(event.key)
             if (
                 event.row is None
                 and lease is not None
-                and (early := self.ends.get(lease, 0) - self._pair.world.now) > 0
+                and (early := self.lease_deadlines.get(lease, 0) - self._pair.world.now) > 0
             ):
                 owner, boot = self.owners[lease]
                 if owner.is_on and owner.boot == boot:
                     raise Violation("lease-ended", f"{event.key!r} is gone {early / SECOND:.1f} s too early")
 
-    def look(self, node: Node) -> None:
+    def check_node(self, node: Node) -> None:
         """Check the state of a node's store after an event."""
         store = node.store
         if store is None:
@@ -109,9 +109,10 @@ class Checks:
         if generation < self._generations.get(store.disk, 0):
             raise Violation("generation", f"{node.name} goes back to generation {generation}")
         self._generations[store.disk] = generation
-        if self._crews.setdefault(generation, store.log.crew.disks) != store.log.crew.disks:
+        if self._replica_sets.setdefault(generation, store.log.crew.disks) != store.log.crew.disks:
             raise Violation(
-                "two-crews", f"{node.name} has {store.log.crew}, and that generation had {self._crews[generation]}"
+                "two-crews",
+                f"{node.name} has {store.log.crew}, and that generation had {self._replica_sets[generation]}",
             )
         if store.is_both:
             self.barred.discard(store.disk)
@@ -121,7 +122,7 @@ class Checks:
                 "released",
                 f"{node.name} was told that {node.peer.name} goes on without it, and {other.log.crew} says no",
             )
-        self._look_at_leases(node, store)
+        self._check_leases(node, store)
         if not store.is_open:
             return
         if store.log.length < self.acknowledged:
@@ -129,23 +130,23 @@ class Checks:
                 "lost-change",
                 f"{node.name} is open with {store.log.length} of {self.acknowledged} acknowledged entries",
             )
-        is_level = store.is_both and other is not None and other.is_both and other.log.count == store.log.count
-        if is_level and other is not None and other.log.table.rows != store.log.table.rows:
+        is_in_sync = store.is_both and other is not None and other.is_both and other.log.count == store.log.count
+        if is_in_sync and other is not None and other.log.table.rows != store.log.table.rows:
             raise Violation(
                 "replicas-differ", f"{node.name} and {node.peer.name} have other values after {store.log.count} entries"
             )
         if store.mode is Mode.ALONE and other is not None and other.is_open:
             raise Violation("both-open", f"{node.name} goes on alone while {node.peer.name} is open")
 
-    def _look_at_leases(self, node: Node, store: Store) -> None:
+    def _check_leases(self, node: Node, store: Store) -> None:
         now = self._pair.world.now
-        if not store.is_open or store.why_not() or node.troubled_at > now:
-            self._able_since.pop(node.name, None)
+        if not store.is_open or store.write_refusal() or node.last_fault_at > now:
+            self._writable_since.pop(node.name, None)
             return
-        since = self._able_since.setdefault(node.name, now)
+        since = self._writable_since.setdefault(node.name, now)
         for lease in store.log.table.leases.values() if now - since > LEASE_NS else ():
             is_own = (lease.node, lease.boot) == (node.name, node.boot)
-            if is_own and lease.ttl_ms and now - max(since, self.ends.get(lease.number, now)) > LEASE_NS:
+            if is_own and lease.ttl_ms and now - max(since, self.lease_deadlines.get(lease.number, now)) > LEASE_NS:
                 raise Violation(
                     "lease-stays", f"{node.name} keeps the lease {lease.number}, which nobody has renewed for long"
                 )

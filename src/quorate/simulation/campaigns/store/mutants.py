@@ -18,15 +18,15 @@ import msgspec
 
 from quorate.core.store import crew, leases
 from quorate.core.store.disabled import DisabledStore
-from quorate.core.store.effects import Changed, SetMark, StartedAnew
-from quorate.core.store.events import ManagerKnows, StoreLeaves
+from quorate.core.store.effects import Changed, SetMark, StateReplaced
+from quorate.core.store.events import ManagerReport, StoreLeaves
 from quorate.core.store.leases import Leases
 from quorate.core.store.log import StoreLog
 from quorate.core.store.machine import Mode, Store
 from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
 from quorate.model.store.between import Have, Message
-from quorate.model.store.entries import Crew, Event, Image, Refill, UnbrokenMark, encode
+from quorate.model.store.entries import Event, Image, Refill, ReplicaSet, UnbrokenMark, encode
 from quorate.model.store.requests import Claim, Refused, Release
 from quorate.simulation.campaigns.runner import Bug, register
 
@@ -40,44 +40,52 @@ bug = functools.partial(register, BUGS)
 
 @bug("a node that has booted goes on when the other is off", "stays-off power-both")
 def confirmed_is_enough() -> list[Any]:
-    return [mock.patch.object(crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: disk in crew.disks)]
+    return [
+        mock.patch.object(
+            crew, "can_continue_alone", lambda disk, replica_set, *, is_unbroken: disk in replica_set.disks
+        )
+    ]
 
 
 @bug("a node goes on alone before the other is surely off", "cable no-fencing")
 def opens_unsettled() -> list[Any]:
-    def may(self: Store) -> bool:
-        return crew.may_go_on_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken) and not self.is_aside
+    def may_continue(self: Store) -> bool:
+        return crew.can_continue_alone(self.disk, self.log.crew, is_unbroken=self.is_unbroken) and not self.is_aside
 
-    return [mock.patch.object(Store, "_may_go_on", may)]
+    return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
 
 
 @bug("a change counts when one disk has it", "power cable")
 def one_disk() -> list[Any]:
-    original = Store._saved
+    original = Store._on_saved
 
-    def saved(self: Store, number: int, now: int) -> None:
-        self._theirs = 1 << 60
+    def on_saved(self: Store, number: int, now: int) -> None:
+        self._peer_saved = 1 << 60
         original(self, number, now)
 
-    return [mock.patch.object(Store, "_saved", saved)]
+    return [mock.patch.object(Store, "_on_saved", on_saved)]
 
 
 @bug("a node that goes on alone keeps the generation", "power stays-off cable")
 def generation_not_raised() -> list[Any]:
-    return [mock.patch.object(crew, "alone", lambda disk, crew: Crew(crew.generation, (disk,)))]
+    return [
+        mock.patch.object(
+            crew, "solo_replica_set", lambda disk, replica_set: ReplicaSet(replica_set.generation, (disk,))
+        )
+    ]
 
 
 @bug(
     "a node goes on alone while its disk still writes the crew of both: one generation gets two crews", "leave-meeting"
 )
 def overtakes_a_crew() -> list[Any]:
-    original = Store._may_go_on
+    original = Store._can_continue_alone
 
-    def may(self: Store) -> bool:
-        with mock.patch.object(StoreLog, "has_crew_under_way", False):
+    def may_continue(self: Store) -> bool:
+        with mock.patch.object(StoreLog, "is_saving_replica_set", False):
             return original(self)
 
-    return [mock.patch.object(Store, "_may_go_on", may)]
+    return [mock.patch.object(Store, "_can_continue_alone", may_continue)]
 
 
 @bug("a node that steps aside keeps its mark", "leave stays-off cable")
@@ -85,9 +93,9 @@ def left_is_off() -> list[Any]:
     original = Store._step_aside
 
     def step_aside(self: Store, why: str, now: int) -> None:
-        mark = UnbrokenMark(boot=self.boot, generation=self.log.crew.generation, met=self._met)
+        mark = UnbrokenMark(boot=self.boot, generation=self.log.crew.generation, met=self._peer_boot)
         original(self, why, now)
-        self._out.append(SetMark(mark))
+        self._effects.append(SetMark(mark))
 
     return [mock.patch.object(Store, "_step_aside", step_aside)]
 
@@ -103,56 +111,61 @@ def longest_log_wins() -> list[Any]:
 
 @bug("a new, empty disk counts as a member", "swapped-disk")
 def empty_disk_counts() -> list[Any]:
-    return [mock.patch.object(crew, "is_whole", lambda hello, other: True)]
+    return [mock.patch.object(crew, "has_all_changes", lambda hello, other: True)]
 
 
 @bug("that a node has stepped aside counts after they have met again", "leave hang no-fencing")
 def aside_for_ever() -> list[Any]:
-    original = Store._meet
+    original = Store._on_hellos_exchanged
 
     def meet(self: Store, now: int) -> None:
-        was_gone = self._is_gone
+        was_gone = self._is_peer_gone
         original(self, now)
-        self._is_gone |= was_gone
+        self._is_peer_gone |= was_gone
 
-    def told(self: Store, known: ManagerKnows) -> None:
-        self.known = msgspec.structs.replace(known, may_take_over=True)
+    def on_manager_state(self: Store, known: ManagerReport) -> None:
+        self.manager_report = msgspec.structs.replace(known, may_take_over=True)
 
-    return [mock.patch.object(Store, "_meet", meet), mock.patch.object(Store, "_told", told)]
+    return [
+        mock.patch.object(Store, "_on_hellos_exchanged", meet),
+        mock.patch.object(Store, "_on_manager_report", on_manager_state),
+    ]
 
 
 @bug("a device that only takes away the disk counts as a power switch", "cable")
 def disk_fence_is_off() -> list[Any]:
     def fence(self: Managers, by: Any) -> None:
-        if not self._sees(by) and not by.known.is_off:
-            self._tell(by, ManagerKnows(boot=by.known.boot, is_off=True, may_take_over=True))
+        if not self._reaches_peer(by) and not by.known.is_off:
+            self._update_knowledge(by, ManagerReport(boot=by.known.boot, is_off=True, may_take_over=True))
 
     return [mock.patch.object(Managers, "_fence", fence)]
 
 
 @bug("a node counts as broken when it has no right to take over for a moment", "cable")
 def broken_by_a_moment_without_rights() -> list[Any]:
-    original = Store._told
+    original = Store._on_manager_report
 
-    def told(self: Store, known: ManagerKnows) -> None:
+    def on_manager_state(self: Store, known: ManagerReport) -> None:
         original(self, known)
         if not known.may_take_over:
             self._set_unbroken(False)
 
-    return [mock.patch.object(Store, "_told", told)]
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
 
 
 @bug("the joiner writes the crew of both before the source has it", "broken-meeting")
 def joiner_first() -> list[Any]:
-    original = Store._joined
+    original = Store._confirm_joined
 
-    def joined(self: Store) -> None:
-        if self.log.crew.disks != self._pair():
+    def on_joined(self: Store) -> None:
+        if self.log.crew.disks != self._disk_pair():
             hellos = self._hellos[self.node], self._hellos[self.other]
-            self._out.append(self.log.man(crew.both(*hellos, self.log.crew), self.leases._seen_at))
+            self._effects.append(
+                self.log.save_replica_set(crew.joint_replica_set(*hellos, self.log.crew), self.leases._seen_at)
+            )
         original(self)
 
-    return [mock.patch.object(Store, "_joined", joined)]
+    return [mock.patch.object(Store, "_confirm_joined", on_joined)]
 
 
 @bug("of two disks with one generation, the one that is not in its crew may be the source", "broken-meeting")
@@ -166,73 +179,75 @@ def outsider_as_source() -> list[Any]:
 
 @bug("a joiner with the whole state may go on alone, without the crew of both on its disk", "broken-meeting")
 def unbroken_is_enough() -> list[Any]:
-    original = Store._joined
+    original = Store._confirm_joined
 
-    def joined(self: Store) -> None:
+    def on_joined(self: Store) -> None:
         self._set_unbroken(True)
         original(self)
 
     return [
-        mock.patch.object(Store, "_joined", joined),
+        mock.patch.object(Store, "_confirm_joined", on_joined),
         mock.patch.object(
-            crew, "may_go_on_alone", lambda disk, crew, *, is_unbroken: is_unbroken or crew.disks == (disk,)
+            crew,
+            "can_continue_alone",
+            lambda disk, replica_set, *, is_unbroken: is_unbroken or replica_set.disks == (disk,),
         ),
     ]
 
 
 @bug("each meeting raises the generation, though the crew was both already", "broken-meeting")
 def raises_each_time() -> list[Any]:
-    original = Store._heard
+    original = Store._on_message
 
-    def heard(self: Store, message: Message, is_own: bool, now: int) -> None:
+    def on_message(self: Store, message: Message, is_own: bool, now: int) -> None:
         is_meeting = self.mode is Mode.MEETING and len(self._hellos) == 2 and message.view == self._view
         generation = max((hello.crew.generation for hello in self._hellos.values()), default=0)
-        if not (is_meeting and isinstance(message, Have) and message.crew == Crew(generation, self._pair())):
+        if not (is_meeting and isinstance(message, Have) and message.crew == ReplicaSet(generation, self._disk_pair())):
             original(self, message, is_own, now)
         elif not is_own:
-            self._out.append(self.log.man(Crew(generation + 1, self._pair()), now))
+            self._effects.append(self.log.save_replica_set(ReplicaSet(generation + 1, self._disk_pair()), now))
 
-    return [mock.patch.object(Store, "_heard", heard)]
+    return [mock.patch.object(Store, "_on_message", on_message)]
 
 
 @bug("a node that is there with another boot does not count as having been off", "quick-boot")
 def newer_boot_is_not_off() -> list[Any]:
-    original = Store._told
+    original = Store._on_manager_report
 
-    def told(self: Store, known: ManagerKnows) -> None:
-        self._knows_met = False
+    def on_manager_state(self: Store, known: ManagerReport) -> None:
+        self._manager_saw_peer_boot = False
         original(self, known)
 
-    return [mock.patch.object(Store, "_told", told)]
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
 
 
 @bug("a node that has stepped aside is unbroken again as soon as its disk answers", "hang-cut")
 def hung_process_wakes_unbroken() -> list[Any]:
-    original = Store._saved
+    original = Store._on_saved
 
-    def saved(self: Store, number: int, now: int) -> None:
+    def on_saved(self: Store, number: int, now: int) -> None:
         was_aside = self.is_aside
         original(self, number, now)
         if was_aside and not self.is_aside:
             self._set_unbroken(True)
 
-    return [mock.patch.object(Store, "_saved", saved)]
+    return [mock.patch.object(Store, "_on_saved", on_saved)]
 
 
 @bug("after an error of fsync it counts as done", "disk-error power-both")
 def retries_fsync() -> list[Any]:
-    return [mock.patch.object(Store, "_not_saved", lambda self, event, now: self._saved(event.number, now))]
+    return [mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._saved(event.number, now))]
 
 
 @bug("a change counts as soon as it arrives", "power cable hang")
 def reads_uncommitted() -> list[Any]:
-    original = Store._log
+    original = Store._append_entry
 
-    def log(self: Store, *given: Any) -> None:
-        original(self, *given)
+    def log(self: Store, *args: Any) -> None:
+        original(self, *args)
         self._commit(self.log.length)
 
-    return [mock.patch.object(Store, "_log", log)]
+    return [mock.patch.object(Store, "_append_entry", log)]
 
 
 @bug("a lease ends although it was renewed", "flap")
@@ -242,82 +257,87 @@ def ends_renewed_lease() -> list[Any]:
 
 @bug("leases are counted by a clock that somebody sets", "flap")
 def lease_by_wall_clock() -> list[Any]:
-    original = Leases.pass_time
+    original = Leases.advance_clock
 
     def pass_time(self: Leases, now: int) -> None:
         original(self, now + 3600 * SECOND * (now > 20 * SECOND))
 
-    return [mock.patch.object(Leases, "pass_time", pass_time), mock.patch.object(leases, "STEP_NS_MAX", 10**18)]
+    return [mock.patch.object(Leases, "advance_clock", pass_time), mock.patch.object(leases, "STEP_NS_MAX", 10**18)]
 
 
 @bug("a node that has stepped aside renews leases", "hang")
 def renews_when_aside() -> list[Any]:
     renewable = property(lambda self: True)
     closed = property(lambda self: "")
-    return [mock.patch.object(Store, "is_renewable", renewable), mock.patch.object(Store, "closed", closed)]
+    return [mock.patch.object(Store, "is_renewable", renewable), mock.patch.object(Store, "closed_reason", closed)]
 
 
 @bug("who follows the changes is not told that the values are another node's", "hang")
 def watch_skips_snapshot() -> list[Any]:
-    original = Store._adopted
+    original = Store._on_state_replaced
 
-    def adopted(self: Store, *given: Any) -> None:
-        original(self, *given)
-        self._out = [effect for effect in self._out if not isinstance(effect, StartedAnew)]
+    def on_adopted(self: Store, *args: Any) -> None:
+        original(self, *args)
+        self._effects = [effect for effect in self._effects if not isinstance(effect, StateReplaced)]
 
-    return [mock.patch.object(Store, "_adopted", adopted)]
+    return [mock.patch.object(Store, "_on_state_replaced", on_adopted)]
 
 
 @bug("who follows the changes hears of one before it counts", "short-reign")
 def watch_before_commit() -> list[Any]:
-    handle, log = Store.handle, Store._log
+    handle, log = Store.handle, Store._append_entry
 
     class Early(Changed, frozen=True):
         pass
 
-    def logged(self: Store, *given: Any) -> None:
-        log(self, *given)
+    def log_and_notify(self: Store, *args: Any) -> None:
+        log(self, *args)
         table = KeyTable(self.log.image())
-        events = [table.apply(entry)[1] for entry in self.log.uncommitted()][-1]
+        events = [table.apply(entry)[1] for entry in self.log.uncommitted_entries()][-1]
         if events:
-            self._out.append(Early(tuple(events)))
+            self._effects.append(Early(tuple(events)))
 
-    def handled(self: Store, event: Any, now: int) -> list[Any]:
+    def handle_without_gaps(self: Store, event: Any, now: int) -> list[Any]:
         """Handle an event without reporting gaps between changes, so that only a change that is never committed is
         detected.
         """
         effects = [effect for effect in handle(self, event, now) if type(effect) is not Changed]
         return [
-            each for effect in effects for each in ((StartedAnew(), effect) if isinstance(effect, Early) else (effect,))
+            output
+            for effect in effects
+            for output in ((StateReplaced(), effect) if isinstance(effect, Early) else (effect,))
         ]
 
-    return [mock.patch.object(Store, "_log", logged), mock.patch.object(Store, "handle", handled)]
+    return [
+        mock.patch.object(Store, "_append_entry", log_and_notify),
+        mock.patch.object(Store, "handle", handle_without_gaps),
+    ]
 
 
 @bug("the claims of a node that has left are free at once if it had stepped aside long before", "hang-leave")
 def frees_too_soon() -> list[Any]:
-    original = Store._told
+    original = Store._on_manager_report
 
-    def told(self: Store, known: ManagerKnows) -> None:
+    def on_manager_state(self: Store, known: ManagerReport) -> None:
         original(self, known)
         self._left_since = self._aside_since
 
-    return [mock.patch.object(Store, "_told", told)]
+    return [mock.patch.object(Store, "_on_manager_report", on_manager_state)]
 
 
 @bug("a change is accepted while the other joins", "process flap power")
 def accepts_change_while_joining() -> list[Any]:
-    original = Store._go_on
+    original = Store._advance
 
-    def go_on(self: Store, now: int) -> None:
+    def advance(self: Store, now: int) -> None:
         original(self, now)
         if self.mode is Mode.MEETING and len(self._hellos) == 2 and self.is_unbroken:
             while self.clients.waiting:
-                each = self.clients.waiting.popleft()
-                self._log(each, encode(each.entry), now)
+                request = self.clients.waiting.popleft()
+                self._append_entry(request, encode(request.entry), now)
                 self._commit(self.log.length)
 
-    return [mock.patch.object(Store, "_go_on", go_on)]
+    return [mock.patch.object(Store, "_advance", advance)]
 
 
 @bug("a person starts the disk whose values were given up, and it is alone", "found-disk")
@@ -333,33 +353,33 @@ def given_up_disk_alone() -> list[Any]:
 
 @bug("an accepted loss raises the generation by one, and not to the time", "found-disk")
 def accept_loss_adds_one() -> list[Any]:
-    original = StoreLog.join
+    original = StoreLog.replace_state
 
     def join(self: StoreLog, image: Image, now: int) -> Any:
         if image.accepted == image.crew.generation != self.accepted:
             generation = self.crew.generation + 1
-            image = msgspec.structs.replace(image, crew=Crew(generation, image.crew.disks), accepted=generation)
+            image = msgspec.structs.replace(image, crew=ReplicaSet(generation, image.crew.disks), accepted=generation)
         return original(self, image, now)
 
-    return [mock.patch.object(StoreLog, "join", join)]
+    return [mock.patch.object(StoreLog, "replace_state", join)]
 
 
 @bug("each part of a restore counts at once", "restore")
 def restores_in_parts() -> list[Any]:
-    original = KeyTable._refill
+    original = KeyTable._apply_restore_part
 
     def refill(self: KeyTable, part: Refill, events: list[Event]) -> str:
         return original(self, msgspec.structs.replace(part, place=0, is_last=True), events)
 
-    return [mock.patch.object(KeyTable, "_refill", refill)]
+    return [mock.patch.object(KeyTable, "_apply_restore_part", refill)]
 
 
 @bug("a node that leaves the store does not wait until the other one goes on", "leave-store")
 def leaves_at_once() -> list[Any]:
     original = Store._step_aside
 
-    def step_aside(self: Store, *given: Any) -> None:
-        original(self, *given)
+    def step_aside(self: Store, *args: Any) -> None:
+        original(self, *args)
         self.is_released = self.is_aside
 
     return [mock.patch.object(Store, "_step_aside", step_aside)]
@@ -377,20 +397,20 @@ def forgets_to_leave() -> list[Any]:
 
 @bug("the end of a lease is forgotten when the disk is in trouble", "hang-alone")
 def forgets_an_end() -> list[Any]:
-    original = Store._go_on
+    original = Store._advance
 
-    def go_on(self: Store, now: int) -> None:
-        if self.is_open and self.why_not():
-            for number in self.leases.due():
-                self.leases.ends(number)
+    def advance(self: Store, now: int) -> None:
+        if self.is_open and self.write_refusal():
+            for number in self.leases.expired_leases():
+                self.leases.mark_ending(number)
         original(self, now)
 
-    return [mock.patch.object(Store, "_go_on", go_on)]
+    return [mock.patch.object(Store, "_advance", advance)]
 
 
 @bug("a person can give up the values of a node that is just joining", "late-word")
 def accepts_loss_while_joining() -> list[Any]:
-    return [mock.patch.object(Store, "why_no_loss", lambda self: "is-open" if self.is_open else "")]
+    return [mock.patch.object(Store, "accept_loss_refusal", lambda self: "is-open" if self.is_open else "")]
 
 
 @bug("a replica skips an entry that it has failed to apply", "exception")
@@ -398,7 +418,7 @@ def skips_a_failed_entry() -> list[Any]:
     original = StoreLog.commit
 
     def commit(self: StoreLog) -> Any:
-        entry = next(iter(self.uncommitted()))
+        entry = next(iter(self.uncommitted_entries()))
         try:
             return original(self)
         except InjectedFault:

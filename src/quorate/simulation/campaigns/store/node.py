@@ -20,7 +20,7 @@ from quorate.core.store.effects import Replace, Save
 from quorate.core.store.events import NotSaved, Saved
 from quorate.core.store.machine import TICK_NS, Mode, Store
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.entries import Crew, Image, Record, UnbrokenMark, replayed
+from quorate.model.store.entries import Image, Record, ReplicaSet, UnbrokenMark, replay_journal
 from quorate.simulation.world import World
 
 from . import parts
@@ -30,7 +30,7 @@ from .parts import Pair
 # it.
 
 
-Answered = Callable[[Saved | NotSaved], None]
+WriteCallback = Callable[[Saved | NotSaved], None]
 
 
 class File(msgspec.Struct):
@@ -40,67 +40,67 @@ class File(msgspec.Struct):
     records: list[Record] = msgspec.field(default_factory=list)
 
 
-Write = tuple[Save | Replace, File, Answered]
+Write = tuple[Save | Replace, File, WriteCallback]
 
 
 class Disk:
     """The disk of a store. A replacement disk has another `identity`."""
 
-    def __init__(self, identity: str, world: World, luck: random.Random) -> None:
-        self.identity, self._world, self._luck = identity, world, luck
+    def __init__(self, identity: str, world: World, rng: random.Random) -> None:
+        self.identity, self._world, self._rng = identity, world, rng
         self.file = File()
         self.fails = 0  # this many of the next writes fail
         self.hangs_until = 0  # no write completes before this time
         self._is_torn = False  # set after an error, until the whole file is rewritten
-        self._under_way: list[Write] = []
+        self._in_flight: list[Write] = []
 
     def load(self) -> Image:
-        return replayed(self.file.image, self.file.records)
+        return replay_journal(self.file.image, self.file.records)
 
-    def write(self, effect: Save | Replace, answered: Answered) -> None:
+    def write(self, effect: Save | Replace, callback: WriteCallback) -> None:
         file = File(effect.image) if isinstance(effect, Replace) else self._newest()
-        self._under_way.append((effect, file, answered))
-        if len(self._under_way) == 1:
-            self._begin(self._luck.randint(1, 12) * MILLISECOND)
+        self._in_flight.append((effect, file, callback))
+        if len(self._in_flight) == 1:
+            self._begin(self._rng.randint(1, 12) * MILLISECOND)
 
     def _newest(self) -> File:
-        return next((file for effect, file, _ in reversed(self._under_way) if isinstance(effect, Replace)), self.file)
+        return next((file for effect, file, _ in reversed(self._in_flight) if isinstance(effect, Replace)), self.file)
 
-    def _begin(self, takes: int) -> None:
-        write = self._under_way[0]
-        self._world.after(takes, lambda: self._finish(write))
+    def _begin(self, duration: int) -> None:
+        write = self._in_flight[0]
+        self._world.after(duration, lambda: self._finish(write))
 
     def _finish(self, write: Write) -> None:
-        if not self._under_way or self._under_way[0] is not write:
+        if not self._in_flight or self._in_flight[0] is not write:
             return  # the process that wrote it has exited
         if self._world.now < self.hangs_until:
             # the hang may be healed earlier
             self._begin(min(self.hangs_until - self._world.now, 250 * MILLISECOND))
             return
-        effect, file, answered = self._under_way.pop(0)
-        if self._under_way:
-            self._begin(self._luck.randint(1, 12) * MILLISECOND)
+        effect, file, callback = self._in_flight.pop(0)
+        if self._in_flight:
+            self._begin(self._rng.randint(1, 12) * MILLISECOND)
         if self.fails > 0 or (self._is_torn and isinstance(effect, Save)):
             self.fails -= self.fails > 0
             self._is_torn = True
-            answered(NotSaved(effect.number, "the simulated disk gives an error"))
+            callback(NotSaved(effect.number, "the simulated disk gives an error"))
             return
-        self._keep(effect, file)
-        answered(Saved(effect.number))
+        self._persist(effect, file)
+        callback(Saved(effect.number))
 
-    def _keep(self, effect: Save | Replace, file: File) -> None:
+    def _persist(self, effect: Save | Replace, file: File) -> None:
         if isinstance(effect, Replace):
             self.file, self._is_torn = file, False
         else:
             file.records += effect.records
 
-    def cut(self) -> None:
+    def abort_writes(self) -> None:
         """Drop the writes in flight when the process dies. The first few of them may be kept."""
-        for effect, file, _ in self._under_way[: self._luck.randint(0, len(self._under_way))]:
+        for effect, file, _ in self._in_flight[: self._rng.randint(0, len(self._in_flight))]:
             if self._is_torn or self._world.now < self.hangs_until:
                 break
-            self._keep(effect, file)
-        self._under_way = []
+            self._persist(effect, file)
+        self._in_flight = []
         self._is_torn = False
 
 
@@ -125,17 +125,17 @@ class Node:
 
     def __init__(self, name: str, pair: Pair) -> None:
         self.name, self._pair, self._world = name, pair, pair.world
-        self._luck = pair.luck
-        self.disk = Disk(f"disk-{name}", pair.world, pair.luck)
+        self._rng = pair.rng
+        self.disk = Disk(f"disk-{name}", pair.world, pair.rng)
         self.is_on = self.is_running = False
         self.is_paused = False
         self.boot_number = self.life = 0  # `life` changes whenever a process starts or exits
         self.store: Store | None = None
         self.mark: UnbrokenMark | None = None
-        self.known = ev.ManagerKnows()  # what the manager knows about the peer
-        self.has_left = self._is_coming = False
-        self.troubled_at = 0  # the time of its last fault other than the loss of its peer
-        self.has_trouble = True  # that fault lasts until the store is open again
+        self.known = ev.ManagerReport()  # what the manager knows about the peer
+        self.has_left = self._is_boot_scheduled = False
+        self.last_fault_at = 0  # the time of its last fault other than the loss of its peer
+        self.has_fault = True  # that fault lasts until the store is open again
         self.arrivals = self.due = 0
         self.lost_from = NOTHING_LOST
         self.held: list[ev.Event] = []
@@ -143,12 +143,12 @@ class Node:
         self._backlog: list[ev.Event] = []
         self._is_busy = False
         self.fails_in = ""  # where to raise: "entry" (the next applied entry) or "event" (the next event)
-        self._fault: tuple[str, Crew] | None = None  # the crash record in the run directory
+        self._fault: tuple[str, ReplicaSet] | None = None  # the crash record in the run directory
 
     @property
     def peer(self) -> parts.Node:
-        one, other = self._pair.nodes
-        return other if self is one else one
+        first, second = self._pair.nodes
+        return second if self is first else first
 
     @property
     def boot(self) -> str:
@@ -159,39 +159,39 @@ class Node:
         return self.arrivals
 
     def switch_on(self) -> None:
-        self._is_coming = False
+        self._is_boot_scheduled = False
         if self.is_on:
             return
         self.is_on, self.mark, self.has_left = True, None, False
         self.boot_number += 1
         self._fault = None
-        self.known = ev.ManagerKnows()
-        self._pair.manager.changed()
-        self.begin()
+        self.known = ev.ManagerReport()
+        self._pair.manager.on_change()
+        self.start_process()
 
-    def later_on(self, delay: int) -> None:
+    def switch_on_later(self, delay: int) -> None:
         """Power the node on after a delay. Repeated calls schedule only one boot."""
-        if not self._is_coming:
-            self._is_coming = True
+        if not self._is_boot_scheduled:
+            self._is_boot_scheduled = True
             self._world.after(delay, self.switch_on)
 
     def power_off(self) -> None:
         if self.is_on:
             self._world.note(self.name, "loses its power")
-            self.end()
+            self.stop_process()
             self.is_on, self.mark = False, None
-            self._pair.group.changed()
-            self._pair.manager.changed()
+            self._pair.group.on_change()
+            self._pair.manager.on_change()
 
-    def begin(self) -> None:
+    def start_process(self) -> None:
         """Start the store process."""
         if self.is_running or not self.is_on:
             return
         self.life += 1
         self.is_running, self.is_paused, self.has_left = True, False, False
-        self.view, self.is_both, self.troubled_at, self.has_trouble = 0, False, self._world.now, True
+        self.view, self.is_both, self.last_fault_at, self.has_fault = 0, False, self._world.now, True
         self._backlog, self.held = [], []
-        fresh = self._luck.randrange(1 << 40)
+        fresh = self._rng.randrange(1 << 40)
         other, now = self.peer.name, self._world.now
         fault, self._fault = self._fault, None
         if fault is None:
@@ -199,53 +199,53 @@ class Node:
         else:
             self.store, self.mark = DisabledStore(self.name, other, self.boot, *fault, now), None
         self.store.log.journal_bytes_max = 2000
-        self._pair.checks.begun(self)
+        self._pair.checks.on_process_started(self)
         self._tick(self.life)
-        self._pair.manager.changed()
-        self.tell()
-        self._pair.group.changed(is_noticed_at_once=True)
+        self._pair.manager.on_change()
+        self.send_manager_state()
+        self._pair.group.on_change(is_noticed_at_once=True)
         self._pair.clients[self.name].begin()
 
-    def end(self) -> None:
+    def stop_process(self) -> None:
         if self.is_running:
             self.is_running, self.store = False, None
             self.life += 1
-            self.disk.cut()
-            self.troubled_at = self._world.now
+            self.disk.abort_writes()
+            self.last_fault_at = self._world.now
 
     def replace_process(self) -> None:
-        self.end()
-        self._pair.group.changed(is_noticed_at_once=True)
-        self.later(RESTART_NS, self.begin)
+        self.stop_process()
+        self._pair.group.on_change(is_noticed_at_once=True)
+        self.call_later(RESTART_NS, self.start_process)
 
-    def later(self, delay: int, do: Callable[[], None]) -> None:
+    def call_later(self, delay: int, action: Callable[[], None]) -> None:
         """Call `action` after a delay, unless the node loses power meanwhile."""
         boot = self.boot_number
-        self._world.after(delay, lambda: do() if self.is_on and self.boot_number == boot else None)
+        self._world.after(delay, lambda: action() if self.is_on and self.boot_number == boot else None)
 
-    def pause(self, longest: int) -> None:
-        self.is_paused, self.troubled_at = True, self._world.now
+    def pause(self, duration: int) -> None:
+        self.is_paused, self.last_fault_at = True, self._world.now
         life = self.life
-        self._world.after(longest, lambda: self._resume() if self.life == life else None)
+        self._world.after(duration, lambda: self._resume() if self.life == life else None)
 
     def _resume(self) -> None:
-        self.is_paused, self.troubled_at = False, self._world.now
+        self.is_paused, self.last_fault_at = False, self._world.now
         if self._backlog:
-            self.happens(self._backlog.pop(0))
+            self.deliver(self._backlog.pop(0))
 
     def _tick(self, life: int) -> None:
         if self.life == life:
             if not self.is_paused:
-                self.happens(ev.Tick())
+                self.deliver(ev.Tick())
             self._world.after(TICK_NS, lambda: self._tick(life))
 
-    def tell(self) -> None:
+    def send_manager_state(self) -> None:
         """Pass what the manager knows to the store, after a short delay."""
         life = self.life
-        delay = self._luck.randint(1, 400) * MILLISECOND
-        self._world.after(delay, lambda: self.happens(self.known) if self.life == life else None)
+        delay = self._rng.randint(1, 400) * MILLISECOND
+        self._world.after(delay, lambda: self.deliver(self.known) if self.life == life else None)
 
-    def happens(self, event: ev.Event) -> None:
+    def deliver(self, event: ev.Event) -> None:
         """Pass an event to the store, one at a time.
 
         A request that a client sends in reaction to a reply is handled after the other effects that came with that
@@ -258,15 +258,15 @@ class Node:
             return
         self._is_busy = True
         try:
-            self._happens(event)
+            self._handle(event)
         finally:
             self._is_busy = False
         while self._backlog and not self.is_paused:
-            self.happens(self._backlog.pop(0))
+            self.deliver(self._backlog.pop(0))
 
-    def _happens(self, event: ev.Event) -> None:
+    def _handle(self, event: ev.Event) -> None:
         assert self.store is not None
-        if isinstance(event, ev.Viewed | ev.StoreLeaves | ev.ManagerKnows):
+        if isinstance(event, ev.ViewStarted | ev.StoreLeaves | ev.ManagerReport):
             self._world.note(self.name, f"{event}")
         before = self.store.mode
         try:
@@ -278,16 +278,16 @@ class Node:
             self.replace_process()
             return
         for effect in effects:
-            self._do(effect)
+            self._execute(effect)
         if self.store is not None and self.store.is_aside:
-            self.has_trouble = True
+            self.has_fault = True
         if self.store is not None and self.store.mode is not before:
-            self.has_trouble &= not self.is_serving
+            self.has_fault &= not self.is_serving
             self._world.note(
                 self.name,
-                f"{self.store.mode.value} {self.store.why_not()} {self.store.log.crew} of {self.store.log.length}",
+                f"{self.store.mode.value} {self.store.write_refusal()} {self.store.log.crew} of {self.store.log.length}",
             )
-        self._pair.checks.look(self)
+        self._pair.checks.check_node(self)
 
     def _inject_fault(self, store: Store) -> contextlib.AbstractContextManager[object]:
         if not self.fails_in or self.is_disabled:
@@ -305,28 +305,28 @@ class Node:
         if self.is_disabled:
             self.replace_process()
 
-    def _do(self, effect: fx.Effect) -> None:
+    def _execute(self, effect: fx.Effect) -> None:
         match effect:
             case fx.Send():
                 self._pair.group.send(self, effect.message)
             case fx.Save() | fx.Replace():
                 life = self.life
-                self.disk.write(effect, lambda answer: self.happens(answer) if self.life == life else None)
+                self.disk.write(effect, lambda answer: self.deliver(answer) if self.life == life else None)
             case fx.SetMark():
                 self.mark = effect.mark
             case fx.Rejoin():
                 self.view = 0
-                self._pair.group.changed(is_noticed_at_once=True)
+                self._pair.group.on_change(is_noticed_at_once=True)
             case fx.Changed():
-                self._pair.checks.changed(self, effect.events)
-            case fx.StartedAnew():
-                self._pair.checks.started_anew(self)
+                self._pair.checks.on_changed(self, effect.events)
+            case fx.StateReplaced():
+                self._pair.checks.on_watch_reset(self)
             case fx.KeepValues():
-                self._pair.checks.gives_up(self)
+                self._pair.checks.on_values_discarded(self)
             case fx.Note():
                 self._world.note(self.name, f"{effect.code} {effect.fields}")
             case fx.Answer():
-                self._pair.clients[self.name].answered(effect)
+                self._pair.clients[self.name].on_answer(effect)
 
     @property
     def is_serving(self) -> bool:

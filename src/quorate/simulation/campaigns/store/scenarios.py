@@ -16,7 +16,7 @@ from .node import Disk, File
 
 if TYPE_CHECKING:
     from .node import Node
-    from .run import Act, Pair
+    from .run import Pair, Scenario
 
 # a command may keep running under a claim for this long after its node has left (`tools/store/holding`)
 COMMANDS_NS = 10 * SECOND
@@ -29,11 +29,11 @@ def power(pair: Pair, node: Node) -> str:
 
 def power_both(pair: Pair, node: Node) -> str:
     """Cut the power of both nodes. One of them comes back, and the other perhaps much later."""
-    gap = pair.luck.choice((0, 50, 2000, 6000))
+    gap = pair.rng.choice((0, 50, 2000, 6000))
     node.power_off()
-    pair.soon(gap * MILLISECOND, node.peer.power_off)
-    back = pair.luck.choice(pair.nodes)
-    pair.soon((gap + pair.luck.randint(3000, 9000)) * MILLISECOND, back.switch_on)
+    pair.schedule_step(gap * MILLISECOND, node.peer.power_off)
+    back = pair.rng.choice(pair.nodes)
+    pair.schedule_step((gap + pair.rng.randint(3000, 9000)) * MILLISECOND, back.switch_on)
     return f"both lose their power within {gap} ms, {back.name} comes back"
 
 
@@ -45,12 +45,12 @@ def cable(pair: Pair, node: Node) -> str:
 def flap(pair: Pair, node: Node) -> str:
     """Cut the cable several times, each time too briefly for a node to be fenced."""
     at = 0
-    times = pair.luck.randint(1, 4)
+    times = pair.rng.randint(1, 4)
     for _ in range(times):
-        pair.soon(at, lambda: _cut(pair))
-        at += pair.luck.randint(100, 1900) * MILLISECOND
-        pair.soon(at, lambda: _join(pair))
-        at += pair.luck.randint(50, 2500) * MILLISECOND
+        pair.schedule_step(at, lambda: _cut(pair))
+        at += pair.rng.randint(100, 1900) * MILLISECOND
+        pair.schedule_step(at, lambda: _restore_cable(pair))
+        at += pair.rng.randint(50, 2500) * MILLISECOND
     return f"the cable is cut {times} times for a moment"
 
 
@@ -61,25 +61,25 @@ def process(pair: Pair, node: Node) -> str:
 
 def processes(pair: Pair, node: Node) -> str:
     node.replace_process()
-    pair.soon(pair.luck.randint(0, 900) * MILLISECOND, node.peer.replace_process)
+    pair.schedule_step(pair.rng.randint(0, 900) * MILLISECOND, node.peer.replace_process)
     return "the store's processes are replaced"
 
 
 def hang(pair: Pair, node: Node, seconds: int = 0) -> str:
-    seconds = seconds or pair.luck.randint(1, 15)
+    seconds = seconds or pair.rng.randint(1, 15)
     node.disk.hangs_until = pair.world.now + seconds * SECOND
-    node.troubled_at = pair.world.now + seconds * SECOND
+    node.last_fault_at = pair.world.now + seconds * SECOND
     return f"its disk hangs for {seconds} s"
 
 
 def disk_error(pair: Pair, node: Node) -> str:
-    node.disk.fails = pair.luck.randint(1, 4)
-    node.troubled_at = pair.world.now + 20 * SECOND
+    node.disk.fails = pair.rng.randint(1, 4)
+    node.last_fault_at = pair.world.now + 20 * SECOND
     return f"its disk gives {node.disk.fails} errors"
 
 
 def freeze(pair: Pair, node: Node) -> str:
-    longest = pair.luck.randint(500, 2900)
+    longest = pair.rng.randint(500, 2900)
     node.pause(longest * MILLISECOND)
     return f"its process stands still for {longest} ms"
 
@@ -87,7 +87,7 @@ def freeze(pair: Pair, node: Node) -> str:
 def hang_killed(pair: Pair, node: Node) -> str:
     """Hang the store process. The supervisor kills it after 3 s."""
     node.pause(60 * SECOND)
-    node.later(3 * SECOND, node.replace_process)
+    node.call_later(3 * SECOND, node.replace_process)
     return "its process hangs"
 
 
@@ -99,9 +99,9 @@ def leave(pair: Pair, node: Node) -> str:
     """
     if node.is_paused:
         return "cannot leave"
-    node.happens(StoreLeaves())
-    node.troubled_at = pair.world.now
-    node.later(800 * MILLISECOND, lambda: _left(pair, node))
+    node.deliver(StoreLeaves())
+    node.last_fault_at = pair.world.now
+    node.call_later(800 * MILLISECOND, lambda: _complete_leave(pair, node))
     return "leaves the cluster"
 
 
@@ -109,9 +109,9 @@ def leave_store(pair: Pair, node: Node) -> str:
     """Take a node out of the store as an operator does. It rejoins later in the same boot."""
     if node.is_paused:
         return "cannot leave the store"
-    node.happens(StoreLeaves(is_store=True))
-    node.troubled_at = pair.world.now
-    node.later(pair.luck.randint(500, 9000) * MILLISECOND, node.replace_process)
+    node.deliver(StoreLeaves(is_store=True))
+    node.last_fault_at = pair.world.now
+    node.call_later(pair.rng.randint(500, 9000) * MILLISECOND, node.replace_process)
     return "leaves the store"
 
 
@@ -131,9 +131,9 @@ def stays_off(pair: Pair, node: Node) -> str:
     """Cut the power of a node, and later that of its peer. Only the first node comes back, with stale data."""
     pair.manager.is_rebooting = False
     node.power_off()
-    delay = pair.luck.randint(4, 14) * SECOND
-    pair.soon(delay, node.peer.power_off)
-    pair.soon(delay + 3 * SECOND, node.switch_on)
+    delay = pair.rng.randint(4, 14) * SECOND
+    pair.schedule_step(delay, node.peer.power_off)
+    pair.schedule_step(delay + 3 * SECOND, node.switch_on)
     return "loses its power, later its peer does, and it comes back alone"
 
 
@@ -151,13 +151,13 @@ def new_disk(pair: Pair, node: Node) -> str:
             and node.peer.store is not None
             and len(node.peer.store.log.crew.disks) == 1
         ):
-            node.disk = Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.luck)
+            node.disk = Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.rng)
             node.disk.file = File()
             pair.world.note("act", f"{node.name} has a new, empty disk")
         node.switch_on()
 
     pair.manager.is_rebooting = False
-    pair.soon(12 * SECOND, replace)
+    pair.schedule_step(12 * SECOND, replace)
     return "loses its power, and gets a new disk"
 
 
@@ -169,22 +169,22 @@ def swapped_disk(pair: Pair, node: Node) -> str:
     """
     if not _other(pair, node).disk.load().crew.disks:
         return "has the only disk with values"
-    lost, own = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.luck)
+    lost, replacement = node.disk, Disk(f"disk-{node.name}-{pair.world.now}", pair.world, pair.rng)
     pair.manager.is_rebooting = False
 
     def swap(disk: Disk) -> None:
         node.power_off()
         node.disk = disk
-        pair.soon(SECOND, node.switch_on)
+        pair.schedule_step(SECOND, node.switch_on)
 
     def put_back() -> None:
-        if not own.load().crew.disks:
+        if not replacement.load().crew.disks:
             swap(lost)
 
     node.peer.power_off()
-    pair.soon(10 * SECOND, lambda: swap(own))
-    pair.soon(11 * SECOND, node.peer.switch_on)
-    pair.soon(20 * SECOND, put_back)
+    pair.schedule_step(10 * SECOND, lambda: swap(replacement))
+    pair.schedule_step(11 * SECOND, node.peer.switch_on)
+    pair.schedule_step(20 * SECOND, put_back)
     pair.world.run_until(pair.world.now + 22 * SECOND)
     return "its disk is lost after it has gone on alone, and found again"
 
@@ -193,41 +193,41 @@ def short_reign(pair: Pair, node: Node) -> str:
     """Cut the cable while many changes are in flight on this node. The peer continues alone for a moment, and then
     loses power.
     """
-    pair.clients[node.name].hurry(12)
-    pair.soon(pair.luck.randint(2, 9) * MILLISECOND, lambda: _cut(pair))
+    pair.clients[node.name].write_burst(12)
+    pair.schedule_step(pair.rng.randint(2, 9) * MILLISECOND, lambda: _cut(pair))
     other, times = node.peer, 800
 
-    def look() -> None:
+    def poll() -> None:
         nonlocal times
         times -= 1
         if other.store is not None and len(other.store.log.crew.disks) == 1:
-            pair.soon(pair.luck.randint(0, 400) * MILLISECOND, other.power_off)
+            pair.schedule_step(pair.rng.randint(0, 400) * MILLISECOND, other.power_off)
         elif times:
-            pair.soon(10 * MILLISECOND, look)
+            pair.schedule_step(10 * MILLISECOND, poll)
 
-    look()
+    poll()
     return "the other goes on alone, and loses its power at once"
 
 
 def leave_alone(pair: Pair, node: Node) -> str:
     """Let a node that is alone leave the cluster. Its services are still stopping when the peer comes back."""
-    _loses_its_peer(pair, node)
-    node.happens(StoreLeaves())
+    _power_off_peer(pair, node)
+    node.deliver(StoreLeaves())
     node.peer.switch_on()
-    node.troubled_at = pair.world.now
+    node.last_fault_at = pair.world.now
     _wait(pair, 6)
     if node.is_running:
-        _left(pair, node)
+        _complete_leave(pair, node)
     return "leaves the cluster, and the other one comes back meanwhile"
 
 
 def hang_alone(pair: Pair, node: Node) -> str:
     """Hang the disk of a node that is alone, for longer than the leases of its clients last."""
-    _loses_its_peer(pair, node)
+    _power_off_peer(pair, node)
     pair.clients[node.name].forget_lease()
-    hung = hang(pair, node, 15)
+    summary = hang(pair, node, 15)
     _wait(pair, 50)
-    return f"is alone, and {hung}"
+    return f"is alone, and {summary}"
 
 
 def late_word(pair: Pair, node: Node) -> str:
@@ -236,7 +236,7 @@ def late_word(pair: Pair, node: Node) -> str:
     The peer had continued alone. Both nodes have been off since, and the peer boots last.
     """
     other = _other(pair, node)
-    _loses_its_peer(pair, other)
+    _power_off_peer(pair, other)
     other.power_off()
     node.switch_on()
     _wait(pair, 4)
@@ -247,9 +247,9 @@ def late_word(pair: Pair, node: Node) -> str:
         if store is not None and store.mode is Mode.MEETING and node.disk.hangs_until < pair.world.now:
             # make the meeting last long enough for an operator to act
             node.disk.hangs_until = pair.world.now + 4 * SECOND
-            node.troubled_at = node.disk.hangs_until
-        if store is not None and store.mode is Mode.MEETING and store.known.may_take_over:
-            node.happens(AcceptLoss(at_ms=_time_ms(pair)))
+            node.last_fault_at = node.disk.hangs_until
+        if store is not None and store.mode is Mode.MEETING and store.manager_report.may_take_over:
+            node.deliver(AcceptLoss(at_ms=_time_ms(pair)))
             break
     return "is told to give up the values of the other one, which has just come back"
 
@@ -257,11 +257,11 @@ def late_word(pair: Pair, node: Node) -> str:
 def leave_meeting(pair: Pair, node: Node) -> str:
     """Let a node leave while its peer, which had continued alone, hangs in writing the replica set of both disks."""
     other = _other(pair, node)
-    _loses_its_peer(pair, other)
+    _power_off_peer(pair, other)
     node.switch_on()
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)
-        if other.store is not None and other.store.mode is Mode.MEETING and other.store.log.has_crew_under_way:
+        if other.store is not None and other.store.mode is Mode.MEETING and other.store.log.is_saving_replica_set:
             hang(pair, other, 3)
             _wait(pair, 1)
             return f"comes back, and {leave(pair, node)} while the two meet"
@@ -276,24 +276,24 @@ def lost_disk(pair: Pair, node: Node) -> str:
     other.power_off()
     node.switch_on()
     _wait(pair, 4)
-    if not _accepts_loss(pair, node):
+    if not _try_accept_loss(pair, node):
         return "has lost nothing"
     if not other.is_on and node.store is not None and node.store.log.crew.disks == (node.disk.identity,):
-        other.disk = Disk(f"disk-{other.name}-{pair.world.now}", pair.world, pair.luck)
+        other.disk = Disk(f"disk-{other.name}-{pair.world.now}", pair.world, pair.rng)
     return "the disk of the other one is lost, and a person accepts it"
 
 
 def found_disk(pair: Pair, node: Node) -> str:
     """Lose the peer after it has continued alone. An operator gives up its values, but later it comes back anyway."""
     other = _other(pair, node)
-    _loses_its_peer(pair, other)
+    _power_off_peer(pair, other)
     other.power_off()
     node.switch_on()
     _wait(pair, 4)
     is_blank = (
         node.store is not None and not node.store.log.crew.disks
     )  # a blank disk would begin a new store, which never joins the first one
-    if is_blank or not _accepts_loss(pair, node):
+    if is_blank or not _try_accept_loss(pair, node):
         return "has lost nothing"
     _wait(pair, 2)
     comes_back(pair, other)
@@ -306,16 +306,16 @@ def comes_back(pair: Pair, given_up: Node) -> None:
     given_up.switch_on()
 
 
-def _accepts_loss(pair: Pair, node: Node) -> bool:
+def _try_accept_loss(pair: Pair, node: Node) -> bool:
     """Try to accept the loss of the peer's values as an operator does. Return whether the store allows it."""
     other = _other(pair, node)
     if not other.is_on:
-        pair.manager.confirmed(node)
+        pair.manager.confirm_peer_off(node)
     _wait(pair, 1)
-    if other.is_on or node.store is None or node.store.why_no_loss():
+    if other.is_on or node.store is None or node.store.accept_loss_refusal():
         return False
-    pair.checks.accepted(node, other.disk.identity)
-    node.happens(AcceptLoss(at_ms=_time_ms(pair)))
+    pair.checks.on_loss_accepted(node, other.disk.identity)
+    node.deliver(AcceptLoss(at_ms=_time_ms(pair)))
     _wait(pair, 1)
     return True
 
@@ -326,18 +326,18 @@ def broken_meeting(pair: Pair, node: Node) -> str:
     The peer continues if it may. Then the peer loses power, and this node comes back alone.
     """
     other = _other(pair, node)
-    if pair.luck.random() < 0.7:
-        _loses_its_peer(pair, node)
+    if pair.rng.random() < 0.7:
+        _power_off_peer(pair, node)
         other.switch_on()
-        other.end()  # let the managers meet before the stores do
+        other.stop_process()  # let the managers meet before the stores do
         _wait(pair, 3)
-        other.begin()
+        other.start_process()
     else:
         other.replace_process()
-    if pair.luck.random() < 0.5:
-        _await_crews(pair, 1)
+    if pair.rng.random() < 0.5:
+        _await_replica_set_changes(pair, 1)
         node.replace_process()
-    _await_crews(pair, pair.luck.randint(1, 2))
+    _await_replica_set_changes(pair, pair.rng.randint(1, 2))
     pair.manager.is_rebooting = False
     node.power_off()
     _wait(pair, 9)
@@ -345,18 +345,18 @@ def broken_meeting(pair: Pair, node: Node) -> str:
     node.switch_on()
     _wait(pair, 3)
     if not other.is_on:
-        pair.manager.confirmed(node)
+        pair.manager.confirm_peer_off(node)
     return "loses its power while the two meet, and comes back when the other is off"
 
 
-def _await_crews(pair: Pair, changes: int) -> None:
+def _await_replica_set_changes(pair: Pair, changes: int) -> None:
     """Wait until the replica set on a disk has changed `changes` times, but for at most 2 s."""
-    crews = {node.name: node.disk.load().crew for node in pair.nodes}
+    replica_sets = {node.name: node.disk.load().crew for node in pair.nodes}
     for _ in range(2000):
         pair.world.run_until(pair.world.now + MILLISECOND)
         for node in pair.nodes:
-            if node.store is not None and node.store.log.crew != crews[node.name]:
-                crews[node.name], changes = node.store.log.crew, changes - 1
+            if node.store is not None and node.store.log.crew != replica_sets[node.name]:
+                replica_sets[node.name], changes = node.store.log.crew, changes - 1
         if changes <= 0:
             return
 
@@ -365,41 +365,41 @@ def quick_boot(pair: Pair, node: Node) -> str:
     """Reboot a node before it can be fenced, so that no fence device will ever report that it was off."""
     node.power_off()
     node.switch_on()
-    node.end()
-    node.later(30 * SECOND, node.begin)
+    node.stop_process()
+    node.call_later(30 * SECOND, node.start_process)
     return "boots at once, and its store starts much later"
 
 
 def hang_cut(pair: Pair, node: Node) -> str:
     """Hang a node's disk, and cut the cable when the peer has already continued without it."""
-    hung = hang(pair, node, 8)
-    pair.soon(pair.luck.randint(6500, 8500) * MILLISECOND, lambda: _cut(pair))
+    summary = hang(pair, node, 8)
+    pair.schedule_step(pair.rng.randint(6500, 8500) * MILLISECOND, lambda: _cut(pair))
     _wait(pair, 9)
-    return f"{hung}, and at their end the cable is cut"
+    return f"{summary}, and at their end the cable is cut"
 
 
 def hang_leave(pair: Pair, node: Node) -> str:
     """Hang a node's disk and let the node leave. Its commands have kept running under their claims meanwhile."""
-    hung = hang(pair, node, 35)
+    summary = hang(pair, node, 35)
     _wait(pair, 22)
-    return f"{hung}; it {leave(pair, node)}"
+    return f"{summary}; it {leave(pair, node)}"
 
 
 def exception(pair: Pair, node: Node) -> str:
     """Make the store raise while it applies an entry, or at the end of an event. Its jobs then stop and release their
     claims.
     """
-    where = node.fails_in = pair.luck.choice(("entry", "entry", "event"))
-    _wait(pair, pair.luck.choice((0, 5, 25)))
-    return f"its store fails in the next {where}"
+    failure_point = node.fails_in = pair.rng.choice(("entry", "entry", "event"))
+    _wait(pair, pair.rng.choice((0, 5, 25)))
+    return f"its store fails in the next {failure_point}"
 
 
 def _other(pair: Pair, node: Node) -> Node:
-    one, other = pair.nodes
-    return other if node is one else one
+    first, other = pair.nodes
+    return other if node is first else first
 
 
-def _loses_its_peer(pair: Pair, node: Node) -> None:
+def _power_off_peer(pair: Pair, node: Node) -> None:
     pair.manager.is_rebooting = False
     node.peer.power_off()
     _wait(pair, 10)
@@ -417,28 +417,28 @@ def _time_ms(pair: Pair) -> int:
 def _cut(pair: Pair) -> None:
     if pair.group.is_linked:
         pair.group.is_linked = False
-        pair.group.changed()
-        pair.manager.changed()
+        pair.group.on_change()
+        pair.manager.on_change()
 
 
-def _join(pair: Pair) -> None:
+def _restore_cable(pair: Pair) -> None:
     if not pair.group.is_linked:
         pair.group.is_linked = True
-        pair.group.changed(is_noticed_at_once=pair.luck.random() < 0.5)
-        pair.manager.changed()
+        pair.group.on_change(is_noticed_at_once=pair.rng.random() < 0.5)
+        pair.manager.on_change()
 
 
-def _left(pair: Pair, node: Node) -> None:
-    node.end()
+def _complete_leave(pair: Pair, node: Node) -> None:
+    node.stop_process()
     node.has_left = True
-    node.later(COMMANDS_NS, pair.clients[node.name].believes.clear)
-    pair.group.changed(is_noticed_at_once=True)
-    pair.manager.left(node)
+    node.call_later(COMMANDS_NS, pair.clients[node.name].claims.clear)
+    pair.group.on_change(is_noticed_at_once=True)
+    pair.manager.on_left(node)
 
 
-ACTS: dict[str, Act] = {
-    act.__name__.replace("_", "-"): act
-    for act in (
+SCENARIOS: dict[str, Scenario] = {
+    scenario.__name__.replace("_", "-"): scenario
+    for scenario in (
         power,
         power_both,
         cable,
@@ -471,7 +471,7 @@ ACTS: dict[str, Act] = {
     )
 }
 # The scenarios that are single faults, after which one node must keep serving.
-SINGLE = frozenset(ACTS) - {
+SINGLE = frozenset(SCENARIOS) - {
     "power-both",
     "no-fencing",
     "stays-off",

@@ -56,11 +56,11 @@ class WatchedCluster(SimulatedCluster, Observer):
     def runner_for(self, node: AgentNode) -> SimulatedRunner:
         return _Runner(node, self)
 
-    def came_to_life(self, node: str, resource: str) -> None:
+    def on_service_started(self, node: str, resource: str) -> None:
         if resource == SERVER:
             self.servers[node] = ServerProcesses.start(self.plan.shape, has_helper=self.plan.has_helper)
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self.servers.pop(node, None)
 
     def report(self, node: str, event: ev.ServiceNews) -> None:
@@ -68,7 +68,7 @@ class WatchedCluster(SimulatedCluster, Observer):
         if not self.plan.knows_exits:
             event = msgspec.structs.replace(event, has_crashed=False, was_stopped=False)
         for delay in self.plan.event_delays:
-            self.world.after(delay, partial(self.nodes[node].learns, event))
+            self.world.after(delay, partial(self.nodes[node].deliver, event))
 
     def start_by_hand(self, node: str, resource: str, former: RunningService) -> None:
         """Start a service outside the cluster, unless it already runs on this node."""
@@ -76,7 +76,7 @@ class WatchedCluster(SimulatedCluster, Observer):
         if resource not in machine.services:
             self.world.note(node, f"{resource} is started by hand")
             machine.services[resource] = msgspec.structs.replace(former, since=self.world.now)
-            self.notify(lambda observer: observer.came_to_life(node, resource))
+            self.notify(lambda observer: observer.on_service_started(node, resource))
 
 
 class _Agents(SimulatedAgents):
@@ -84,16 +84,16 @@ class _Agents(SimulatedAgents):
         super().__init__(between)
         self._cluster = cluster
 
-    def outcome(self, node: str, effect: fx.RunAgent, life: RunningService | None) -> SimulatedResult:
+    def outcome(self, node: str, effect: fx.RunAgent, service: RunningService | None) -> SimulatedResult:
         ns = ACTION_NS.get(effect.operation, OTHER_NS)
         if (rc := self._cluster.refusals.get((node, effect.resource, effect.operation))) is not None:
             return SimulatedResult(rc, ns)
-        server = self._cluster.servers.get(node) if effect.resource == SERVER and life is not None else None
+        server = self._cluster.servers.get(node) if effect.resource == SERVER and service is not None else None
         if server is not None and not server.is_visible and effect.operation != "stop":
             return SimulatedResult(
                 OCF_NOT_RUNNING if effect.operation == "monitor" else OCF_ERROR, ns
             )  # a start finds the port in use
-        return SimulatedResult(super().outcome(node, effect, life).rc, ns)
+        return SimulatedResult(super().outcome(node, effect, service).rc, ns)
 
 
 class _Runner(SimulatedRunner):
@@ -101,7 +101,7 @@ class _Runner(SimulatedRunner):
         super().__init__(node, cluster)
         self._cluster = cluster
 
-    def _ends(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
+    def _on_action_end(self, effect: fx.RunAgent, running: RunningAction, boot: int, outcome: SimulatedResult) -> None:
         server = self._cluster.servers.get(self._name) if effect.resource == SERVER else None
         if (
             server is not None
@@ -111,8 +111,8 @@ class _Runner(SimulatedRunner):
         ):
             outcome = SimulatedResult(self._stop(server), outcome.ns)
         if effect.operation == "monitor" and outcome.rc == OCF_NOT_RUNNING and self._cluster.plan.is_promotable:
-            self._node.give_score(effect, None)  # as stock agents do
-        super()._ends(effect, running, boot, outcome)
+            self._node.set_promotion_score(effect, None)  # as stock agents do
+        super()._on_action_end(effect, running, boot, outcome)
 
     def _stop(self, server: ServerProcesses) -> int:
         """Run the agent's stop, kill the processes that belong to the service, and return the exit code that the
@@ -120,18 +120,18 @@ class _Runner(SimulatedRunner):
         """
         had_helper = HELPER in server.processes
         server.run_stop()
-        own = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)
-        server.kill(*own)
+        pids = leftovers.service_pids(list(server.processes.values()), OWN_PROGRAMS)
+        server.kill(*pids)
         if had_helper and HELPER not in server.processes:
             raise Violation("helper-killed", f"the stop on {self._name} has killed a helper that serves others")
-        if any(pid in server.processes and not server.processes[pid].has_exited for pid in own):
+        if any(pid in server.processes and not server.processes[pid].has_exited for pid in pids):
             return OCF_ERROR
         if server.is_alive:
             raise Violation("survived-stop", f"the stop on {self._name} counts as done, and the server is alive")
         del self._cluster.servers[self._name]
         return OCF_OK
 
-    def _describe_end(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
+    def _exit_event(self, running: RunningAction, rc: int, timed_out: bool) -> ev.AgentExited:
         server = self._cluster.servers.get(self._name) if running.resource == SERVER else None
         is_recovering = server is not None and server.is_recovering
-        return msgspec.structs.replace(super()._describe_end(running, rc, timed_out), is_recovering=is_recovering)
+        return msgspec.structs.replace(super()._exit_event(running, rc, timed_out), is_recovering=is_recovering)

@@ -25,7 +25,7 @@ def restart(cluster: WatchedCluster, node: str, refusals: Refusals | None = None
     machine = cluster.nodes[node].machine
     former = machine.services[SERVER]
     cluster.servers.pop(node)
-    cluster.dies(node, SERVER)
+    cluster.crash_service(node, SERVER)
     cluster.report(node, ServiceNews(about="service", name=SERVER, was_stopped=True))
     _open_gap(cluster, node, refusals or {}, lambda: cluster.start_by_hand(node, SERVER, former))
 
@@ -37,7 +37,7 @@ def upgrade(cluster: WatchedCluster, node: str) -> None:
 
 def restart_interface(cluster: WatchedCluster, node: str) -> None:
     """Remove the network interface during the gap. It comes back without the address."""
-    cluster.dies(node, ADDRESS)
+    cluster.crash_service(node, ADDRESS)
     cluster.report(node, ServiceNews(about="address", name=IP))
     _open_gap(cluster, node, {(ADDRESS, "start"): OCF_UNCONFIGURED}, lambda: None)
 
@@ -45,7 +45,7 @@ def restart_interface(cluster: WatchedCluster, node: str) -> None:
 def remount(cluster: WatchedCluster, node: str) -> None:
     """Unmount the server's files during the gap. Without them its agent can neither stop nor start it."""
     former = cluster.nodes[node].machine.services[MOUNT]
-    cluster.dies(node, MOUNT)
+    cluster.crash_service(node, MOUNT)
     cluster.report(node, ServiceNews(about="mount", name=DIRECTORY))
     refusals = {(MOUNT, "start"): OCF_ERROR, (SERVER, "stop"): OCF_NOT_INSTALLED, (SERVER, "start"): OCF_NOT_INSTALLED}
     _open_gap(cluster, node, refusals, lambda: cluster.start_by_hand(node, MOUNT, former))

@@ -28,7 +28,7 @@ bug = functools.partial(register, BUGS)
 
 @bug("the first bad answer after an event counts", "restart")
 def nothing_held() -> list[Any]:
-    return [mock.patch.object(Gaps, "holds", lambda *_: False)]
+    return [mock.patch.object(Gaps, "update_hold", lambda *_: False)]
 
 
 @bug("earlier failures are not counted towards the threshold", "restart")
@@ -49,12 +49,12 @@ def crash_held() -> list[Any]:
 @bug("nobody waits for a supervisor that has a new child", "slow-recovery")
 def recovery_ignored() -> list[Any]:
     original = Gaps._find_end_of_hold
-    return [mock.patch.object(Gaps, "_find_end_of_hold", lambda *given: original(*given[:4], False))]  # type: ignore[call-arg]
+    return [mock.patch.object(Gaps, "_find_end_of_hold", lambda *args: original(*args[:4], False))]  # type: ignore[call-arg]
 
 
 @bug("the agent of a promoted instance is asked during the gap", "primary-restart")
 def primary_asked() -> list[Any]:
-    return [mock.patch.object(Gaps, "may_ask", lambda *_: True)]
+    return [mock.patch.object(Gaps, "can_monitor_early", lambda *_: True)]
 
 
 @bug("a stop that meets the gap fails at once", "remount")
@@ -68,12 +68,12 @@ def start_not_retried() -> list[Any]:
 
 
 def _skip_retries(operation: str) -> Any:
-    original = Gaps.retries
+    original = Gaps.should_retry
 
     def retries(self: Gaps, request: ActionRequest, *rest: Any) -> bool:
         return request.operation != operation and original(self, request, *rest)
 
-    return mock.patch.object(Gaps, "retries", retries)
+    return mock.patch.object(Gaps, "should_retry", retries)
 
 
 @bug("a start that fails in a long gap bans all nodes", "interface-restart")
@@ -88,7 +88,7 @@ def ban_stays() -> list[Any]:
 
 @bug("the node is not probed after the service has left it", "restart")
 def no_probe() -> list[Any]:
-    return [mock.patch.object(Gaps, "find_probed", lambda *_: None)]
+    return [mock.patch.object(Gaps, "find_monitor_to_probe", lambda *_: None)]
 
 
 @bug("the stop removes a mount that has come back, unseen", "remount")
@@ -118,7 +118,7 @@ def interpreter_killed() -> list[Any]:
     def service_pids(processes: Sequence[ServiceProcess], own_programs: Collection[str] = ()) -> frozenset[int]:
         programs = {process.program for process in processes if process.has_exited}
         return original(processes, own_programs) | {
-            each.pid for each in processes if each.program in programs and not each.has_exited
+            process.pid for process in processes if process.program in programs and not process.has_exited
         }
 
     return [mock.patch.object(leftovers, "service_pids", service_pids)]

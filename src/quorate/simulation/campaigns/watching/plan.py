@@ -17,9 +17,9 @@ GROUP = (ADDRESS, MOUNT, SERVER)
 IP, DIRECTORY = "10.0.0.100", "/srv"
 HOME = "n1"
 # The disturbances that take a service down on purpose for a while (a "gap").
-GAP_ACTS = ("restart", "upgrade", "interface-restart", "remount", "primary-restart")
-ACTS = (
-    *GAP_ACTS,
+GAP_SCENARIOS = ("restart", "upgrade", "interface-restart", "remount", "primary-restart")
+SCENARIOS = (
+    *GAP_SCENARIOS,
     "crash",
     "crash-and-failed-start",
     "slow-recovery",
@@ -81,30 +81,30 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-def draw_plan(seed: int, acts: Sequence[str] = ()) -> Plan:
-    draw = random.Random(f"{seed}/services")
-    act = draw.choice(acts or (*ACTS, *GAP_ACTS))
-    interval_s, threshold = draw.choice((10, 30, 60)), draw.choice((0, 1, 1, 2, 3))
-    prompt, late = draw.randint(1, 60) * MILLISECOND, draw.randint(1_000, 15_000) * MILLISECOND
-    gap_ms = draw.choice((500, 2_000, 10_000, draw.randint(100, 18_000), draw.randint(18_000, 50_000)))
-    writes_fail = act == "failing-writes" or draw.random() < 0.15
+def draw_plan(seed: int, scenarios: Sequence[str] = ()) -> Plan:
+    rng = random.Random(f"{seed}/services")
+    scenario = rng.choice(scenarios or (*SCENARIOS, *GAP_SCENARIOS))
+    interval_s, threshold = rng.choice((10, 30, 60)), rng.choice((0, 1, 1, 2, 3))
+    prompt, late = rng.randint(1, 60) * MILLISECOND, rng.randint(1_000, 15_000) * MILLISECOND
+    gap_ms = rng.choice((500, 2_000, 10_000, rng.randint(100, 18_000), rng.randint(18_000, 50_000)))
+    writes_fail = scenario == "failing-writes" or rng.random() < 0.15
     plan = Plan(
-        act=act,
-        size=draw.choice((2, 2, 3)),
-        shape="supervised" if act == "slow-recovery" else draw.choice(SHAPES),
-        has_helper=draw.random() < 0.4,
+        act=scenario,
+        size=rng.choice((2, 2, 3)),
+        shape="supervised" if scenario == "slow-recovery" else rng.choice(SHAPES),
+        has_helper=rng.random() < 0.4,
         interval_s=interval_s,
         threshold=threshold,
-        on_fail=draw.choice(("",) * 9 + ("fence", "standby", "block")),
-        is_sticky=draw.random() < 0.7,
-        has_failed_before=threshold != 1 and act != "primary-restart" and draw.random() < 0.3,
-        knows_exits=draw.random() < 0.6,
-        event_delays=draw.choice(((prompt,),) * 6 + ((prompt, late), (prompt, prompt), (late,), ())),
-        phase_ns=draw.randint(0, interval_s * 1_000) * MILLISECOND,
+        on_fail=rng.choice(("",) * 9 + ("fence", "standby", "block")),
+        is_sticky=rng.random() < 0.7,
+        has_failed_before=threshold != 1 and scenario != "primary-restart" and rng.random() < 0.3,
+        knows_exits=rng.random() < 0.6,
+        event_delays=rng.choice(((prompt,),) * 6 + ((prompt, late), (prompt, prompt), (late,), ())),
+        phase_ns=rng.randint(0, interval_s * 1_000) * MILLISECOND,
         gap_ns=gap_ms * MILLISECOND,
-        full_ns=draw.randint(2, 70) * SECOND if writes_fail else 0,
-        has_reserve=not writes_fail or act == "failing-writes" or draw.random() < 0.6,
+        full_ns=rng.randint(2, 70) * SECOND if writes_fail else 0,
+        has_reserve=not writes_fail or scenario == "failing-writes" or rng.random() < 0.6,
     )
     # A gap can outlast the node's waiting time only between two monitors that are far apart.
-    is_slow = draw.random() < 0.1
+    is_slow = rng.random() < 0.1
     return msgspec.structs.replace(plan, interval_s=120, gap_ns=2 * plan.gap_ns) if is_slow else plan

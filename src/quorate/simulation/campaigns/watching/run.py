@@ -21,18 +21,18 @@ from quorate.model.values import parse_score
 from quorate.simulation import idle
 from quorate.simulation.campaigns.daily.configuration import pairs
 from quorate.simulation.observers import Observer
-from quorate.simulation.world import Violation, World, violation_of
+from quorate.simulation.world import Violation, World, format_violation
 
 from . import disturbances
 from .cluster import WatchedCluster
-from .plan import GAP_ACTS, GROUP, HOME, SERVER, Plan
+from .plan import GAP_SCENARIOS, GROUP, HOME, SERVER, Plan
 
-LOOK_NS = 500 * MILLISECOND
+POLL_NS = 500 * MILLISECOND
 FORM_NS = 60 * SECOND
 HEAL_NS = 110 * SECOND  # the time to recover after the gap and one more monitor
 SHORT_GAP_NS = 18 * SECOND  # an address or a mount that is back by then must stay on its node
 SHORT_RESTART_NS = 58 * SECOND  # the same for a server
-TWICE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
+DUPLICATE_NS = 15 * SECOND  # the time for the cluster to stop a second copy that was started by hand
 CRASH_NS = 6 * SECOND  # the longest time from a crash until the service is available again
 LATER_NS = 8 * SECOND  # how much slower than polling the run with events may be
 
@@ -59,7 +59,7 @@ class ServicesOutcome(msgspec.Struct):
     trace: tuple[str, ...] = ()
 
 
-class Play(Observer):
+class ServiceRun(Observer):
     """One of the two runs of a seed. `outage_ns` is the time from the disturbance until the service was first available
     again.
     """
@@ -85,7 +85,7 @@ class Play(Observer):
         disturbances.DISTURBANCES[plan.act](cluster, node)
         end = self._began + max(plan.gap_ns, plan.full_ns) + plan.interval_s * SECOND + HEAL_NS
         while self.world.now < end:
-            self.world.run_until(self.world.now + LOOK_NS)
+            self.world.run_until(self.world.now + POLL_NS)
             self._check_owners()
             if self.outage_ns is None and self._find_server() is not None:
                 self.outage_ns = self.world.now - self._began
@@ -109,10 +109,10 @@ class Play(Observer):
 
     def _await_service(self) -> str:
         end = self.world.now + FORM_NS + self.plan.interval_s * SECOND
-        while (node := self._find_server()) is None or idle.busy(self.cluster):
+        while (node := self._find_server()) is None or idle.busy_reason(self.cluster):
             if self.world.now > end:
                 raise Violation("no-start", "the service does not come up")
-            self.world.run_until(self.world.now + LOOK_NS)
+            self.world.run_until(self.world.now + POLL_NS)
         return node
 
     def _list_owners(self, resource: str) -> list[str]:
@@ -127,7 +127,7 @@ class Play(Observer):
         for node in self._list_owners(SERVER):
             services, server = self.cluster.nodes[node].machine.services, self.cluster.servers.get(node)
             has_all = self.plan.is_promotable or all(resource in services for resource in GROUP)
-            if has_all and server is not None and server.is_visible and services[SERVER].is_whole:
+            if has_all and server is not None and server.is_visible and services[SERVER].is_fully_started:
                 return node
         return None
 
@@ -155,13 +155,13 @@ class Play(Observer):
             if total >= (self.plan.threshold or INFINITY):
                 return True
         return any(
-            known.name == node and known.standby for known in unpack(cib.root, self.cluster.nodes[node].wall).nodes
+            entry.name == node and entry.standby for entry in unpack(cib.root, self.cluster.nodes[node].wall).nodes
         )
 
-    def lost_power(self, node: str) -> None:
+    def on_power_lost(self, node: str) -> None:
         self._was_fenced = True
 
-    def begins(self, node: str, effect: fx.RunAgent) -> None:
+    def on_action_started(self, node: str, effect: fx.RunAgent) -> None:
         if self.plan.act == "failing-writes" and self._began is not None and effect.operation != "monitor":
             raise Violation(
                 "write-harmed", f"only writes have failed, and {node} runs {effect.operation} of {effect.resource}"
@@ -169,21 +169,23 @@ class Play(Observer):
 
     def _check_owners(self) -> None:
         """Check that only an action outside the cluster creates a second owner, and that a node with events detects it."""
-        twice = next((resource for resource in GROUP if len(self._list_owners(resource)) > 1), None)
-        if twice is None:
+        duplicate = next((resource for resource in GROUP if len(self._list_owners(resource)) > 1), None)
+        if duplicate is None:
             self._twice_since = None
             return
-        if self.plan.act not in GAP_ACTS:
-            raise Violation("two-owners", f"{twice} runs on {' and '.join(self._list_owners(twice))}")
+        if self.plan.act not in GAP_SCENARIOS:
+            raise Violation("two-owners", f"{duplicate} runs on {' and '.join(self._list_owners(duplicate))}")
         self._twice_since = self._twice_since or self.world.now
         must_find = (
             self.has_events and self.plan.has_prompt_events and self.plan.has_reserve and self.plan.on_fail != "block"
         )
-        if must_find and self.world.now - self._twice_since > TWICE_NS:
-            raise Violation("twice-unnoticed", f"{twice} keeps running on {' and '.join(self._list_owners(twice))}")
+        if must_find and self.world.now - self._twice_since > DUPLICATE_NS:
+            raise Violation(
+                "twice-unnoticed", f"{duplicate} keeps running on {' and '.join(self._list_owners(duplicate))}"
+            )
 
 
-def compare(plan: Plan, events: Play, polling: Play) -> None:
+def compare(plan: Plan, events: ServiceRun, polling: ServiceRun) -> None:
     """Raise `Violation` if the run with events has ended worse than the run without them."""
     short_ns = SHORT_RESTART_NS if plan.act in ("restart", "upgrade") else SHORT_GAP_NS
     is_known_stop = plan.act in ("restart", "upgrade") and plan.knows_exits
@@ -217,18 +219,18 @@ def compare(plan: Plan, events: Play, polling: Play) -> None:
         )
 
 
-def play_both(seed: int, plan: Plan) -> ServicesOutcome:
+def run_both(seed: int, plan: Plan) -> ServicesOutcome:
     outcome = ServicesOutcome(seed=seed, acts=Counter([plan.act, *(["with failing writes"] if plan.full_ns else [])]))
-    polling, events = Play(seed, plan, has_events=False), Play(seed, plan, has_events=True)
-    shown = polling
+    polling, events = ServiceRun(seed, plan, has_events=False), ServiceRun(seed, plan, has_events=True)
+    traced_run = polling
     try:
         polling.run()
-        shown = events
+        traced_run = events
         events.run()
         compare(plan, events, polling)
         outcome.acts["better than polling"] += events.harm < polling.harm
     except Exception as error:
-        outcome.violation, outcome.trace = violation_of(error), tuple(shown.world.trace)
+        outcome.violation, outcome.trace = format_violation(error), tuple(traced_run.world.trace)
     outcome.virtual_s = (polling.world.now + events.world.now) / SECOND
     outcome.digest = polling.world.digest ^ events.world.digest
     return outcome

@@ -16,22 +16,30 @@ from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
-from quorate.model.cib.failures import is_asked
+from quorate.model.cib.failures import is_requested
 from quorate.model.ids import SECOND
 
 from ...monitor.words import RC_TEXT
-from .entries import RUNS, RUNS_NOT, RUNS_PROMOTED, EntryKind, Fact, is_order, plain
-from .serving import Gap, Interruption, Serving, in_order
+from .entries import (
+    RC_NOT_RUNNING,
+    RC_RUNNING,
+    RC_RUNNING_PROMOTED,
+    EntryKind,
+    Fact,
+    is_operator_request,
+    primitive_name,
+)
+from .serving import Gap, Interruption, Serving, sort_interruptions
 
-SAME_NS = 3 * SECOND  # changes this close together count as one command
-TROUBLES = frozenset(
+SAME_COMMAND_NS = 3 * SECOND  # changes this close together count as one command
+PROBLEM_KINDS = frozenset(
     {EntryKind.FAILED, EntryKind.LOST, EntryKind.FENCING, EntryKind.LAPSED, EntryKind.TWICE, EntryKind.UNRECORDED}
 )
-SETTLED = frozenset(
+LOSS_RESOLVED_KINDS = frozenset(
     {EntryKind.FENCED, EntryKind.CONFIRMED, EntryKind.LAPSED, EntryKind.BACK}
 )  # the facts that resolve the loss of a node
-_OF_A_LOSS = frozenset({EntryKind.LOST, EntryKind.LAPSED, EntryKind.FENCING})
-_LEAVES = frozenset({"stop", "demote", "migrate_to"})
+_NODE_LOSS_KINDS = frozenset({EntryKind.LOST, EntryKind.LAPSED, EntryKind.FENCING})
+_LEAVING_OPERATIONS = frozenset({"stop", "demote", "migrate_to"})
 
 
 class IncidentCause(enum.Enum):
@@ -49,7 +57,7 @@ class IncidentCause(enum.Enum):
     UNKNOWN = "unknown"  # the cause left no trace, as with a date-based rule
 
 
-def _comes_by_itself(fact: Fact) -> bool:
+def _is_spontaneous(fact: Fact) -> bool:
     """Return whether a node went silent, or a recurring monitor found that its service had stopped."""
     return (
         fact.kind is EntryKind.UNHEARD
@@ -58,7 +66,7 @@ def _comes_by_itself(fact: Fact) -> bool:
     )
 
 
-def _is_wish(fact: Fact) -> bool:
+def _is_trigger(fact: Fact) -> bool:
     """Return whether a fact is a trigger: something that makes a healthy cluster act."""
     return fact.kind in (EntryKind.BACK, EntryKind.LEAVES, EntryKind.COMMAND, EntryKind.ATTRIBUTE, EntryKind.UNHEARD)
 
@@ -69,19 +77,22 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     A spontaneous event, such as a service failure or a lost node, is a cause itself. Any other failure or move is
     attributed to the last trigger before it: a user's request, else a node that rejoined, else an attribute change.
     """
-    place = next((at for at, fact in enumerate(facts) if is_trouble(fact) or _leaves(fact)), 0)
-    first = facts[place]
-    if first.kind in _OF_A_LOSS and (noticed := _noticed(facts[: place + 1], first.node)) is not None:
-        return noticed, IncidentCause.NODE
-    if (cause := _by_itself(first)) is not None:
-        return place, cause
-    for is_cause, cause in _WISHES:
-        if wishes := [at for at in range(place) if is_cause(facts[at])]:
-            while len(wishes) > 1 and _is_same(facts[wishes[-2]], facts[wishes[-1]]):
-                wishes.pop()
-            return wishes[-1], cause
+    first_index = next((index for index, fact in enumerate(facts) if is_problem(fact) or _is_leaving_action(fact)), 0)
+    first = facts[first_index]
+    if (
+        first.kind in _NODE_LOSS_KINDS
+        and (loss_index := _loss_start_index(facts[: first_index + 1], first.node)) is not None
+    ):
+        return loss_index, IncidentCause.NODE
+    if (cause := _own_cause(first)) is not None:
+        return first_index, cause
+    for is_cause, cause in _TRIGGERS:
+        if triggers := [index for index in range(first_index) if is_cause(facts[index])]:
+            while len(triggers) > 1 and _is_same_command(facts[triggers[-2]], facts[triggers[-1]]):
+                triggers.pop()
+            return triggers[-1], cause
     return (
-        place,
+        first_index,
         IncidentCause.ACTION
         if first.kind is EntryKind.FAILED
         else IncidentCause.FENCING
@@ -90,27 +101,29 @@ def _first_cause(facts: Sequence[Fact]) -> tuple[int, IncidentCause]:
     )
 
 
-_WISHES = (
-    (is_order, IncidentCause.ORDER),
+_TRIGGERS = (
+    (is_operator_request, IncidentCause.ORDER),
     (lambda fact: fact.kind is EntryKind.BACK, IncidentCause.RETURN),
     (lambda fact: fact.kind is EntryKind.ATTRIBUTE, IncidentCause.ATTRIBUTE),
 )
 
 
-def is_trouble(fact: Fact) -> bool:
+def is_problem(fact: Fact) -> bool:
     """Return whether a fact is a problem. A node whose daemons restart at once, as with `quorate reload`, is not one."""
-    return fact.kind in TROUBLES and not (fact.kind is EntryKind.LOST and fact.is_alive)
+    return fact.kind in PROBLEM_KINDS and not (fact.kind is EntryKind.LOST and fact.is_alive)
 
 
-def _noticed(facts: Sequence[Fact], node: str) -> int | None:
+def _loss_start_index(facts: Sequence[Fact], node: str) -> int | None:
     """Return the index of the fact with which the loss of `node` began, or None if it was not lost."""
-    of_node = [
-        at for at, fact in enumerate(facts) if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)
+    indexes = [
+        index
+        for index, fact in enumerate(facts)
+        if fact.node == node and fact.kind in (EntryKind.LOST, EntryKind.UNHEARD)
     ]
-    return of_node[0] if any(facts[at].kind is EntryKind.LOST for at in of_node) else None
+    return indexes[0] if any(facts[index].kind is EntryKind.LOST for index in indexes) else None
 
 
-def _by_itself(fact: Fact) -> IncidentCause | None:
+def _own_cause(fact: Fact) -> IncidentCause | None:
     """Return the kind of cause that a fact is in itself, or None if it must follow from something else."""
     match fact.kind:
         case EntryKind.LOST | EntryKind.LAPSED:
@@ -121,26 +134,26 @@ def _by_itself(fact: Fact) -> IncidentCause | None:
             return IncidentCause.UNRECORDED
         case EntryKind.FAILED if fact.interval or fact.operation == "monitor":
             return IncidentCause.SERVICE
-        case EntryKind.FENCING if is_asked(fact.reason):
+        case EntryKind.FENCING if is_requested(fact.reason):
             return IncidentCause.ORDER
         case _:
             return None
 
 
-def _leaves(fact: Fact) -> bool:
-    return fact.kind is EntryKind.BEGUN and fact.operation in _LEAVES and not fact.is_device
+def _is_leaving_action(fact: Fact) -> bool:
+    return fact.kind is EntryKind.BEGUN and fact.operation in _LEAVING_OPERATIONS and not fact.is_device
 
 
-def _is_same(one: Fact, other: Fact) -> bool:
+def _is_same_command(earlier: Fact, later: Fact) -> bool:
     return (
-        one.kind is other.kind
-        and (one.by, one.why, one.node) == (other.by, other.why, other.node)
-        and other.at - one.at < SAME_NS
+        earlier.kind is later.kind
+        and (earlier.by, earlier.why, earlier.node) == (later.by, later.why, later.node)
+        and later.at - earlier.at < SAME_COMMAND_NS
     )
 
 
 QUIET_NS = 15 * SECOND  # after this long without activity, the next fact has its own cause
-LONGEST_NS = 600 * SECOND  # how long an action counts as in flight; its result may have been lost
+IN_FLIGHT_MAX_NS = 600 * SECOND  # how long an action counts as in flight; its result may have been lost
 _ORIGINS = frozenset(
     {
         EntryKind.LOST,
@@ -156,7 +169,7 @@ _ORIGINS = frozenset(
 _QUIET = frozenset(
     {EntryKind.ATTRIBUTE, EntryKind.CONFIGURED, EntryKind.SEEN, EntryKind.UNHEARD}
 )  # these do not count as activity, because they can occur at any time
-_COMES = frozenset({"start", "promote", "migrate_from"})
+_ARRIVING_OPERATIONS = frozenset({"start", "promote", "migrate_from"})
 _SILENCE = frozenset({EntryKind.LOST, EntryKind.UNRECORDED})  # these began some time before they were reported
 _FENCING = "fencing"
 
@@ -176,7 +189,7 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     is_cut: bool = False  # The reporting node went down before the incident was over.
 
     @property
-    def goes_on(self) -> bool:
+    def is_ongoing(self) -> bool:
         return self.ends is None and not self.is_cut
 
     @property
@@ -200,45 +213,49 @@ class Incident(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def down(self) -> tuple[Interruption, ...]:
         """Return the interruptions that have not ended."""
-        return tuple(each for each in self.interruptions if each.until is None)
+        return tuple(interruption for interruption in self.interruptions if interruption.until is None)
 
     def concerns(self, resource: str) -> bool:
-        return any(resource in (fact.resource, plain(fact.resource)) for fact in self.facts) or any(
-            resource == each.resource for each in self.interruptions
+        return any(resource in (fact.resource, primitive_name(fact.resource)) for fact in self.facts) or any(
+            resource == interruption.resource for interruption in self.interruptions
         )
 
 
 def incidents(facts: Iterable[Fact]) -> list[Incident]:
     """Group facts into incidents, and return these in the order in which they begin."""
-    teller = _Teller()
+    builder = _IncidentBuilder()
     for fact in facts:
-        teller.hear(fact)
-    return sorted(teller.all(), key=lambda one: one.begins)
+        builder.add_fact(fact)
+    return sorted(builder.finish_all(), key=lambda incident: incident.begins)
 
 
-def chosen(found: Sequence[Incident], at: int | None) -> Incident | None:
+def select_incident(candidates: Sequence[Incident], at: int | None) -> Incident | None:
     """Return the incident that is nearest to the time `at`. Without a time, return the last ongoing one, else the last
     one.
     """
-    if not found:
+    if not candidates:
         return None
     if at is None:
-        return next((one for one in reversed(found) if one.goes_on), found[-1])
+        return next((incident for incident in reversed(candidates) if incident.is_ongoing), candidates[-1])
     return min(
-        found,
-        key=lambda one: 0 if one.begins <= at <= one.last_at else min(abs(one.begins - at), abs(one.last_at - at)),
+        candidates,
+        key=lambda incident: (
+            0
+            if incident.begins <= at <= incident.last_at
+            else min(abs(incident.begins - at), abs(incident.last_at - at))
+        ),
     )
 
 
-class _Story:
+class _Draft:
     """An incident that is still collecting facts."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
         self.gaps: list[Gap] = []
-        self.news_at = 0
+        self.last_activity_at = 0
         # start times of actions and fencings, by (resource, node, operation)
-        self.works: dict[tuple[str, str, str], int] = {}
+        self.in_flight: dict[tuple[str, str, str], int] = {}
         self.lost: set[str] = set()  # lost nodes that are not yet known to be stopped
         self.off: set[str] = set()  # nodes known to be stopped, whose silence is therefore no new loss
         self.broken: set[str] = set()  # fence devices that have failed
@@ -247,119 +264,123 @@ class _Story:
         self.facts.append(fact)
         self.gaps += gaps
         if fact.kind not in _QUIET:
-            self.news_at = fact.at
+            self.last_activity_at = fact.at
         match fact.kind:
             case EntryKind.BEGUN:
-                self.works[plain(fact.resource), fact.node, fact.operation] = fact.at
+                self.in_flight[primitive_name(fact.resource), fact.node, fact.operation] = fact.at
             case EntryKind.DONE | EntryKind.FAILED:
-                self.works.pop((plain(fact.resource), fact.node, fact.operation), None)
+                self.in_flight.pop((primitive_name(fact.resource), fact.node, fact.operation), None)
             case EntryKind.FENCING:
-                self.works["", fact.node, _FENCING] = fact.at
+                self.in_flight["", fact.node, _FENCING] = fact.at
             case EntryKind.NOT_FENCED:
-                self.works.pop(("", fact.node, _FENCING), None)
+                self.in_flight.pop(("", fact.node, _FENCING), None)
             case EntryKind.LOST if fact.node not in self.off:
                 self.lost.add(fact.node)
-            case _ if fact.kind in SETTLED and not (fact.kind is EntryKind.LAPSED and fact.is_alive):
+            case _ if fact.kind in LOSS_RESOLVED_KINDS and not (fact.kind is EntryKind.LAPSED and fact.is_alive):
                 self.lost.discard(fact.node)
                 (self.off.discard if fact.kind is EntryKind.BACK else self.off.add)(fact.node)
         is_gone = fact.kind is EntryKind.LOST and not fact.is_alive
         # no result will come from that node
         if is_gone or fact.kind in (EntryKind.FENCED, EntryKind.CONFIRMED):
-            self.works = {
-                key: at for key, at in self.works.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)
+            self.in_flight = {
+                key: at for key, at in self.in_flight.items() if key[1] != fact.node or (is_gone and key[2] == _FENCING)
             }
         if fact.is_device and fact.kind is EntryKind.FAILED:
             self.broken.add(fact.resource)
         elif fact.is_device and fact.kind is EntryKind.DONE:
             self.broken.discard(fact.resource)
 
-    def is_at_work(self, now: int) -> bool:
-        return any(now - at < LONGEST_NS for at in self.works.values())
+    def has_work_in_flight(self, now: int) -> bool:
+        return any(now - at < IN_FLIGHT_MAX_NS for at in self.in_flight.values())
 
     def is_over(self, now: int) -> bool:
-        return not (self.lost or self.broken or self.is_at_work(now) or any(gap.is_open for gap in self.gaps))
+        return not (self.lost or self.broken or self.has_work_in_flight(now) or any(gap.is_open for gap in self.gaps))
 
-    def is_fresh(self, now: int) -> bool:
-        return bool(self.facts) and now - (self.news_at or self.facts[-1].at) <= QUIET_NS
+    def is_recent(self, now: int) -> bool:
+        return bool(self.facts) and now - (self.last_activity_at or self.facts[-1].at) <= QUIET_NS
 
     def is_about(self, fact: Fact) -> bool:
         """Return whether a fact concerns a resource or node that keeps this incident open."""
-        name = plain(fact.resource)
+        name = primitive_name(fact.resource)
         if name:
-            is_open = name in self.broken or any(gap.is_open and gap.told.resource == name for gap in self.gaps)
-            return is_open or any(name == key[0] for key in self.works)
+            is_open = name in self.broken or any(gap.is_open and gap.interruption.resource == name for gap in self.gaps)
+            return is_open or any(name == key[0] for key in self.in_flight)
         return bool(fact.node) and (
-            fact.node in self.lost or any(fact.node == key[1] for key in self.works if key[2] == _FENCING)
+            fact.node in self.lost or any(fact.node == key[1] for key in self.in_flight if key[2] == _FENCING)
         )
 
-    def is_settled(self, now: int) -> bool:
+    def is_completed_request(self, now: int) -> bool:
         """Return whether a requested change has been completed and nothing went wrong."""
-        return self.is_over(now) and not self.is_wish and not any(map(is_trouble, self.facts))
+        return self.is_over(now) and not self.has_only_triggers and not any(map(is_problem, self.facts))
 
     @property
-    def is_wish(self) -> bool:
+    def has_only_triggers(self) -> bool:
         """Return whether it holds only triggers, so that nothing has resulted from them yet."""
-        return all(_is_wish(fact) for fact in self.facts)
+        return all(_is_trigger(fact) for fact in self.facts)
 
 
-class _Teller:
+class _IncidentBuilder:
     """Takes facts in time order and sorts them into incidents."""
 
     def __init__(self) -> None:
         self._serving = Serving()
-        self._stories: list[_Story] = []
-        self._told: list[Incident] = []
+        self._drafts: list[_Draft] = []
+        self._incidents: list[Incident] = []
         self._now = 0
 
-    def hear(self, fact: Fact) -> None:
+    def add_fact(self, fact: Fact) -> None:
         self._now = max(self._now, fact.at)
         if fact.kind is EntryKind.UNRECORDED:
-            self._finish(lambda story: True, is_cut=True)
+            self._finish(lambda draft: True, is_cut=True)
             self._serving = Serving()
         else:
-            self._finish(lambda story: story.is_over(fact.at) and not story.is_fresh(fact.at))
-        if fact.kind is EntryKind.SEEN and fact.rc in (RUNS, RUNS_PROMOTED) and (others := self._serving.others(fact)):
+            self._finish(lambda draft: draft.is_over(fact.at) and not draft.is_recent(fact.at))
+        if (
+            fact.kind is EntryKind.SEEN
+            and fact.rc in (RC_RUNNING, RC_RUNNING_PROMOTED)
+            and (others := self._serving.duplicate_nodes(fact))
+        ):
             nodes = tuple(sorted((*others, fact.node)))
-            fact = msgspec.structs.replace(fact, kind=EntryKind.TWICE, why=_both(nodes), nodes=nodes)
-        gaps = self._serving.heard(fact)
+            fact = msgspec.structs.replace(fact, kind=EntryKind.TWICE, why=_format_nodes(nodes), nodes=nodes)
+        gaps = self._serving.apply_fact(fact)
         if fact.kind is EntryKind.SEEN and gaps:  # it stopped while no monitor was watching
-            fact = msgspec.structs.replace(fact, kind=EntryKind.FAILED, why=RC_TEXT[RUNS_NOT])
+            fact = msgspec.structs.replace(fact, kind=EntryKind.FAILED, why=RC_TEXT[RC_NOT_RUNNING])
         if fact.kind not in (EntryKind.CONFIGURED, EntryKind.SEEN):
-            self._home(fact).add(fact, gaps)
+            self._draft_for(fact).add(fact, gaps)
 
-    def all(self) -> list[Incident]:
-        self._finish(lambda story: True)
-        return self._told
+    def finish_all(self) -> list[Incident]:
+        self._finish(lambda draft: True)
+        return self._incidents
 
-    def _home(self, fact: Fact) -> _Story:
+    def _draft_for(self, fact: Fact) -> _Draft:
         """Return the draft that a fact belongs to: the one about its service or node, else a recent one, else a new
         one.
         """
-        related = next((story for story in reversed(self._stories) if story.is_about(fact)), None)
-        fresh = next((story for story in reversed(self._stories) if story.is_fresh(fact.at)), None)
+        related = next((draft for draft in reversed(self._drafts) if draft.is_about(fact)), None)
+        recent = next((draft for draft in reversed(self._drafts) if draft.is_recent(fact.at)), None)
         if related is not None:
-            if fresh is not None and fresh is not related and fresh.is_wish and not _is_wish(fact):
-                related.facts += fresh.facts  # these triggers were a reaction to that incident
-                self._stories.remove(fresh)
+            if recent is not None and recent is not related and recent.has_only_triggers and not _is_trigger(fact):
+                related.facts += recent.facts  # these triggers were a reaction to that incident
+                self._drafts.remove(recent)
             return related
-        if fresh is not None and _comes_by_itself(fact) and fresh.is_settled(fact.at):
-            fresh = None  # that was a requested change, and it is complete
-        elif fresh is None and not _is_origin(fact):
-            fresh = next((story for story in reversed(self._stories) if story.is_at_work(fact.at)), None)
-        if fresh is None:
-            fresh = _Story()
-            self._stories.append(fresh)
-        return fresh
+        if recent is not None and _is_spontaneous(fact) and recent.is_completed_request(fact.at):
+            recent = None  # that was a requested change, and it is complete
+        elif recent is None and not _is_origin(fact):
+            recent = next((draft for draft in reversed(self._drafts) if draft.has_work_in_flight(fact.at)), None)
+        if recent is None:
+            recent = _Draft()
+            self._drafts.append(recent)
+        return recent
 
-    def _finish(self, is_due: Callable[[_Story], bool], *, is_cut: bool = False) -> None:
-        for story in [story for story in self._stories if is_due(story)]:
-            self._stories.remove(story)
-            if (incident := _told(story, self._now)) is not None:
+    def _finish(self, is_due: Callable[[_Draft], bool], *, is_cut: bool = False) -> None:
+        for draft in [draft for draft in self._drafts if is_due(draft)]:
+            self._drafts.remove(draft)
+            if (incident := _build_incident(draft, self._now)) is not None:
                 is_cut_off = is_cut and incident.ends is None
-                self._told.append(msgspec.structs.replace(incident, is_cut=True) if is_cut_off else incident)
+                self._incidents.append(msgspec.structs.replace(incident, is_cut=True) if is_cut_off else incident)
 
 
-def _both(nodes: Sequence[str]) -> str:
+def _format_nodes(nodes: Sequence[str]) -> str:
     *first, last = nodes
     return f"{', '.join(first)} and {last}"
 
@@ -369,55 +390,57 @@ def _is_origin(fact: Fact) -> bool:
     return fact.kind in _ORIGINS or (fact.kind is EntryKind.FAILED and bool(fact.interval))
 
 
-def _told(story: _Story, now: int) -> Incident | None:
+def _build_incident(draft: _Draft, now: int) -> Incident | None:
     """Build the incident from a draft. Return None if nothing went wrong and nothing moved."""
-    facts = story.facts
-    gaps = [gap.told for gap in story.gaps if not gap.is_void]
-    if not (any(map(is_trouble, facts)) or _has_moved(facts) or any(gap.until is None for gap in gaps)):
+    facts = draft.facts
+    gaps = [gap.interruption for gap in draft.gaps if not gap.is_void]
+    if not (any(map(is_problem, facts)) or _has_moved(facts) or any(gap.until is None for gap in gaps)):
         return None
-    place, cause = _first_cause(facts)
-    facts = facts[place:]
+    first_index, cause = _first_cause(facts)
+    facts = facts[first_index:]
     begins = min((fact.well_at for fact in facts if fact.kind in _SILENCE and fact.well_at), default=facts[0].at)
     begins = min(begins, facts[0].at, *(fact.onset.at for fact in facts if fact.onset is not None))
-    interruptions = tuple(in_order(gap for gap in gaps if gap.noticed >= begins))
-    works = story.is_at_work(now)
-    is_over = not (works or story.lost or story.broken or any(gap.until is None for gap in interruptions))
+    interruptions = tuple(sort_interruptions(gap for gap in gaps if gap.noticed >= begins))
+    is_busy = draft.has_work_in_flight(now)
+    is_over = not (is_busy or draft.lost or draft.broken or any(gap.until is None for gap in interruptions))
     return Incident(
         cause=cause,
         facts=tuple(facts),
         begins=begins,
-        ends=_ends(facts, interruptions) if is_over else None,
+        ends=_end_time(facts, interruptions) if is_over else None,
         interruptions=interruptions,
-        owed=tuple(sorted(story.lost)),
-        works=works,
+        owed=tuple(sorted(draft.lost)),
+        works=is_busy,
     )
 
 
 def _has_moved(facts: Sequence[Fact]) -> bool:
     done = [fact for fact in facts if fact.kind is EntryKind.DONE]
-    left = {(fact.resource, fact.node) for fact in done if fact.operation in ("stop", "migrate_to")}
-    came = [(fact.resource, fact.node) for fact in done if fact.operation in _COMES]
-    return any(name == resource and at != node for name, at in came for resource, node in left)
+    departures = {(fact.resource, fact.node) for fact in done if fact.operation in ("stop", "migrate_to")}
+    arrivals = [(fact.resource, fact.node) for fact in done if fact.operation in _ARRIVING_OPERATIONS]
+    return any(
+        name == resource and target_node != node for name, target_node in arrivals for resource, node in departures
+    )
 
 
-def _ends(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
+def _end_time(facts: Sequence[Fact], interruptions: Iterable[Interruption]) -> int:
     """Return the time at which an incident ends, which is that of its last relevant fact or interruption.
 
     Actions on a node that has rebooted in the meantime do not count.
     """
-    ends, booted, off = facts[0].at, set(), set()
+    end_time, booted, off = facts[0].at, set(), set()
     for fact in facts:
         if fact.kind is EntryKind.BACK:
-            is_news = fact.node not in off
+            is_relevant = fact.node not in off
             off.discard(fact.node)
             if fact.is_booted:
                 booted.add(fact.node)
-        elif fact.kind in SETTLED:
-            is_news = True
+        elif fact.kind in LOSS_RESOLVED_KINDS:
+            is_relevant = True
             off.add(fact.node)
         elif fact.kind is EntryKind.DONE:
-            is_news = not fact.is_device and fact.node not in booted
+            is_relevant = not fact.is_device and fact.node not in booted
         else:
-            is_news = fact.kind in TROUBLES and not (fact.kind is EntryKind.LOST and fact.node in off)
-        ends = fact.at if is_news else ends
-    return max([ends, *(each.until for each in interruptions if each.until is not None)])
+            is_relevant = fact.kind in PROBLEM_KINDS and not (fact.kind is EntryKind.LOST and fact.node in off)
+        end_time = fact.at if is_relevant else end_time
+    return max([end_time, *(interruption.until for interruption in interruptions if interruption.until is not None)])

@@ -22,13 +22,13 @@ from quorate.model.masked_urls import mask_urls
 from quorate.model.options import CLUSTER
 from quorate.model.sentences import Said, say
 from quorate.model.state.fencings import LAPSE
-from quorate.model.words import readable
-from quorate.tools.monitor.words import RC_TEXT, result
+from quorate.model.words import message_or_fallback
+from quorate.tools.monitor.words import RC_TEXT, result_message
 
 # What the configuration says should run, and what does run, in as much detail as incidents need.
 
 
-def plain(resource: str) -> str:
+def primitive_name(resource: str) -> str:
     """Return the primitive's name without the instance number."""
     return resource.partition(":")[0]
 
@@ -51,36 +51,39 @@ class Configured(msgspec.Struct, frozen=True, kw_only=True):
     runs: frozenset[Placement] | None = None  # What runs where; None if that is to be derived from the facts.
 
 
-def configured(ws: WorkingSet, *, with_places: bool = True) -> Configured:
-    wanted, lonely, promotable, ignored, runs = set(), set(), set(), set(), set()
+def summarize_configuration(ws: WorkingSet, *, with_placements: bool = True) -> Configured:
+    enabled, single_instance, promotable, ignored, placements = set(), set(), set(), set(), set()
     for top in ws.resources:
-        for each in primitives(top):
-            name = plain(each.history_id)
-            if each.is_fencing_device or each.removed:
+        for primitive in primitives(top):
+            name = primitive_name(primitive.history_id)
+            if primitive.is_fencing_device or primitive.removed:
                 continue
-            if each.target_role is not Role.STOPPED:
-                wanted.add(name)
+            if primitive.target_role is not Role.STOPPED:
+                enabled.add(name)
             if top.kind in (ResourceVariant.PRIMITIVE, ResourceVariant.GROUP):
-                lonely.add(name)
+                single_instance.add(name)
             if top.promotable:
                 promotable.add(name)
-            ignored |= {(name, op.name or "") for op in each.configured if op.xml.get("on-fail") == "ignore"}
-            runs |= {Placement(each.history_id, node.name, each.role is Role.PROMOTED) for node in each.running_on}
+            ignored |= {(name, op.name or "") for op in primitive.configured if op.xml.get("on-fail") == "ignore"}
+            placements |= {
+                Placement(primitive.history_id, node.name, primitive.role is Role.PROMOTED)
+                for node in primitive.running_on
+            }
     return Configured(
-        wanted=frozenset(wanted),
-        lonely=frozenset(lonely),
+        wanted=frozenset(enabled),
+        lonely=frozenset(single_instance),
         promotable=frozenset(promotable),
         ignored=frozenset(ignored),
-        runs=frozenset(runs) if with_places else None,
+        runs=frozenset(placements) if with_placements else None,
     )
 
 
-CHANGES = frozenset(
+STATE_CHANGING_OPERATIONS = frozenset(
     {"start", "stop", "promote", "demote", "migrate_to", "migrate_from"}
 )  # operations that change a resource's location or role
-RUNS, RUNS_NOT, RUNS_PROMOTED = 0, 7, 8  # OCF exit codes of a monitor
+RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED = 0, 7, 8  # OCF exit codes of a monitor
 
-_OF_THE_CLUSTER = (
+_DERIVED_ATTRIBUTE_PREFIXES = (
     "fail-count-",
     "last-failure-",
     "master-",
@@ -89,8 +92,8 @@ _OF_THE_CLUSTER = (
     "shutdown",
 )  # attributes that only reflect other events
 # attributes with which an operator instructs the cluster
-_OF_PEOPLE = frozenset({"standby", "maintenance", "terminate"})
-_ATTRIBUTES = frozenset(
+_OPERATOR_ATTRIBUTES = frozenset({"standby", "maintenance", "terminate"})
+_ATTRIBUTE_CHANGE_TAGS = frozenset(
     {
         "cib",
         "configuration",
@@ -188,10 +191,10 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
     """Yield the facts in a log entry. `names` maps node ids to node names."""
     match message:
         case entries.ActionRequest():
-            if not message.interval_ms and message.operation in CHANGES:
-                yield _of_action(at, message, EntryKind.BEGUN)
+            if not message.interval_ms and message.operation in STATE_CHANGING_OPERATIONS:
+                yield _action_fact(at, message, EntryKind.BEGUN)
         case entries.ActionResult():
-            yield from _of_result(at, message)
+            yield from _result_facts(at, message)
         case entries.FenceRequest(action="off" | "reboot"):
             yield Fact(
                 at=at,
@@ -239,13 +242,13 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
                 at=at, kind=EntryKind.LEAVES, node=message.node, by=message.user or "", signal=message.signal or None
             )
         case entries.Change() if not message.is_of_status and (message.command or message.user):
-            yield from _of_change(at, message, names or {})
-        case entries.AttributeUpdate() if not message.name.startswith(_OF_THE_CLUSTER):
+            yield from _change_facts(at, message, names or {})
+        case entries.AttributeUpdate() if not message.name.startswith(_DERIVED_ATTRIBUTE_PREFIXES):
             yield Fact(
                 at=at,
                 kind=EntryKind.ATTRIBUTE,
                 node=message.node,
-                why=_told(message.name, message.value),
+                why=_format_attribute(message.name, message.value),
                 by=message.user,
                 operation=message.name,
                 change=message,
@@ -254,21 +257,21 @@ def facts_of(at: int, message: entries.Message, names: Mapping[str, str] | None 
             return
 
 
-def is_order(fact: Fact) -> bool:
+def is_operator_request(fact: Fact) -> bool:
     """Return whether a fact is an operator's instruction to the cluster.
 
     Other attributes do not count, because agents write attributes too and the author is unknown.
     """
     return fact.kind in (EntryKind.COMMAND, EntryKind.LEAVES) or (
-        fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OF_PEOPLE
+        fact.kind is EntryKind.ATTRIBUTE and fact.operation in _OPERATOR_ATTRIBUTES
     )
 
 
-def _told(name: str, value: str | None) -> str:
+def _format_attribute(name: str, value: str | None) -> str:
     return f"{name} is {'gone' if value is None else mask_urls(value)}"
 
 
-def _of_action(at: int, message: entries.ActionRequest | entries.ActionResult, kind: EntryKind) -> Fact:
+def _action_fact(at: int, message: entries.ActionRequest | entries.ActionResult, kind: EntryKind) -> Fact:
     return Fact(
         at=at,
         kind=kind,
@@ -281,34 +284,38 @@ def _of_action(at: int, message: entries.ActionRequest | entries.ActionResult, k
     )
 
 
-def _of_result(at: int, message: entries.ActionResult) -> Iterator[Fact]:
+def _result_facts(at: int, message: entries.ActionResult) -> Iterator[Fact]:
     rc = effective_rc(message.rc)
     took = message.execution_ms * MILLISECOND
-    is_told = message.status == COMPLETE and rc in (RUNS, RUNS_NOT, RUNS_PROMOTED)
+    is_conclusive = message.status == COMPLETE and rc in (RC_RUNNING, RC_NOT_RUNNING, RC_RUNNING_PROMOTED)
     is_failure = has_failed(rc, message.status, message.key)
-    if message.operation == "monitor" and is_told and not (is_failure and (message.interval_ms or rc == RUNS_NOT)):
+    if (
+        message.operation == "monitor"
+        and is_conclusive
+        and not (is_failure and (message.interval_ms or rc == RC_NOT_RUNNING))
+    ):
         # a probe that finds the resource running has not failed
-        yield msgspec.structs.replace(_of_action(at, message, EntryKind.SEEN), rc=rc, took=took)
+        yield msgspec.structs.replace(_action_fact(at, message, EntryKind.SEEN), rc=rc, took=took)
     elif is_failure:
         began = at - took - message.queue_ms * MILLISECOND
-        onset = _of_event(at, message)
+        onset = _onset_fact(at, message)
         last_run = began - message.interval_ms * MILLISECOND if message.interval_ms else 0
         yield msgspec.structs.replace(
-            _of_action(at, message, EntryKind.FAILED),
+            _action_fact(at, message, EntryKind.FAILED),
             took=took,
             rc=rc,
             is_cut_off=message.status == TIMEOUT,
             said=message.output,
             why=message.reason or f"{RC_TEXT.get(message.rc, 'an unknown code')} (exit code {message.rc})",
-            told=_why(message),
+            told=_failure_message(message),
             onset=onset,
             well_at=last_run if onset is None else onset.at,
         )
-    elif message.operation in CHANGES:
-        yield msgspec.structs.replace(_of_action(at, message, EntryKind.DONE), took=took)
+    elif message.operation in STATE_CHANGING_OPERATIONS:
+        yield msgspec.structs.replace(_action_fact(at, message, EntryKind.DONE), took=took)
 
 
-def _of_event(at: int, message: entries.ActionResult) -> Fact | None:
+def _onset_fact(at: int, message: entries.ActionResult) -> Fact | None:
     event = message.event
     if event is msgspec.UNSET:
         return None
@@ -321,61 +328,61 @@ def _of_event(at: int, message: entries.ActionResult) -> Fact | None:
     )
 
 
-def _why(message: entries.ActionResult) -> Said:
-    return readable(message.said, message.reason) or say(
-        "reasons.said-code", why=result(message.rc, 0), code=message.rc
+def _failure_message(message: entries.ActionResult) -> Said:
+    return message_or_fallback(message.said, message.reason) or say(
+        "reasons.said-code", why=result_message(message.rc, 0), code=message.rc
     )
 
 
-def _of_change(at: int, message: entries.Change, names: Mapping[str, str]) -> Iterator[Fact]:
+def _change_facts(at: int, message: entries.Change, names: Mapping[str, str]) -> Iterator[Fact]:
     """Yield the facts for a configuration change.
 
     A change that only sets node attributes, or properties that are not cluster options, may come from an agent:
     database agents store their state that way. It yields ATTRIBUTE facts instead of a user's COMMAND.
     """
-    noted = _noted(message.xml)
-    if noted is None:
+    attributes = _changed_attributes(message.xml)
+    if attributes is None:
         if message.command:
             author = f"{message.user or 'root'}@{message.origin}"
             yield Fact(at=at, kind=EntryKind.COMMAND, by=author, why=mask_urls(message.command), change=message)
         return
-    for number, (node, name, value) in enumerate(noted):
-        change = None if number else message
+    for index, (node, name, value) in enumerate(attributes):
+        change = None if index else message
         yield Fact(
             at=at,
             kind=EntryKind.ATTRIBUTE,
             node=names.get(node, node),
             operation=name,
-            why=_told(name, value),
+            why=_format_attribute(name, value),
             change=change,
         )
 
 
-def may_be_of_an_agent(change: entries.Change) -> bool:
+def may_be_from_agent(change: entries.Change) -> bool:
     """Return whether an agent may have made the change. Database agents store their state in node attributes."""
-    return _noted(change.xml) is not None
+    return _changed_attributes(change.xml) is not None
 
 
-def _noted(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
+def _changed_attributes(xml: bytes | None) -> list[tuple[str, str, str | None]] | None:
     """Return (node, name, value) for each attribute that a change sets, or None if it changes anything else."""
     try:
         root = parse_fragment(xml) if xml else None
     except CibError:
         return None
-    if root is None or any(each.tag not in _ATTRIBUTES for each in root.iter()):
+    if root is None or any(element.tag not in _ATTRIBUTE_CHANGE_TAGS for element in root.iter()):
         return None
-    found = [
+    attributes = [
         (_node_of(pair), pair.get("name") or pair.get("id") or "", pair.get("value")) for pair in root.iter("nvpair")
     ]
-    return None if not found or any(_is_order(name) for _, name, _ in found) else found
+    return None if not attributes or any(_is_operator_setting(name) for _, name, _ in attributes) else attributes
 
 
-def _is_order(name: str) -> bool:
+def _is_operator_setting(name: str) -> bool:
     """Return whether an attribute or option is one with which operators instruct the cluster.
 
     `name` is its name or, for a deletion, its id, which ends with the name.
     """
-    return any(name == known or name.endswith(f"-{known}") for known in (*_OF_PEOPLE, *CLUSTER))
+    return any(name == known or name.endswith(f"-{known}") for known in (*_OPERATOR_ATTRIBUTES, *CLUSTER))
 
 
 def _node_of(pair: etree._Element) -> str:

@@ -16,18 +16,18 @@ from lxml import etree
 from quorate.core.scheduler.working_set import WorkingSet
 from quorate.model import entries
 from quorate.model.cib.copies import copies
-from quorate.model.cib.failures import failed_resource, is_asked
+from quorate.model.cib.failures import failed_resource, is_requested
 from quorate.model.cib.status import PENDING
 from quorate.model.cib.status_marks import exit_reason
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
 from quorate.model.state.fencings import MANUAL
 
-from .account import SETTLED
-from .entries import CHANGES, EntryKind, Fact, Placement, configured, facts_of
+from .account import LOSS_RESOLVED_KINDS
+from .entries import STATE_CHANGING_OPERATIONS, EntryKind, Fact, Placement, facts_of, summarize_configuration
 
-TAKEOVER_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
-_LEAVES = frozenset({"stop", "demote", "monitor"})
+FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
+_OPERATIONS_ON_RUNNING = frozenset({"stop", "demote", "monitor"})
 # The order of facts that have the same time.
 _ORDER = (
     EntryKind.LOST,
@@ -45,30 +45,41 @@ def facts(reply: StatusReply, ws: WorkingSet) -> list[Fact]:
 
     The `key` of a LOST fact is the node's boot id.
     """
-    actions = list(_of_actions(ws.cib))
-    found = [*actions, *_of_copies(ws.cib), *_of_fences(reply.fences), *_of_nodes(reply), *_returns(reply, actions)]
-    latest = max((fact.at for fact in found), default=0)
-    found = [fact if fact.at else msgspec.structs.replace(fact, at=latest) for fact in found]
-    settled = {fact.at // SECOND for fact in found if fact.kind in SETTLED}
-    lost = {fact.at // SECOND for fact in found if fact.kind is EntryKind.LOST} - settled
-    found.sort(key=lambda fact: _order(fact, lost))
-    known = configured(ws, with_places=False)
-    before = msgspec.structs.replace(known, lonely=frozenset(), runs=frozenset(_before(found, known.lonely)))
-    return [Fact(at=min((fact.at for fact in found), default=0), kind=EntryKind.CONFIGURED, configured=before), *found]
+    actions = list(_history_facts(ws.cib))
+    all_facts = [
+        *actions,
+        *_duplicate_facts(ws.cib),
+        *_fencing_facts(reply.fences),
+        *_node_facts(reply),
+        *_rejoin_facts(reply, actions),
+    ]
+    latest = max((fact.at for fact in all_facts), default=0)
+    all_facts = [fact if fact.at else msgspec.structs.replace(fact, at=latest) for fact in all_facts]
+    resolved_seconds = {fact.at // SECOND for fact in all_facts if fact.kind in LOSS_RESOLVED_KINDS}
+    loss_seconds = {fact.at // SECOND for fact in all_facts if fact.kind is EntryKind.LOST} - resolved_seconds
+    all_facts.sort(key=lambda fact: _sort_key(fact, loss_seconds))
+    summary = summarize_configuration(ws, with_placements=False)
+    before = msgspec.structs.replace(
+        summary, lonely=frozenset(), runs=frozenset(_initial_placements(all_facts, summary.lonely))
+    )
+    return [
+        Fact(at=min((fact.at for fact in all_facts), default=0), kind=EntryKind.CONFIGURED, configured=before),
+        *all_facts,
+    ]
 
 
-def _order(fact: Fact, lost: set[int]) -> tuple[int, bool, int, int]:
+def _sort_key(fact: Fact, loss_seconds: set[int]) -> tuple[int, bool, int, int]:
     """Return the sort key of a fact. Times are accurate only to the second.
 
     `loss_seconds` are the seconds in which a node was lost and no failover could begin yet. Actions in such a second
     came before the loss.
     """
     second = fact.at // SECOND
-    is_later = not (second in lost and fact.resource)
+    is_later = not (second in loss_seconds and fact.resource)
     return second, is_later, fact.at, _ORDER.index(fact.kind) if fact.kind in _ORDER else len(_ORDER)
 
 
-def _of_actions(cib: etree._Element) -> Iterator[Fact]:
+def _history_facts(cib: etree._Element) -> Iterator[Fact]:
     """Yield the facts in the operation history.
 
     A pending action has no time yet and gets the time 0. Nothing counts as pending on an offline node.
@@ -78,14 +89,14 @@ def _of_actions(cib: etree._Element) -> Iterator[Fact]:
             seen: set[tuple[str | None, str | None]] = set()  # a failure may be recorded twice
             for record in resource.iterchildren("lrm_rsc_op"):
                 name = record.get("operation"), record.get("call-id")
-                began = _number(record, "last-rc-change") * SECOND
-                is_under_way = state.get("crmd") == "online" and record.get("op-status") == str(PENDING)
-                if (began or is_under_way) and name not in seen:
+                began = _int_attribute(record, "last-rc-change") * SECOND
+                is_pending = state.get("crmd") == "online" and record.get("op-status") == str(PENDING)
+                if (began or is_pending) and name not in seen:
                     seen.add(name)
-                    yield from _of_action(began, _result(record, resource, state.get("uname") or ""))
+                    yield from _action_facts(began, _result(record, resource, state.get("uname") or ""))
 
 
-def _of_action(began: int, result: entries.ActionResult) -> Iterator[Fact]:
+def _action_facts(began: int, result: entries.ActionResult) -> Iterator[Fact]:
     first = Fact(
         at=began,
         kind=EntryKind.BEGUN,
@@ -95,7 +106,7 @@ def _of_action(began: int, result: entries.ActionResult) -> Iterator[Fact]:
         key=result.key,
         is_device=result.agent_class == "stonith",
     )
-    if result.operation in CHANGES and not result.interval_ms:
+    if result.operation in STATE_CHANGING_OPERATIONS and not result.interval_ms:
         yield first
     if result.status != PENDING:
         yield from facts_of(began + result.execution_ms * MILLISECOND, result)
@@ -111,38 +122,38 @@ def _result(record: etree._Element, resource: etree._Element, node: str) -> entr
         provider=resource.get("provider"),
         agent=resource.get("type") or "",
         operation=record.get("operation") or "",
-        interval_ms=_number(record, "interval"),
-        rc=_number(record, "rc-code"),
-        status=_number(record, "op-status"),
-        call_id=_number(record, "call-id"),
+        interval_ms=_int_attribute(record, "interval"),
+        rc=_int_attribute(record, "rc-code"),
+        status=_int_attribute(record, "op-status"),
+        call_id=_int_attribute(record, "call-id"),
         reason=record.get("exit-reason") or "",
-        execution_ms=_number(record, "exec-time"),
-        said=entries.coded(exit_reason(record)),
+        execution_ms=_int_attribute(record, "exec-time"),
+        said=entries.localized_field(exit_reason(record)),
     )
 
 
-def _number(record: etree._Element, name: str) -> int:
+def _int_attribute(record: etree._Element, name: str) -> int:
     try:
         return int(record.get(name) or 0)
     except ValueError:
         return 0
 
 
-def _of_copies(cib: etree._Element) -> Iterator[Fact]:
+def _duplicate_facts(cib: etree._Element) -> Iterator[Fact]:
     """Yield a fact for each resource that was found running on several nodes."""
-    for found in copies(cib):
-        at = found.at * SECOND
+    for duplicate in copies(cib):
+        at = duplicate.at * SECOND
         yield Fact(
             at=at,
             kind=EntryKind.TWICE,
-            node=found.holders[0],
-            resource=found.resource,
+            node=duplicate.holders[0],
+            resource=duplicate.resource,
             operation="monitor",
-            nodes=found.nodes,
+            nodes=duplicate.nodes,
         )
 
 
-def _of_fences(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
+def _fencing_facts(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
     for fence in fences:
         request = entries.FenceRequest(
             id=fence.id,
@@ -157,7 +168,7 @@ def _of_fences(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
             delay_ms=0,
             cause=fence.cause,
             at=fence.began_at,
-            said=entries.coded(fence.why),
+            said=entries.localized_field(fence.why),
         )
         yield from facts_of(fence.began_at * SECOND, request)
         if fence.ended_at:
@@ -172,28 +183,28 @@ def _of_fences(fences: Iterable[FenceRecord]) -> Iterator[Fact]:
                 by_hand=fence.device == MANUAL,
                 reason=fence.reason,
                 at=fence.ended_at,
-                said=entries.coded(fence.outcome),
+                said=entries.localized_field(fence.outcome),
             )
             yield from facts_of(fence.ended_at * SECOND, result)
 
 
-def _of_nodes(reply: StatusReply) -> Iterator[Fact]:
+def _node_facts(reply: StatusReply) -> Iterator[Fact]:
     boots = {node.name: node.boot_id for node in reply.nodes}
     known = {(loss.node, loss.boot_id) for loss in reply.losses}
     for loss in reply.losses:
-        yield from _of_loss(loss, is_booted=boots.get(loss.node) != loss.boot_id)
+        yield from _loss_facts(loss, is_booted=boots.get(loss.node) != loss.boot_id)
     for node in reply.nodes:
         if node.lost_at and (node.name, node.boot_id) not in known:
             known.add((node.name, node.boot_id))
-            yield _lost(node.name, node.boot_id, node.lost_at)
+            yield _lost_fact(node.name, node.boot_id, node.lost_at)
     for fence in reply.fences:  # all that remains of a resolved loss is its fencing, which followed at once
-        is_of_loss = fence.action != "on" and not is_asked(fence.why) and not failed_resource(fence.why)
-        if is_of_loss and (fence.target, fence.boot_id) not in known:
+        is_after_loss = fence.action != "on" and not is_requested(fence.why) and not failed_resource(fence.why)
+        if is_after_loss and (fence.target, fence.boot_id) not in known:
             known.add((fence.target, fence.boot_id))
-            yield _lost(fence.target, fence.boot_id, fence.began_at)
+            yield _lost_fact(fence.target, fence.boot_id, fence.began_at)
 
 
-def _returns(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
+def _rejoin_facts(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
     """Yield a fact for each fenced node that rejoined. The rejoin is not recorded, so it is inferred from the first
     later action there.
     """
@@ -206,15 +217,15 @@ def _returns(reply: StatusReply, actions: list[Fact]) -> Iterator[Fact]:
                 yield Fact(at=back, kind=EntryKind.BACK, node=fence.target, is_booted=True, well_at=off_at)
 
 
-def _lost(node: str, boot_id: str, at: int) -> Fact:
+def _lost_fact(node: str, boot_id: str, at: int) -> Fact:
     return Fact(at=at * SECOND, kind=EntryKind.LOST, node=node, key=boot_id)
 
 
-def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
-    yield _lost(loss.node, loss.boot_id, loss.lost_at)
+def _loss_facts(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
+    yield _lost_fact(loss.node, loss.boot_id, loss.lost_at)
     if loss.word:
-        word = entries.TakeoverWord(request="", node=loss.node, boot_id=loss.boot_id, word=loss.word, user=loss.by)
-        yield from facts_of(loss.said_at * SECOND, word)
+        decision = entries.TakeoverWord(request="", node=loss.node, boot_id=loss.boot_id, word=loss.word, user=loss.by)
+        yield from facts_of(loss.said_at * SECOND, decision)
     if loss.lapsed_at:
         yield from facts_of(loss.lapsed_at * SECOND, entries.PeerLapsed(node=loss.node, boot_id=loss.boot_id, cause=""))
     if loss.back_at:
@@ -227,34 +238,40 @@ def _of_loss(loss: Loss, *, is_booted: bool) -> Iterator[Fact]:
         )
 
 
-def _before(found: list[Fact], lonely: frozenset[str]) -> Iterator[Placement]:
+def _initial_placements(all_facts: list[Fact], single_instance: frozenset[str]) -> Iterator[Placement]:
     """Yield where resources ran before the first fact.
 
     A resource that was stopped or failed on a node had been running there. A resource that was started after the loss
     of another node, and stopped nowhere, had been running on the lost node.
     """
     first: dict[tuple[str, str], Fact] = {}
-    for fact in found:
+    for fact in all_facts:
         if fact.resource and not fact.is_device:
             first.setdefault((fact.resource, fact.node), fact)
-    held = {
-        place
-        for place, fact in first.items()
-        if fact.operation in _LEAVES and fact.kind in (EntryKind.BEGUN, EntryKind.FAILED)
+    occupied = {
+        placement
+        for placement, fact in first.items()
+        if fact.operation in _OPERATIONS_ON_RUNNING and fact.kind in (EntryKind.BEGUN, EntryKind.FAILED)
     }
-    yield from (Placement(resource, node) for resource, node in held)
-    gone = [fact for fact in found if fact.kind in (EntryKind.LOST, EntryKind.FENCED)]
+    yield from (Placement(resource, node) for resource, node in occupied)
+    node_losses = [fact for fact in all_facts if fact.kind in (EntryKind.LOST, EntryKind.FENCED)]
     starts = [
-        fact for fact in found if fact.kind is EntryKind.DONE and fact.operation == "start" and fact.resource in lonely
+        fact
+        for fact in all_facts
+        if fact.kind is EntryKind.DONE and fact.operation == "start" and fact.resource in single_instance
     ]
     for start in starts:
-        off = next(
-            (fact for fact in reversed(gone) if fact.node != start.node and 0 <= start.at - fact.at <= TAKEOVER_NS),
+        loss = next(
+            (
+                fact
+                for fact in reversed(node_losses)
+                if fact.node != start.node and 0 <= start.at - fact.at <= FAILOVER_WINDOW_NS
+            ),
             None,
         )
         if (
-            off is not None
-            and not any(resource == start.resource for resource, _ in held)
-            and (start.resource, off.node) not in first
+            loss is not None
+            and not any(resource == start.resource for resource, _ in occupied)
+            and (start.resource, loss.node) not in first
         ):
-            yield Placement(start.resource, off.node)
+            yield Placement(start.resource, loss.node)

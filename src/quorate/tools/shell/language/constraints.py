@@ -19,9 +19,9 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean
 
 from .kinds import Element
-from .lexer import Words
+from .lexer import TokenCursor
 from .resources import set_id
-from .sets import Context, pair_of, rule, score_value
+from .sets import Context, pair_of, parse_rule, score_value
 
 ROLES = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave")
 ACTIONS = ("start", "stop", "promote", "demote")
@@ -46,7 +46,7 @@ def _boolean(text: str) -> str | None:
     return None if value is None else str(value).lower()
 
 
-def _split(words: Words, text: str, allowed: Sequence[str], what: str) -> tuple[str, str]:
+def _split_suffix(cursor: TokenCursor, text: str, allowed: Sequence[str], expected: str) -> tuple[str, str]:
     """Split `rsc:role` or `rsc:action`, and return the suffix in its canonical spelling ("" if there is none).
 
     `expected` describes the suffix in error messages.
@@ -54,68 +54,68 @@ def _split(words: Words, text: str, allowed: Sequence[str], what: str) -> tuple[
     name, colon, suffix = text.partition(":")
     if not colon:
         return name, ""
-    proper = next((each for each in allowed if each.lower() == suffix.lower()), None)
-    if proper is None:
-        raise words.error(f"{suffix!r} is not {what}", near=text, remedy=f"one of {', '.join(allowed)}")
-    return name, proper
+    canonical = next((choice for choice in allowed if choice.lower() == suffix.lower()), None)
+    if canonical is None:
+        raise cursor.error(f"{suffix!r} is not {expected}", near=text, remedy=f"one of {', '.join(allowed)}")
+    return name, canonical
 
 
-def _apart(tokens: list[str]) -> list[str]:
+def _split_brackets(tokens: list[str]) -> list[str]:
     """Return the tokens with each bracket that touches a name split off as a token of its own."""
     return [part for text in tokens for part in _BRACKETS.findall(text) or [text]]
 
 
-def _sets(words: Words, tokens: list[str], attribute: str, allowed: Sequence[str]) -> list[Element]:
+def _parse_sets(cursor: TokenCursor, tokens: list[str], attribute: str, allowed: Sequence[str]) -> list[Element]:
     """Parse resource sets from the tokens between `{` and `}`, or after the score. `attribute` is "role" or "action"."""
-    found: list[_Set] = []
+    resource_sets: list[_Set] = []
     current: _Set | None = None
-    opened = ""
+    open_bracket = ""
     for text in tokens:
         if text in ("(", "["):
-            if opened:
-                raise words.error("resource sets cannot be nested", near=text)
-            opened, current = text, None
+            if open_bracket:
+                raise cursor.error("resource sets cannot be nested", near=text)
+            open_bracket, current = text, None
         elif text in (")", "]"):
-            if {"(": ")", "[": "]"}.get(opened) != text:
-                raise words.error("there is no opening bracket for this", near=text)
+            if {"(": ")", "[": "]"}.get(open_bracket) != text:
+                raise cursor.error("there is no opening bracket for this", near=text)
             if current is None:
-                raise words.error("a resource set is empty", near=text)
-            opened, current = "", None
+                raise cursor.error("a resource set is empty", near=text)
+            open_bracket, current = "", None
         elif (pair := pair_of(text)) is not None:
             if current is None or pair[0] not in _SET_ATTRIBUTES or _boolean(pair[1]) is None:
-                raise words.error(
+                raise cursor.error(
                     "is not an attribute of a resource set",
                     near=text,
                     remedy="sequential=true|false or require-all=true|false",
                 )
             current.attributes[pair[0]] = _boolean(pair[1]) or ""
         else:
-            what = "an action" if attribute == "action" else "a role"
-            member = _split(words, text, allowed, what)
+            expected = "an action" if attribute == "action" else "a role"
+            member = _split_suffix(cursor, text, allowed, expected)
             if current is None or current.members[0][1] != member[1]:
-                current = _Set(opened=opened)
-                found.append(current)
+                current = _Set(opened=open_bracket)
+                resource_sets.append(current)
             current.members.append(member)
-    if opened:
-        raise words.error("a bracket is not closed", near=tokens[-1] if tokens else None)
-    if not found:
-        raise words.error("a resource set is empty")
-    return [_set_element(each, attribute) for each in found]
+    if open_bracket:
+        raise cursor.error("a bracket is not closed", near=tokens[-1] if tokens else None)
+    if not resource_sets:
+        raise cursor.error("a resource set is empty")
+    return [_set_element(resource_set, attribute) for resource_set in resource_sets]
 
 
-def _set_element(found: _Set, attribute: str) -> Element:
+def _set_element(resource_set: _Set, attribute: str) -> Element:
     element = etree.Element("resource_set")
-    values = {"require-all": "false"} if found.opened == "[" else {}
-    if found.opened:
+    values = {"require-all": "false"} if resource_set.opened == "[" else {}
+    if resource_set.opened:
         values["sequential"] = "false"
-    values |= found.attributes
+    values |= resource_set.attributes
     for name, value in values.items():
         if value == "false":
             element.set(name, value)
-    role = found.members[0][1]
+    role = resource_set.members[0][1]
     if role:
         element.set(attribute, role)
-    for id, _ in found.members:
+    for id, _ in resource_set.members:
         etree.SubElement(element, "resource_ref", id=id)
     return element
 
@@ -125,101 +125,103 @@ def _is_simple(tokens: list[str], count: int) -> bool:
     return len(tokens) == count and not any(t in ("(", ")", "[", "]") or pair_of(t) for t in tokens)
 
 
-def location(words: Words, context: Context) -> Element:
-    words.need(2, "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...")
+def parse_location(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID RESOURCE|/PATTERN/|{ SET } [role=...] SCORE: NODE | rule ...")
     element = etree.Element("rsc_location")
-    set_id(element, words)
-    _located(words, element)
-    while (text := words.peek()) is not None:
+    set_id(element, cursor)
+    _parse_location_target(cursor, element)
+    while (text := cursor.peek()) is not None:
         pair = pair_of(text.removeprefix("$"))
         if pair is None or pair[0] not in ("role", "resource-discovery"):
             break
-        words.take("an attribute")
+        cursor.take("an attribute")
         element.set(*pair)
-    if words.keyword("rule"):
-        element.append(rule(words, context))
-        while words.keyword("rule"):
-            element.append(rule(words, context))
+    if cursor.take_keyword("rule"):
+        element.append(parse_rule(cursor, context))
+        while cursor.take_keyword("rule"):
+            element.append(parse_rule(cursor, context))
     else:
-        score = words.take_if(lambda word: _SCORED.fullmatch(word) is not None)
+        score = cursor.take_if(lambda word: _SCORED.fullmatch(word) is not None)
         if score is None:
-            raise words.error("expected SCORE: NODE or rule ...", near=words.peek())
+            raise cursor.error("expected SCORE: NODE or rule ...", near=cursor.peek())
         kind, value = score_value(score[:-1])
         if kind != "score":
-            raise words.error("is no score", near=score, remedy="a number, inf or -inf; in a rule also an attribute")
+            raise cursor.error("is no score", near=score, remedy="a number, inf or -inf; in a rule also an attribute")
         element.set("score", value)
-        element.set("node", words.take("the node"))
-    words.done()
+        element.set("node", cursor.take("the node"))
+    cursor.expect_end()
     return element
 
 
-def _located(words: Words, element: Element) -> None:
+def _parse_location_target(cursor: TokenCursor, element: Element) -> None:
     """Parse what a location constraint applies to: resource sets, a /pattern/ or a single resource."""
-    tokens = words.braced()
+    tokens = cursor.take_braced()
     if tokens is not None:
-        element.extend(_sets(words, _apart(tokens), "role", ROLES))
+        element.extend(_parse_sets(cursor, _split_brackets(tokens), "role", ROLES))
         return
-    text = words.take("a resource")
+    text = cursor.take("a resource")
     pattern = _PATTERN.fullmatch(text)
     if pattern:
         element.set("rsc-pattern", pattern[1])
     else:
-        if any(letter.isspace() or letter in "{}()[]/" for letter in text):
-            raise words.error("expected a resource", near=text)
+        if any(char.isspace() or char in "{}()[]/" for char in text):
+            raise cursor.error("expected a resource", near=text)
         element.set("rsc", text)
 
 
-def colocation(words: Words, context: Context) -> Element:
-    words.need(2, "ID SCORE: RESOURCE[:ROLE] WITH-RESOURCE[:ROLE] | SETS [node-attribute=...]")
+def parse_colocation(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID SCORE: RESOURCE[:ROLE] WITH-RESOURCE[:ROLE] | SETS [node-attribute=...]")
     element = etree.Element("rsc_colocation")
-    set_id(element, words)
-    score = words.take_if(lambda word: _SCORED.fullmatch(word) is not None and word[-1] == ":")
+    set_id(element, cursor)
+    score = cursor.take_if(lambda word: _SCORED.fullmatch(word) is not None and word[-1] == ":")
     if score is None:
-        raise words.error("expected SCORE:", near=words.peek(), remedy="write inf: for a must, -inf: for never")
+        raise cursor.error("expected SCORE:", near=cursor.peek(), remedy="write inf: for a must, -inf: for never")
     kind, value = score_value(score[:-1])
     if kind != "score":
-        raise words.error("is no score", near=score, remedy="a number, inf or -inf")
+        raise cursor.error("is no score", near=score, remedy="a number, inf or -inf")
     element.set(kind, value)
-    tokens = _apart(words.rest())
-    _trailing(words, tokens, element, {"node-attribute": None, "influence": ("true", "false")})
+    tokens = _split_brackets(cursor.take_rest())
+    _take_trailing_attributes(cursor, tokens, element, {"node-attribute": None, "influence": ("true", "false")})
     if _is_simple(tokens, 2):
         for text, attribute in zip(tokens, ("rsc", "with-rsc"), strict=True):
-            name, role = _split(words, text, ROLES, "a role")
+            name, role = _split_suffix(cursor, text, ROLES, "a role")
             element.set(attribute, name)
             if role:
                 element.set(f"{attribute}-role", role)
         return element
     if not tokens:
-        raise words.error("expected two resources, or sets of them")
+        raise cursor.error("expected two resources, or sets of them")
     if "node-attribute" in element.attrib:
-        raise words.error("node-attribute cannot stand with resource sets", remedy="write a constraint for each pair")
-    element.extend(_sets(words, tokens, "role", ROLES))
+        raise cursor.error("node-attribute cannot stand with resource sets", remedy="write a constraint for each pair")
+    element.extend(_parse_sets(cursor, tokens, "role", ROLES))
     return element
 
 
-def order(words: Words, context: Context) -> Element:
-    words.need(2, "ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]")
+def parse_order(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(
+        2, "ID [Mandatory:|Optional:|Serialize:] FIRST[:ACTION] THEN[:ACTION] | SETS [symmetrical=...]"
+    )
     element = etree.Element("rsc_order")
-    set_id(element, words)
-    kind = words.take_if(lambda word: word.endswith(":") and word not in (":",))
+    set_id(element, cursor)
+    kind = cursor.take_if(lambda word: word.endswith(":") and word not in (":",))
     if kind is not None:
-        element.set("kind", _kind(words, kind[:-1]))
-    tokens = _apart(words.rest())
-    _trailing(words, tokens, element, {"symmetrical": ("true", "false")})
+        element.set("kind", _order_kind(cursor, kind[:-1]))
+    tokens = _split_brackets(cursor.take_rest())
+    _take_trailing_attributes(cursor, tokens, element, {"symmetrical": ("true", "false")})
     if _is_simple(tokens, 2):
         for text, attribute in zip(tokens, ("first", "then"), strict=True):
-            name, action = _split(words, text, ACTIONS, "an action")
+            name, action = _split_suffix(cursor, text, ACTIONS, "an action")
             element.set(attribute, name)
             if action:
                 element.set(f"{attribute}-action", action)
         return element
     if not tokens:
-        raise words.error("expected two resources, or sets of them")
-    element.extend(_sets(words, tokens, "action", ACTIONS))
+        raise cursor.error("expected two resources, or sets of them")
+    element.extend(_parse_sets(cursor, tokens, "action", ACTIONS))
     return element
 
 
-def _kind(words: Words, text: str) -> str:
+def _order_kind(cursor: TokenCursor, text: str) -> str:
     """Return the ordering kind that `text` names. A legacy score of 0 means Optional, and any other score means
     Mandatory.
     """
@@ -228,33 +230,35 @@ def _kind(words: Words, text: str) -> str:
             return kind
     attribute, value = score_value(text)
     if attribute != "score":
-        raise words.error("is no kind of order", near=f"{text}:", remedy=f"one of {', '.join(ORDER_KINDS)}")
+        raise cursor.error("is no kind of order", near=f"{text}:", remedy=f"one of {', '.join(ORDER_KINDS)}")
     return "Optional" if value.strip("+-") == "0" else "Mandatory"
 
 
-def ticket(words: Words, context: Context) -> Element:
-    words.need(2, "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=stop|demote|fence|freeze]")
+def parse_ticket(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID TICKET: RESOURCE[:ROLE] [...] [loss-policy=stop|demote|fence|freeze]")
     element = etree.Element("rsc_ticket")
-    set_id(element, words)
-    name = words.take("a ticket")
+    set_id(element, cursor)
+    name = cursor.take("a ticket")
     if not name.endswith(":") or len(name) < 2:
-        raise words.error("expected the name of a ticket and a colon", near=name)
+        raise cursor.error("expected the name of a ticket and a colon", near=name)
     element.set("ticket", name[:-1])
-    tokens = _apart(words.rest())
-    _trailing(words, tokens, element, {"loss-policy": LOSS_POLICIES})
+    tokens = _split_brackets(cursor.take_rest())
+    _take_trailing_attributes(cursor, tokens, element, {"loss-policy": LOSS_POLICIES})
     if not tokens:
-        raise words.error("expected a resource, or sets of them")
+        raise cursor.error("expected a resource, or sets of them")
     if _is_simple(tokens, 1):
-        rsc, role = _split(words, tokens[0], ROLES, "a role")
+        rsc, role = _split_suffix(cursor, tokens[0], ROLES, "a role")
         element.set("rsc", rsc)
         if role:
             element.set("rsc-role", role)
         return element
-    element.extend(_sets(words, tokens, "role", ROLES))
+    element.extend(_parse_sets(cursor, tokens, "role", ROLES))
     return element
 
 
-def _trailing(words: Words, tokens: list[str], element: Element, allowed: dict[str, Sequence[str] | None]) -> None:
+def _take_trailing_attributes(
+    cursor: TokenCursor, tokens: list[str], element: Element, allowed: dict[str, Sequence[str] | None]
+) -> None:
     """Move the constraint's own attributes from the end of `tokens` to `element`.
 
     `allowed` maps each attribute name to its possible values, or to None if any value is allowed.
@@ -263,9 +267,9 @@ def _trailing(words: Words, tokens: list[str], element: Element, allowed: dict[s
         values = allowed[pair[0]]
         value = pair[1]
         if values is not None:
-            proper = _boolean(value) if tuple(values) == ("true", "false") else value.lower()
-            if proper not in values:
-                raise words.error("is not a possible value", near=tokens[-1], remedy=f"one of {', '.join(values)}")
-            value = proper or value
+            canonical = _boolean(value) if tuple(values) == ("true", "false") else value.lower()
+            if canonical not in values:
+                raise cursor.error("is not a possible value", near=tokens[-1], remedy=f"one of {', '.join(values)}")
+            value = canonical or value
         element.set(pair[0], value)
         tokens.pop()

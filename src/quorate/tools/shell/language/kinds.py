@@ -99,25 +99,26 @@ def objects(configuration: Element) -> Iterator[Object]:
     """Yield all objects in document order, each container before its members."""
     for section in configuration.iterchildren(etree.Element):
         if section.tag == "fencing-topology":
-            found = object_of(section)
-            if found is not None and len(section):
-                yield found
+            obj = object_of(section)
+            if obj is not None and len(section):
+                yield obj
         elif section.tag == "resources":
             for element in section.iter("primitive", "template", "group", "clone", "master", "bundle"):
-                found = object_of(element)
-                if found is not None:
-                    yield found
+                obj = object_of(element)
+                if obj is not None:
+                    yield obj
         else:
             for element in section.iterchildren(etree.Element):
-                found = object_of(element)
-                if found is not None and found.kind.section == section.tag:
-                    yield found
+                obj = object_of(element)
+                if obj is not None and obj.kind.section == section.tag:
+                    yield obj
 
 
-def listed(found: Iterator[Object] | list[Object]) -> list[Object]:
+def in_listing_order(unsorted_objects: Iterator[Object] | list[Object]) -> list[Object]:
     """Return the objects in the order of `show`: by kind, then by id."""
     return sorted(
-        found, key=lambda each: (each.kind.rank, each.element.get("id", "") if each.keyword == "node" else each.id)
+        unsorted_objects,
+        key=lambda obj: (obj.kind.rank, obj.element.get("id", "") if obj.keyword == "node" else obj.id),
     )
 
 
@@ -162,14 +163,14 @@ def taken_ids(root: Element) -> set[str]:
     }
 
 
-class Taken:
+class UsedIds:
     """The ids that are in use: those in a document's index (`_known`), plus those assigned since (`_given`)."""
 
     __slots__ = ("_given", "_known")
 
-    def __init__(self, known: Container[str], *given: str) -> None:
-        self._known = known
-        self._given = set(given)
+    def __init__(self, document_ids: Container[str], *assigned_ids: str) -> None:
+        self._known = document_ids
+        self._given = set(assigned_ids)
 
     def __contains__(self, id: object) -> bool:
         return id in self._given or id in self._known
@@ -178,25 +179,25 @@ class Taken:
         self._given.add(id)
 
 
-def unique(base: str, taken: Container[str]) -> str:
+def unique_id(base: str, used_ids: Container[str]) -> str:
     """Return `base` if it is free, or else `base` with the lowest numeric suffix that makes it unique."""
-    if base not in taken:
+    if base not in used_ids:
         return base
     number = 0
-    while f"{base}-{number}" in taken:
+    while f"{base}-{number}" in used_ids:
         number += 1
     return f"{base}-{number}"
 
 
-def assign(element: Element, taken: set[str] | Taken) -> None:
+def assign_ids(element: Element, used_ids: set[str] | UsedIds) -> None:
     """Give an id to each element under `element` that needs one and has none. The ids are added to `used_ids`."""
     prefix = element.get("uname") if element.tag == "node" else element.get("id")
     if element.tag == "fencing-topology":
         prefix = "fencing"
-    _assign_children(element, prefix or str(element.tag), taken)
+    _assign_children(element, prefix or str(element.tag), used_ids)
 
 
-def is_made(element: Element, shown: Container[str]) -> bool:
+def has_generated_id(element: Element, shown: Container[str]) -> bool:
     """Return whether `assign_ids` would generate the same id for `element` again when the rendered text is parsed.
 
     That text is assumed to contain only the ids of objects and those in `shown`.
@@ -207,12 +208,12 @@ def is_made(element: Element, shown: Container[str]) -> bool:
     if parent is None or parent.tag in SECTIONS or element.tag in RESOURCE_TAGS:
         return True  # an object, whose id is always shown
     prefix = parent.get("uname") or parent.get("id") or ""
-    if element.get("id") != _FORBIDDEN.sub("_", _base(element, prefix, 0)):
+    if element.get("id") != _FORBIDDEN.sub("_", _base_id(element, prefix, 0)):
         return False
-    return parent.get("id") in shown or is_made(parent, shown)
+    return parent.get("id") in shown or has_generated_id(parent, shown)
 
 
-def _assign_children(parent: Element, prefix: str, taken: set[str] | Taken) -> None:
+def _assign_children(parent: Element, prefix: str, used_ids: set[str] | UsedIds) -> None:
     counts: dict[str, int] = {}
     for child in parent.iterchildren(etree.Element):
         tag = str(child.tag)
@@ -220,16 +221,16 @@ def _assign_children(parent: Element, prefix: str, taken: set[str] | Taken) -> N
         counts[tag] = number + 1
         if tag in REFERENCES:
             continue
-        own = child.get("id")
-        if own is None and child.get("id-ref") is None and tag not in WITHOUT_ID:
-            own = unique(_FORBIDDEN.sub("_", _base(child, prefix, number)), taken)
-            child.set("id", own)
-        if own is not None:
-            taken.add(own)
-        _assign_children(child, own or prefix, taken)
+        child_id = child.get("id")
+        if child_id is None and child.get("id-ref") is None and tag not in WITHOUT_ID:
+            child_id = unique_id(_FORBIDDEN.sub("_", _base_id(child, prefix, number)), used_ids)
+            child.set("id", child_id)
+        if child_id is not None:
+            used_ids.add(child_id)
+        _assign_children(child, child_id or prefix, used_ids)
 
 
-def _base(child: Element, prefix: str, number: int) -> str:
+def _base_id(child: Element, prefix: str, number: int) -> str:
     match child.tag:
         case "nvpair":
             return f"{prefix}-{child.get('name', 'nvpair')}"

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.harmless import unseen, visible
+from quorate.model.harmless import invisible_names, visible
 from quorate.model.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20
@@ -62,7 +62,7 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
     comments: tuple[str, ...] = ()  # the comment lines above it, including their `#`
 
 
-def straighten(text: str) -> tuple[str, str]:
+def normalize_typography(text: str) -> tuple[str, str]:
     """Replace typographic quotes with plain ones, and replace invisible characters with spaces or drop them.
 
     Return the new text and a note that says what was replaced, or "" if nothing was.
@@ -72,7 +72,9 @@ def straighten(text: str) -> tuple[str, str]:
     plain = plain.translate({ord(mark): '"' for mark in _DOUBLE})
     notes = ["typographic quotation marks were read as plain ones"] if plain != spaced else []
     if spaced != text:
-        notes.append(f"characters that nobody can see were read as spaces or left out: {', '.join(unseen(text))}")
+        notes.append(
+            f"characters that nobody can see were read as spaces or left out: {', '.join(invisible_names(text))}"
+        )
     return plain, "; ".join(notes)
 
 
@@ -84,46 +86,46 @@ def split(text: str, *, is_argument: bool = False) -> list[str]:
     """
     if len(text) > LINE_CHARS_MAX:
         raise LanguageError(f"the line is longer than {LINE_CHARS_MAX} characters")
-    words: list[str] = []
+    tokens: list[str] = []
     parts: list[str] = []  # of the current token; a quoted empty string counts as a part
-    at = 0
-    while at < len(text):
-        found = _PART.match(text, at)
-        if found is None and is_argument and text[at:] == "\\":
+    position = 0
+    while position < len(text):
+        match = _PART.match(text, position)
+        if match is None and is_argument and text[position:] == "\\":
             parts.append("\\")
             break
-        if found is None:
+        if match is None:
             raise LanguageError("a quotation mark is not closed", remedy="close it, or put a backslash before it")
-        at, what = found.end(), found.lastgroup or ""
-        if what == "escaped" and is_argument and found[what] not in _SPECIAL:
-            parts.append(found[0])
-        elif what != "blank":
-            parts.append(_ESCAPED.sub(r"\1", found[what]) if what == "double" else found[what])
+        position, part_kind = match.end(), match.lastgroup or ""
+        if part_kind == "escaped" and is_argument and match[part_kind] not in _SPECIAL:
+            parts.append(match[0])
+        elif part_kind != "blank":
+            parts.append(_ESCAPED.sub(r"\1", match[part_kind]) if part_kind == "double" else match[part_kind])
         elif parts:
-            words.append("".join(parts))
+            tokens.append("".join(parts))
             parts = []
-            if len(words) > LINE_WORDS_MAX:
+            if len(tokens) > LINE_WORDS_MAX:
                 raise LanguageError(
                     f"the line has more than {LINE_WORDS_MAX} words", remedy="split it into several objects"
                 )
-    return [*words, "".join(parts)] if parts else words
+    return [*tokens, "".join(parts)] if parts else tokens
 
 
-def words_of(arguments: Sequence[str]) -> list[str]:
+def tokenize_arguments(arguments: Sequence[str]) -> list[str]:
     """Convert command-line arguments to tokens.
 
     An argument that contains whitespace was quoted for the shell and stays one token. So does an XPath, which would
     otherwise lose the quotes in its predicates, since the shell has already removed the outer ones. A lone apostrophe
     inside a value is literal.
     """
-    words: list[str] = []
+    tokens: list[str] = []
     for argument in arguments:
-        text, _ = straighten(argument)
+        text, _ = normalize_typography(argument)
         if not text or not _BLANKS.isdisjoint(argument) or _XPATH.match(text) or _is_apostrophe(text):
-            words.append(text)
+            tokens.append(text)
         else:
-            words += split(text, is_argument=True)
-    return words
+            tokens += split(text, is_argument=True)
+    return tokens
 
 
 def _is_apostrophe(text: str) -> bool:
@@ -171,7 +173,7 @@ def lines_of(text: str) -> Iterator[Line]:
         yield Line(number=start, text=joined, comments=tuple(comments))
 
 
-def quoted(value: str) -> str:
+def quote_value(value: str) -> str:
     """Return a value for display, in double quotes unless it consists only of letters, digits and `_.+-`."""
     if _PLAIN.fullmatch(value) and ":" not in value:
         return value
@@ -179,62 +181,62 @@ def quoted(value: str) -> str:
     return f'"{escaped}"'
 
 
-def word(text: str) -> str:
+def quote_if_needed(text: str) -> str:
     """Return a token that is not a value (such as an id or a pattern) for display, quoted only if necessary."""
-    return quoted(text) if not text or any(c.isspace() or c in "\"'\\" for c in text) else text
+    return quote_value(text) if not text or any(c.isspace() or c in "\"'\\" for c in text) else text
 
 
 # A cursor over the tokens of one line, with the checks that every parser needs.
 
 
-class Words:
+class TokenCursor:
     """The tokens of a line, which a parser consumes one by one. `command` is the first token and prefixes error
     messages.
     """
 
-    def __init__(self, words: Sequence[str]) -> None:
-        self.command = words[0] if words else ""
-        self._words = list(words)
-        self._place = 1
+    def __init__(self, tokens: Sequence[str]) -> None:
+        self.command = tokens[0] if tokens else ""
+        self._tokens = list(tokens)
+        self._position = 1
 
     def __len__(self) -> int:
-        return len(self._words) - self._place
+        return len(self._tokens) - self._position
 
     def peek(self, ahead: int = 0) -> str | None:
-        place = self._place + ahead
-        return self._words[place] if place < len(self._words) else None
+        position = self._position + ahead
+        return self._tokens[position] if position < len(self._tokens) else None
 
-    def take(self, what: str) -> str:
+    def take(self, expected: str) -> str:
         """Consume and return the next token. At the end of the line, raise LanguageError saying that `expected` is
         missing.
         """
-        found = self.peek()
-        if found is None:
-            raise self.error(f"{what} is missing at the end of the line")
-        self._place += 1
-        return found
+        token = self.peek()
+        if token is None:
+            raise self.error(f"{expected} is missing at the end of the line")
+        self._position += 1
+        return token
 
     def take_if(self, accepts: Callable[[str], bool]) -> str | None:
-        found = self.peek()
-        if found is not None and accepts(found):
-            self._place += 1
-            return found
+        token = self.peek()
+        if token is not None and accepts(token):
+            self._position += 1
+            return token
         return None
 
-    def keyword(self, *names: str) -> str | None:
+    def take_keyword(self, *names: str) -> str | None:
         """Consume and return the next token if it is one of `names`, ignoring case and a trailing colon. Otherwise
         return None.
         """
-        found = self.peek()
-        if found is None:
+        token = self.peek()
+        if token is None:
             return None
-        folded = found.lower().removesuffix(":")
+        folded = token.lower().removesuffix(":")
         if folded in names:
-            self._place += 1
+            self._position += 1
             return folded
         return None
 
-    def opens(self) -> bool:
+    def take_open_brace(self) -> bool:
         """Consume a `{` if it comes next, and return whether it did.
 
         If the brace or its matching `}` is attached to a token, it is split off first.
@@ -242,54 +244,54 @@ class Words:
         first = self.peek()
         if first is None or not first.startswith("{"):
             return False
-        end = self._closing()
+        end = self._find_closing_brace()
         if end is None:
             if first != "{":
                 return False
-        elif self._words[end] != "}":
-            self._words[end : end + 1] = [self._words[end][:-1], "}"]
-        if self._words[self._place] != "{":
-            self._words[self._place] = self._words[self._place][1:]
+        elif self._tokens[end] != "}":
+            self._tokens[end : end + 1] = [self._tokens[end][:-1], "}"]
+        if self._tokens[self._position] != "{":
+            self._tokens[self._position] = self._tokens[self._position][1:]
         else:
-            self._place += 1
+            self._position += 1
         return True
 
-    def _closing(self) -> int | None:
+    def _find_closing_brace(self) -> int | None:
         """Return the index of the token that closes the upcoming brace, or None.
 
         A token with whitespace or quotes was quoted, so its braces are literal.
         """
-        for place in range(self._place, len(self._words)):
-            text = self._words[place][1:] if place == self._place else self._words[place]
+        for position in range(self._position, len(self._tokens)):
+            text = self._tokens[position][1:] if position == self._position else self._tokens[position]
             if (
                 text.endswith("}")
                 and text.count("}") > text.count("{")
                 and not any(c.isspace() or c in "\"'" for c in text)
             ):
-                return place
+                return position
         return None
 
-    def braced(self) -> list[str] | None:
+    def take_braced(self) -> list[str] | None:
         """Consume and return the tokens between `{` and `}`, or return None if no brace comes next."""
-        if not self.opens():
+        if not self.take_open_brace():
             return None
-        found = []
+        tokens = []
         while (text := self.take("the closing }")) != "}":
-            found.append(text)
-        return found
+            tokens.append(text)
+        return tokens
 
-    def rest(self) -> list[str]:
-        taken = self._words[self._place :]
-        self._place = len(self._words)
-        return taken
+    def take_rest(self) -> list[str]:
+        remaining = self._tokens[self._position :]
+        self._position = len(self._tokens)
+        return remaining
 
-    def done(self) -> None:
+    def expect_end(self) -> None:
         """Raise LanguageError if any tokens are left."""
-        left = self.peek()
-        if left is not None:
-            raise self.error("cannot be understood here", near=left)
+        token = self.peek()
+        if token is not None:
+            raise self.error("cannot be understood here", near=token)
 
-    def need(self, count: int, usage: str) -> None:
+    def require_tokens(self, count: int, usage: str) -> None:
         if len(self) < count:
             raise self.error(f"needs more words: {self.command} {usage}")
 
@@ -302,5 +304,5 @@ def did_you_mean(name: str, known: Iterable[str]) -> str:
 
     `name` itself is never suggested: if it is known, the problem is not its spelling.
     """
-    close = difflib.get_close_matches(name, [each for each in known if each != name], n=1, cutoff=0.6)
+    close = difflib.get_close_matches(name, [candidate for candidate in known if candidate != name], n=1, cutoff=0.6)
     return f"; did you mean {close[0]}?" if close else ""

@@ -15,9 +15,9 @@ from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import permission_xpath
 
 from .kinds import Element
-from .lexer import Words
-from .resources import bare_id, description, set_id
-from .sets import Context, attribute_set, nvpair, pair, pair_of, rule
+from .lexer import TokenCursor
+from .resources import bare_id, parse_description, set_id
+from .sets import Context, nvpair, pair_of, parse_attribute_set, parse_pair, parse_rule
 
 PROPERTY_SET, RSC_DEFAULTS_SET, OP_DEFAULTS_SET = "cib-bootstrap-options", "rsc-options", "op-options"
 NODE_TYPES = ("normal", "member", "ping", "remote")
@@ -58,16 +58,16 @@ SHORTCUTS: dict[str, tuple[str | None, str | None, str | None]] = {
 }
 
 
-def property_set(words: Words, context: Context) -> Element:
-    return _options(words, context, "cluster_property_set", PROPERTY_SET)
+def parse_property_set(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_option_set(cursor, context, "cluster_property_set", PROPERTY_SET)
 
 
-def rsc_defaults(words: Words, context: Context) -> Element:
-    return _options(words, context, "meta_attributes", RSC_DEFAULTS_SET)
+def parse_rsc_defaults(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_option_set(cursor, context, "meta_attributes", RSC_DEFAULTS_SET)
 
 
-def op_defaults(words: Words, context: Context) -> Element:
-    return _options(words, context, "meta_attributes", OP_DEFAULTS_SET)
+def parse_op_defaults(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_option_set(cursor, context, "meta_attributes", OP_DEFAULTS_SET)
 
 
 _TYPES = {
@@ -77,72 +77,74 @@ _TYPES = {
 }  # the values of crm_attribute's --type
 
 
-def _options(words: Words, context: Context, tag: str, default: str) -> Element:
-    words.need(1, "[SET-ID:] [rule ...] NAME=VALUE ...")
+def _parse_option_set(cursor: TokenCursor, context: Context, tag: str, default: str) -> Element:
+    cursor.require_tokens(1, "[SET-ID:] [rule ...] NAME=VALUE ...")
     element = etree.Element(tag, id=default)
-    text = words.take_if(lambda word: _SET_ID.fullmatch(word) is not None)
+    text = cursor.take_if(lambda word: _SET_ID.fullmatch(word) is not None)
     if text is not None:
         match = _SET_ID.fullmatch(text)
         assert match is not None
         element.set("id", match[1] or match[2])
-    while words.keyword("rule"):
-        element.append(rule(words, context))
-    while (text := words.peek()) is not None:
-        if text.startswith(("$", "@")) and (shared := pair(text, words)) is not None:
-            words.take("a pair")
+    while cursor.take_keyword("rule"):
+        element.append(parse_rule(cursor, context))
+    while (text := cursor.peek()) is not None:
+        if text.startswith(("$", "@")) and (shared := parse_pair(text, cursor)) is not None:
+            cursor.take("a pair")
             element.append(shared)
             continue
-        found = pair_of(text)
-        if found is None:
+        name_value = pair_of(text)
+        if name_value is None:
             break
-        if found[0] == "id":
-            raise words.error("id is no option", near=text, remedy=f"for the id of the set say '$id={found[1]}'")
-        if not found[1]:
-            way = f"crm_attribute --type {_TYPES[default]} --name {found[0]} --delete"
-            raise words.error(f"{found[0]} has no value", near=text, remedy=f"to take the option out, type `{way}`")
-        words.take("a pair")
-        element.append(nvpair(*found))
-    words.done()
+        if name_value[0] == "id":
+            raise cursor.error("id is no option", near=text, remedy=f"for the id of the set say '$id={name_value[1]}'")
+        if not name_value[1]:
+            delete_command = f"crm_attribute --type {_TYPES[default]} --name {name_value[0]} --delete"
+            raise cursor.error(
+                f"{name_value[0]} has no value", near=text, remedy=f"to take the option out, type `{delete_command}`"
+            )
+        cursor.take("a pair")
+        element.append(nvpair(*name_value))
+    cursor.expect_end()
     return element
 
 
-def node(words: Words, context: Context) -> Element:
-    words.need(1, "[ID:] NAME[:TYPE] [attributes ...] [utilization ...]")
+def parse_node(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(1, "[ID:] NAME[:TYPE] [attributes ...] [utilization ...]")
     element = etree.Element("node")
-    id = words.take_if(lambda word: word.startswith("$id=") or (word.endswith(":") and len(word) > 1))
+    id = cursor.take_if(lambda word: word.startswith("$id=") or (word.endswith(":") and len(word) > 1))
     if id is not None:
         element.set("id", id[4:] if id.startswith("$id=") else id[:-1])
-    name = words.take("the node's name")
+    name = cursor.take("the node's name")
     match = _NODE.fullmatch(name)
     if match is None or (match[2] and match[2] not in NODE_TYPES):
-        raise words.error("expected NAME[:TYPE]", near=name, remedy=f"types are {', '.join(NODE_TYPES)}")
+        raise cursor.error("expected NAME[:TYPE]", near=name, remedy=f"types are {', '.join(NODE_TYPES)}")
     element.set("uname", match[1])
     if match[2]:
         element.set("type", match[2])
     if "id" not in element.attrib:
         element.set("id", match[1])  # an existing node of that name keeps its id
-    description(words, element)
+    parse_description(cursor, element)
     stop = ("attributes", "utilization")
-    first = words.peek()
+    first = cursor.peek()
     if first is not None and first.lower() not in stop:
-        element.append(attribute_set(words, "instance_attributes", context, stop))
-    while (part := words.keyword(*stop)) is not None:
+        element.append(parse_attribute_set(cursor, "instance_attributes", context, stop))
+    while (part := cursor.take_keyword(*stop)) is not None:
         tag = "utilization" if part == "utilization" else "instance_attributes"
-        element.append(attribute_set(words, tag, context, stop))
-    words.done()
+        element.append(parse_attribute_set(cursor, tag, context, stop))
+    cursor.expect_end()
     return element
 
 
-def fencing_topology(words: Words, nodes: Sequence[str]) -> Element:
+def parse_fencing_topology(cursor: TokenCursor, nodes: Sequence[str]) -> Element:
     """Parse a fencing topology. Levels without a target apply to all of `nodes`."""
     element = etree.Element("fencing-topology")
     target: dict[str, str] | None = None
     counts: dict[str, int] = {}
     for_all: list[str] = []
-    while (text := words.peek()) is not None:
-        words.take("a device")
+    while (text := cursor.peek()) is not None:
+        cursor.take("a device")
         if text == ":":
-            raise words.error(
+            raise cursor.error(
                 "expected TARGET: or devices", near=text, remedy="the colon stands directly behind the target"
             )
         if text.startswith("pattern:"):
@@ -153,23 +155,23 @@ def fencing_topology(words: Words, nodes: Sequence[str]) -> Element:
         elif text.endswith(":"):
             target = {"target": text[:-1]}
         else:
-            _check_devices(words, text)
+            _check_devices(cursor, text)
             if target is None:
                 for_all.append(text)
             else:
-                _level(element, target, text, counts)
-    for place, node in enumerate(name for name in nodes for _ in for_all):
-        level = _level(element, {"target": node}, for_all[place % len(for_all)], counts)
-        element.insert(place, level)
+                _add_level(element, target, text, counts)
+    for position, node in enumerate(name for name in nodes for _ in for_all):
+        level = _add_level(element, {"target": node}, for_all[position % len(for_all)], counts)
+        element.insert(position, level)
     return element
 
 
-def _check_devices(words: Words, text: str) -> None:
+def _check_devices(cursor: TokenCursor, text: str) -> None:
     if not all(part and ":" not in part for part in text.split(",")):
-        raise words.error("expected devices, separated by commas only", near=text)
+        raise cursor.error("expected devices, separated by commas only", near=text)
 
 
-def _level(element: Element, target: dict[str, str], devices: str, counts: dict[str, int]) -> Element:
+def _add_level(element: Element, target: dict[str, str], devices: str, counts: dict[str, int]) -> Element:
     key = next(iter(target.values()))
     counts[key] = counts.get(key, 0) + 1
     level = etree.SubElement(element, "fencing-level")
@@ -178,35 +180,35 @@ def _level(element: Element, target: dict[str, str], devices: str, counts: dict[
     return level
 
 
-def tag(words: Words, context: Context) -> Element:
-    words.need(2, "ID: OBJECT [OBJECT ...]")
-    element = etree.Element("tag", id=bare_id(words.take("an id")).removesuffix(":"))
-    if words.peek() == ":":
-        raise words.error("expected an object", near=":", remedy="the colon stands directly behind the id")
-    for name in words.rest():
+def parse_tag(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID: OBJECT [OBJECT ...]")
+    element = etree.Element("tag", id=bare_id(cursor.take("an id")).removesuffix(":"))
+    if cursor.peek() == ":":
+        raise cursor.error("expected an object", near=":", remedy="the colon stands directly behind the id")
+    for name in cursor.take_rest():
         etree.SubElement(element, "obj_ref", id=name)
     return element
 
 
-def role(words: Words, context: Context) -> Element:
-    words.need(2, "ID RIGHT SPECIFICATION [RIGHT SPECIFICATION ...]")
+def parse_role(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID RIGHT SPECIFICATION [RIGHT SPECIFICATION ...]")
     element = etree.Element("acl_role")
-    set_id(element, words)
-    description(words, element)
-    while words.peek() is not None:
-        right = words.keyword(*RIGHTS)
-        if right is None:
-            raise words.error(f"expected {', '.join(RIGHTS)}", near=words.peek())
-        for permission in _permissions(words, right):
+    set_id(element, cursor)
+    parse_description(cursor, element)
+    while cursor.peek() is not None:
+        access = cursor.take_keyword(*RIGHTS)
+        if access is None:
+            raise cursor.error(f"expected {', '.join(RIGHTS)}", near=cursor.peek())
+        for permission in _parse_permissions(cursor, access):
             element.append(permission)
     return element
 
 
-def _permissions(words: Words, right: str) -> list[Element]:
+def _parse_permissions(cursor: TokenCursor, access: str) -> list[Element]:
     spec: dict[str, str] = {}
-    while (text := words.peek()) is not None and text.lower() not in RIGHTS:
+    while (text := cursor.peek()) is not None and text.lower() not in RIGHTS:
         word, colon, rest = text.partition(":")
-        known = {
+        spec_key = {
             "xpath": "xpath",
             "ref": "reference",
             "reference": "reference",
@@ -216,126 +218,128 @@ def _permissions(words: Words, right: str) -> list[Element]:
             "attribute": "attribute",
             "attr": "attribute",
         }.get(word)
-        if known is not None and colon:
-            spec[known] = rest
+        if spec_key is not None and colon:
+            spec[spec_key] = rest
         elif text == SECRETS:
             spec["xpath"] = permission_xpath()
         elif word in SHORTCUTS:
-            spec["xpath"] = _shortcut(words, word, rest.split(":") if colon else [])
+            spec["xpath"] = _expand_shortcut(cursor, word, rest.split(":") if colon else [])
         else:
-            raise words.error(
+            raise cursor.error(
                 "is no specification of what may be accessed",
                 near=text,
                 remedy=f"xpath:, ref:, type:, attribute: or one of {', '.join((*SHORTCUTS, SECRETS))}",
             )
-        words.take("a specification")
-    places = [name for name in ("xpath", "reference", "object-type") if name in spec]
-    if not places:
-        raise words.error(f"{right} needs what it is about", near=words.peek())
-    made = []
-    for name in places:
-        permission = etree.Element("acl_permission", kind=right)
+        cursor.take("a specification")
+    selectors = [name for name in ("xpath", "reference", "object-type") if name in spec]
+    if not selectors:
+        raise cursor.error(f"{access} needs what it is about", near=cursor.peek())
+    permissions = []
+    for name in selectors:
+        permission = etree.Element("acl_permission", kind=access)
         permission.set(name, spec[name])
-        if "attribute" in spec and name == places[-1]:
+        if "attribute" in spec and name == selectors[-1]:
             permission.set("attribute", spec["attribute"])
-        made.append(permission)
-    return made
+        permissions.append(permission)
+    return permissions
 
 
-def _shortcut(words: Words, word: str, arguments: list[str]) -> str:
+def _expand_shortcut(cursor: TokenCursor, word: str, arguments: list[str]) -> str:
     forms = SHORTCUTS[word]
     form = forms[len(arguments)] if len(arguments) < 3 else None
     if form is None:
-        raise words.error(f"{word} takes another number of arguments", near=words.peek())
+        raise cursor.error(f"{word} takes another number of arguments", near=cursor.peek())
     return form.format(*arguments)
 
 
-def acl_target(words: Words, context: Context) -> Element:
-    return _target(words, "acl_target")
+def parse_acl_target(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_acl_subject(cursor, "acl_target")
 
 
-def acl_group(words: Words, context: Context) -> Element:
-    return _target(words, "acl_group")
+def parse_acl_group(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_acl_subject(cursor, "acl_group")
 
 
-def _target(words: Words, tag: str) -> Element:
-    words.need(2, "NAME ROLE [ROLE ...]")
+def _parse_acl_subject(cursor: TokenCursor, tag: str) -> Element:
+    cursor.require_tokens(2, "NAME ROLE [ROLE ...]")
     element = etree.Element(tag)
-    set_id(element, words)
-    for name in words.rest():
+    set_id(element, cursor)
+    for name in cursor.take_rest():
         etree.SubElement(element, "role", id=name)
     return element
 
 
-def user(words: Words, context: Context) -> Element:
+def parse_user(cursor: TokenCursor, context: Context) -> Element:
     """Parse a `user` statement, the legacy ACL syntax that gives a user roles and permissions."""
-    words.need(2, "NAME role:ROLE ... | RIGHT SPECIFICATION ...")
+    cursor.require_tokens(2, "NAME role:ROLE ... | RIGHT SPECIFICATION ...")
     if not context.old_acls:
-        raise words.error("this configuration's schema has no users of the old kind", remedy="use acl_target NAME ROLE")
+        raise cursor.error(
+            "this configuration's schema has no users of the old kind", remedy="use acl_target NAME ROLE"
+        )
     element = etree.Element("acl_user")
-    set_id(element, words)
-    while (text := words.peek()) is not None:
+    set_id(element, cursor)
+    while (text := cursor.peek()) is not None:
         if text.startswith("role:"):
-            etree.SubElement(element, "role_ref", id=words.take("a role")[5:])
+            etree.SubElement(element, "role_ref", id=cursor.take("a role")[5:])
             continue
-        right = words.keyword(*RIGHTS)
-        if right is None:
-            raise words.error("expected role:ROLE or a right", near=text)
-        for permission in _permissions(words, right):
-            old = etree.SubElement(element, right)
+        access = cursor.take_keyword(*RIGHTS)
+        if access is None:
+            raise cursor.error("expected role:ROLE or a right", near=text)
+        for permission in _parse_permissions(cursor, access):
+            old = etree.SubElement(element, access)
             for name, value in permission.attrib.items():
                 if name != "kind":
                     old.set({"reference": "ref", "object-type": "tag"}.get(str(name), str(name)), str(value))
     return element
 
 
-def alert(words: Words, context: Context) -> Element:
-    words.need(2, "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]")
+def parse_alert(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID PATH [attributes ...] [meta ...] [select ...] [to { RECIPIENT ... }]")
     element = etree.Element("alert")
-    set_id(element, words)
-    element.set("path", words.take("the path of the program"))
-    description(words, element)
-    _alert_sets(words, element, context)
-    if words.keyword("select"):
-        _select(words, element)
-        _alert_sets(words, element, context)
-    while words.keyword("to"):
-        _recipient(words, element, context)
-        if words.peek() in ("attributes", "meta"):
-            _alert_sets(words, element, context)
-    words.done()
+    set_id(element, cursor)
+    element.set("path", cursor.take("the path of the program"))
+    parse_description(cursor, element)
+    _parse_alert_sets(cursor, element, context)
+    if cursor.take_keyword("select"):
+        _parse_select(cursor, element)
+        _parse_alert_sets(cursor, element, context)
+    while cursor.take_keyword("to"):
+        _parse_recipient(cursor, element, context)
+        if cursor.peek() in ("attributes", "meta"):
+            _parse_alert_sets(cursor, element, context)
+    cursor.expect_end()
     return element
 
 
-def _alert_sets(words: Words, element: Element, context: Context) -> None:
-    while (part := words.keyword("attributes", "meta")) is not None:
+def _parse_alert_sets(cursor: TokenCursor, element: Element, context: Context) -> None:
+    while (part := cursor.take_keyword("attributes", "meta")) is not None:
         tag = "meta_attributes" if part == "meta" else "instance_attributes"
-        element.append(attribute_set(words, tag, context, ("attributes", "meta", "to", "select")))
+        element.append(parse_attribute_set(cursor, tag, context, ("attributes", "meta", "to", "select")))
 
 
-def _select(words: Words, element: Element) -> None:
-    chosen = etree.SubElement(element, "select")
+def _parse_select(cursor: TokenCursor, element: Element) -> None:
+    select = etree.SubElement(element, "select")
     while True:
-        if (words.peek() or "").lower() == "attributes" and not (words.peek(1) or "").startswith("{"):
+        if (cursor.peek() or "").lower() == "attributes" and not (cursor.peek(1) or "").startswith("{"):
             break  # without a brace, these are the alert's own attributes
-        kind = words.keyword("nodes", "fencing", "resources", "attributes")
+        kind = cursor.take_keyword("nodes", "fencing", "resources", "attributes")
         if kind is None:
             break
-        made = etree.SubElement(chosen, f"select_{kind}")
-        for name in (words.braced() or ()) if kind == "attributes" else ():
-            etree.SubElement(made, "attribute", name=name)
-    if not len(chosen):
-        raise words.error("expected nodes, fencing, resources or attributes { NAME ... }", near=words.peek())
+        selector = etree.SubElement(select, f"select_{kind}")
+        for name in (cursor.take_braced() or ()) if kind == "attributes" else ():
+            etree.SubElement(selector, "attribute", name=name)
+    if not len(select):
+        raise cursor.error("expected nodes, fencing, resources or attributes { NAME ... }", near=cursor.peek())
 
 
-def _recipient(words: Words, element: Element, context: Context) -> None:
-    braced = words.opens()
-    made = etree.SubElement(element, "recipient")
-    own = words.take_if(lambda word: word.startswith("$id="))
-    if own is not None:
-        made.set("id", own[4:])
-    made.set("value", words.take("a recipient"))
-    description(words, made)
-    _alert_sets(words, made, context)
-    if braced and words.take("the closing }") != "}":
-        raise words.error("expected } behind the recipient", near=words.peek())
+def _parse_recipient(cursor: TokenCursor, element: Element, context: Context) -> None:
+    braced = cursor.take_open_brace()
+    recipient = etree.SubElement(element, "recipient")
+    id_token = cursor.take_if(lambda word: word.startswith("$id="))
+    if id_token is not None:
+        recipient.set("id", id_token[4:])
+    recipient.set("value", cursor.take("a recipient"))
+    parse_description(cursor, recipient)
+    _parse_alert_sets(cursor, recipient, context)
+    if braced and cursor.take("the closing }") != "}":
+        raise cursor.error("expected } behind the recipient", near=cursor.peek())

@@ -14,33 +14,33 @@ from quorate.model.patterns import lazy_pattern
 
 from . import constraints, others, resources
 from .kinds import BY_KEYWORD, REFERENCES, Element, ObjectKind
-from .lexer import LanguageError, Words
+from .lexer import LanguageError, TokenCursor
 from .sets import Context
 
-_FOREIGN = lazy_pattern("[\udc80-\udcff]")  # surrogate escapes for bytes that could not be decoded
-Parser = Callable[[Words, Context], Element]
+_UNDECODABLE = lazy_pattern("[\udc80-\udcff]")  # surrogate escapes for bytes that could not be decoded
+Parser = Callable[[TokenCursor, Context], Element]
 PARSERS: dict[str, Parser] = {
-    "node": others.node,
-    "rsc_template": resources.template,
-    "primitive": resources.primitive,
-    "bundle": resources.bundle,
-    "group": resources.group,
-    "ms": resources.master,
-    "clone": resources.clone,
-    "promotable": resources.promotable,
-    "tag": others.tag,
-    "location": constraints.location,
-    "colocation": constraints.colocation,
-    "order": constraints.order,
-    "rsc_ticket": constraints.ticket,
-    "property": others.property_set,
-    "rsc_defaults": others.rsc_defaults,
-    "op_defaults": others.op_defaults,
-    "role": others.role,
-    "user": others.user,
-    "acl_target": others.acl_target,
-    "acl_group": others.acl_group,
-    "alert": others.alert,
+    "node": others.parse_node,
+    "rsc_template": resources.parse_template,
+    "primitive": resources.parse_primitive,
+    "bundle": resources.parse_bundle,
+    "group": resources.parse_group,
+    "ms": resources.parse_master,
+    "clone": resources.parse_clone,
+    "promotable": resources.parse_promotable,
+    "tag": others.parse_tag,
+    "location": constraints.parse_location,
+    "colocation": constraints.parse_colocation,
+    "order": constraints.parse_order,
+    "rsc_ticket": constraints.parse_ticket,
+    "property": others.parse_property_set,
+    "rsc_defaults": others.parse_rsc_defaults,
+    "op_defaults": others.parse_op_defaults,
+    "role": others.parse_role,
+    "user": others.parse_user,
+    "acl_target": others.parse_acl_target,
+    "acl_group": others.parse_acl_group,
+    "alert": others.parse_alert,
 }
 ALIASES = {"master": "ms", "collocation": "colocation"}
 
@@ -51,36 +51,36 @@ def keyword_of(word: str) -> str | None:
     return name if name in PARSERS or name in ("fencing_topology", "xml") else None
 
 
-def parse(words: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) -> Element:
+def parse(tokens: Sequence[str], context: Context, *, nodes: Sequence[str] = ()) -> Element:
     """Parse the tokens of a line into an element.
 
     `nodes` holds the node names for a fencing topology without targets. Raises LanguageError, which says what is wrong
     and at which token.
     """
-    if not words:
+    if not tokens:
         raise LanguageError("the line is empty")
-    name = keyword_of(words[0])
+    name = keyword_of(tokens[0])
     if name is None:
-        raise LanguageError(f"{words[0]!r} begins no object of a configuration")
-    foreign = next((word for word in words if _FOREIGN.search(word)), None)
-    if foreign is not None:
-        raise LanguageError(f"{name}: a letter is not UTF-8", near=foreign, remedy="save the file as UTF-8")
-    cursor = Words([name, *words[1:]])
+        raise LanguageError(f"{tokens[0]!r} begins no object of a configuration")
+    undecodable = next((word for word in tokens if _UNDECODABLE.search(word)), None)
+    if undecodable is not None:
+        raise LanguageError(f"{name}: a letter is not UTF-8", near=undecodable, remedy="save the file as UTF-8")
+    cursor = TokenCursor([name, *tokens[1:]])
     try:
         if name == "fencing_topology":
-            return others.fencing_topology(cursor, nodes)
+            return others.parse_fencing_topology(cursor, nodes)
         if name == "xml":
-            return parse_xml(" ".join(words[1:]))
+            return parse_xml(" ".join(tokens[1:]))
         return PARSERS[name](cursor, context)
     except ValueError as error:  # raised by lxml for control characters and invalid names
         raise LanguageError(f"{name}: {error}") from None
 
 
-def kind_for(words: Sequence[str], element: Element) -> ObjectKind:
+def kind_for(tokens: Sequence[str], element: Element) -> ObjectKind:
     """Return the kind of the object that `parse` built from `tokens`."""
     if element.tag == "meta_attributes":
         holder = element.getparent()
-        name = str(holder.tag) if holder is not None else words[0].replace("-", "_")
+        name = str(holder.tag) if holder is not None else tokens[0].replace("-", "_")
         return BY_KEYWORD["op_defaults" if name == "op_defaults" else "rsc_defaults"]
     for kind in BY_KEYWORD.values():
         if kind.tag == element.tag:

@@ -13,8 +13,8 @@ import msgspec
 from quorate.model.masked_urls import mask_urls
 from quorate.model.values import is_true
 
-from .kinds import Element, is_made
-from .lexer import quoted, word
+from .kinds import Element, has_generated_id
+from .lexer import quote_if_needed, quote_value
 
 _KEYWORDS = {"instance_attributes": "params", "meta_attributes": "meta", "utilization": "utilization"}
 _HIDDEN = '"******"'
@@ -27,7 +27,7 @@ class Style(msgspec.Struct, frozen=True, kw_only=True):
     color: bool = False
     uppercase: bool = False
 
-    def dress(self, part: str, text: str) -> str:
+    def highlight(self, part: str, text: str) -> str:
         """Return `text` styled as the given syntax `part`: keyword, id, name, value, score or right (an ACL
         permission).
         """
@@ -59,177 +59,195 @@ class Rendering(msgspec.Struct, frozen=True, kw_only=True):
         return mask_urls(value) if self.masks_urls else value
 
 
-def attribute_set(element: Element, how: Rendering, *, params: str = "params") -> str:
+def format_attribute_set(element: Element, rendering: Rendering, *, params: str = "params") -> str:
     """Format an attribute set as in `params a=1 b=2`, with its id, score and rules where needed.
 
     `params` is the keyword to use for instance attributes.
     """
     keyword = _KEYWORDS.get(str(element.tag), str(element.tag))
-    words = [how.style.dress("keyword", params if keyword == "params" else keyword)]
+    tokens = [rendering.style.highlight("keyword", params if keyword == "params" else keyword)]
     if element.get("id-ref") is not None:
-        return " ".join([*words, f"$id-ref={element.get('id-ref')}"])
-    if element.get("id") in how.referenced:
-        words.append(f"$id={element.get('id')}")
+        return " ".join([*tokens, f"$id-ref={element.get('id-ref')}"])
+    if element.get("id") in rendering.referenced:
+        tokens.append(f"$id={element.get('id')}")
     if element.get("score") is not None:
-        words.append(how.style.dress("score", f"{score_text(element.get('score') or '')}:"))
-    words += [rule(child, how) for child in element.iterchildren("rule")]
-    words += [nvpair(child, how) for child in element.iterchildren("nvpair")]
-    return " ".join(words)
+        tokens.append(rendering.style.highlight("score", f"{format_score(element.get('score') or '')}:"))
+    tokens += [format_rule(child, rendering) for child in element.iterchildren("rule")]
+    tokens += [format_nvpair(child, rendering) for child in element.iterchildren("nvpair")]
+    return " ".join(tokens)
 
 
-def nvpair(element: Element, how: Rendering) -> str:
+def format_nvpair(element: Element, rendering: Rendering) -> str:
     if element.get("id-ref") is not None:
         name = element.get("name")
         return f"@{element.get('id-ref')}" + (f":{name}" if name else "")
     name, value = element.get("name") or "", element.get("value")
     if value is None:
-        return how.style.dress("name", word(name))
-    is_named = element.get("id") in how.referenced and not is_made(element, how.referenced)
-    own = f"${element.get('id')}:" if is_named else ""
-    return own + pair_text(name, value, how)
+        return rendering.style.highlight("name", quote_if_needed(name))
+    is_named = element.get("id") in rendering.referenced and not has_generated_id(element, rendering.referenced)
+    id_prefix = f"${element.get('id')}:" if is_named else ""
+    return id_prefix + format_pair(name, value, rendering)
 
 
-def pair_text(name: str, value: str, how: Rendering) -> str:
-    shown = _HIDDEN if how.hidden(name) else quoted(how.shown(value))
-    return f"{how.style.dress('name', word(name))}={how.style.dress('value', shown)}"
+def format_pair(name: str, value: str, rendering: Rendering) -> str:
+    shown = _HIDDEN if rendering.hidden(name) else quote_value(rendering.shown(value))
+    return f"{rendering.style.highlight('name', quote_if_needed(name))}={rendering.style.highlight('value', shown)}"
 
 
-def score_text(score: str) -> str:
+def format_score(score: str) -> str:
     """Return the score with INFINITY shortened to `inf`."""
     return score.replace("INFINITY", "inf")
 
 
-def rule(element: Element, how: Rendering) -> str:
-    words = [how.style.dress("keyword", "rule")]
+def format_rule(element: Element, rendering: Rendering) -> str:
+    tokens = [rendering.style.highlight("keyword", "rule")]
     if element.get("id-ref") is not None:
-        return " ".join([*words, f"$id-ref={element.get('id-ref')}"])
-    if element.get("id") in how.referenced:
-        words.append(f"$id={element.get('id')}")
+        return " ".join([*tokens, f"$id-ref={element.get('id-ref')}"])
+    if element.get("id") in rendering.referenced:
+        tokens.append(f"$id={element.get('id')}")
     if element.get("role") is not None:
-        words.append(f"$role={element.get('role')}")
+        tokens.append(f"$role={element.get('role')}")
     score = element.get("score")
     if element.get("score-attribute") is not None:
-        words.append(f"{element.get('score-attribute')}:")
+        tokens.append(f"{element.get('score-attribute')}:")
     elif score is not None and score != "INFINITY":
-        words.append(how.style.dress("score", f"{score_text(score)}:"))
+        tokens.append(rendering.style.highlight("score", f"{format_score(score)}:"))
     joiner = f" {element.get('boolean-op', 'and')} "
-    parts = [_expression(child) for child in element.iterchildren("expression", "date_expression")]
-    return " ".join([*words, joiner.join(parts)])
+    parts = [_format_expression(child) for child in element.iterchildren("expression", "date_expression")]
+    return " ".join([*tokens, joiner.join(parts)])
 
 
-def _expression(element: Element) -> str:
+def _format_expression(element: Element) -> str:
     if element.tag == "date_expression":
-        return _date(element)
-    operation, attribute = element.get("operation") or "", word(element.get("attribute") or "")
+        return _format_date_expression(element)
+    operation, attribute = element.get("operation") or "", quote_if_needed(element.get("attribute") or "")
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
     kind = element.get("type")
     compared = operation if kind in (None, "string") else f"{kind}:{operation}"
-    return f"{attribute} {compared} {quoted(element.get('value') or '')}"
+    return f"{attribute} {compared} {quote_value(element.get('value') or '')}"
 
 
-def _date(element: Element) -> str:
+def _format_date_expression(element: Element) -> str:
     operation = element.get("operation") or ""
     if operation in ("lt", "gt"):
-        return f"date {operation} {quoted(element.get('end' if operation == 'lt' else 'start') or '')}"
-    words = ["date", "spec" if operation == "date_spec" else "in"]
+        return f"date {operation} {quote_value(element.get('end' if operation == 'lt' else 'start') or '')}"
+    tokens = ["date", "spec" if operation == "date_spec" else "in"]
     pairs = [(n, element.get(n)) for n in ("start", "end")]
     for child in element.iterchildren("duration", "date_spec"):
         pairs += [(str(n), str(v)) for n, v in child.attrib.items() if n != "id"]
-    return " ".join([*words, *(f"{n}={quoted(v)}" for n, v in pairs if v is not None)])
+    return " ".join([*tokens, *(f"{n}={quote_value(v)}" for n, v in pairs if v is not None)])
 
 
-def _name(text: str | None, how: Rendering) -> str:
-    return how.style.dress("id", word(text or ""))
+def _format_id(text: str | None, rendering: Rendering) -> str:
+    return rendering.style.highlight("id", quote_if_needed(text or ""))
 
 
-def location(element: Element, how: Rendering) -> tuple[str, list[str]]:
-    words = [_name(element.get("id"), how)]
+def format_location(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
+    tokens = [_format_id(element.get("id"), rendering)]
     sets = element.findall("resource_set")
     if element.get("rsc") is not None:
-        words.append(_name(element.get("rsc"), how))
+        tokens.append(_format_id(element.get("rsc"), rendering))
     elif sets:
-        words += ["{", *(_sets(sets, "role", how)), "}"]
+        tokens += ["{", *(_format_resource_sets(sets, "role", rendering)), "}"]
     else:
-        words.append(f"/{element.get('rsc-pattern')}/")
+        tokens.append(f"/{element.get('rsc-pattern')}/")
     for attribute in ("role", "resource-discovery"):
         if element.get(attribute) is not None:
-            words.append(f"{attribute}={quoted(element.get(attribute) or '')}")
-    rules = [rule(each, how) for each in element.iterchildren("rule")]
+            tokens.append(f"{attribute}={quote_value(element.get(attribute) or '')}")
+    rules = [format_rule(child, rendering) for child in element.iterchildren("rule")]
     if not rules:
-        words += [_score(element, how), word(element.get("node") or "")]
-    return " ".join(words), rules
+        tokens += [_format_constraint_score(element, rendering), quote_if_needed(element.get("node") or "")]
+    return " ".join(tokens), rules
 
 
-def _score(element: Element, how: Rendering) -> str:
-    return how.style.dress("score", f"{score_text(element.get('score') or '')}:")
+def _format_constraint_score(element: Element, rendering: Rendering) -> str:
+    return rendering.style.highlight("score", f"{format_score(element.get('score') or '')}:")
 
 
-def _sets(sets: list[Element], attribute: str, how: Rendering) -> list[str]:
+def _format_resource_sets(sets: list[Element], attribute: str, rendering: Rendering) -> list[str]:
     """Return the tokens for a constraint's resource sets.
 
     Adjacent plain sets would be parsed as one, so such a set is written in parentheses: `( a b sequential=true )`.
     """
-    words: list[str] = []
-    before: str | None = None
-    for place, each in enumerate(sets):
-        role = each.get(attribute)
-        following = sets[place + 1] if place + 1 < len(sets) else None
-        beside = following is not None and _is_plain(following) and following.get(attribute) == role
-        inner = [_name(m.get("id"), how) + (f":{role}" if role else "") for m in each.iterchildren("resource_ref")]
-        sequential, all_needed = is_true(each.get("sequential"), True), is_true(each.get("require-all"), True)
+    tokens: list[str] = []
+    previous_set: str | None = None
+    for position, resource_set in enumerate(sets):
+        role = resource_set.get(attribute)
+        following = sets[position + 1] if position + 1 < len(sets) else None
+        would_merge_with_next = following is not None and _is_plain(following) and following.get(attribute) == role
+        inner = [
+            _format_id(m.get("id"), rendering) + (f":{role}" if role else "")
+            for m in resource_set.iterchildren("resource_ref")
+        ]
+        sequential, all_needed = (
+            is_true(resource_set.get("sequential"), True),
+            is_true(resource_set.get("require-all"), True),
+        )
         if not all_needed:
-            words += ["[", *inner, *(["sequential=true"] if sequential else []), "]"]
+            tokens += ["[", *inner, *(["sequential=true"] if sequential else []), "]"]
         elif not sequential:
-            words += ["(", *inner, ")"]
-        elif beside or before == f"plain {role}":
-            words += ["(", *inner, "sequential=true", ")"]
+            tokens += ["(", *inner, ")"]
+        elif would_merge_with_next or previous_set == f"plain {role}":
+            tokens += ["(", *inner, "sequential=true", ")"]
         else:
-            words += inner
-        before = f"plain {role}" if all_needed and sequential and not (words and words[-1] == ")") else None
-    return words
+            tokens += inner
+        previous_set = f"plain {role}" if all_needed and sequential and not (tokens and tokens[-1] == ")") else None
+    return tokens
 
 
-def _is_plain(each: Element) -> bool:
+def _is_plain(resource_set: Element) -> bool:
     """Return whether a set has the default `sequential` and `require-all`, and so needs no brackets."""
-    return is_true(each.get("sequential"), True) and is_true(each.get("require-all"), True)
+    return is_true(resource_set.get("sequential"), True) and is_true(resource_set.get("require-all"), True)
 
 
-def _pair(element: Element, first: str, second: str, suffix: str, how: Rendering) -> list[str]:
-    words = []
+def _format_resource_pair(element: Element, first: str, second: str, suffix: str, rendering: Rendering) -> list[str]:
+    tokens = []
     for attribute in (first, second):
         role = element.get(f"{attribute}-{suffix}")
-        words.append(_name(element.get(attribute), how) + (f":{role}" if role else ""))
-    return words
+        tokens.append(_format_id(element.get(attribute), rendering) + (f":{role}" if role else ""))
+    return tokens
 
 
-def _trailing(element: Element, *names: str) -> list[str]:
-    return [f"{name}={quoted(element.get(name) or '')}" for name in names if element.get(name) is not None]
+def _format_trailing_attributes(element: Element, *names: str) -> list[str]:
+    return [f"{name}={quote_value(element.get(name) or '')}" for name in names if element.get(name) is not None]
 
 
-def colocation(element: Element, how: Rendering) -> tuple[str, list[str]]:
+def format_colocation(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
     sets = element.findall("resource_set")
-    middle = _sets(sets, "role", how) if sets else _pair(element, "rsc", "with-rsc", "role", how)
-    words = [_name(element.get("id"), how), _score(element, how), *middle]
-    return " ".join([*words, *_trailing(element, "node-attribute", "influence")]), []
+    middle = (
+        _format_resource_sets(sets, "role", rendering)
+        if sets
+        else _format_resource_pair(element, "rsc", "with-rsc", "role", rendering)
+    )
+    tokens = [_format_id(element.get("id"), rendering), _format_constraint_score(element, rendering), *middle]
+    return " ".join([*tokens, *_format_trailing_attributes(element, "node-attribute", "influence")]), []
 
 
-def order(element: Element, how: Rendering) -> tuple[str, list[str]]:
+def format_order(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
     sets = element.findall("resource_set")
     kind = element.get("kind")
     if kind is None and element.get("score") is not None:
         kind = "Optional" if (element.get("score") or "").strip("+-") == "0" else "Mandatory"
-    middle = _sets(sets, "action", how) if sets else _pair(element, "first", "then", "action", how)
-    words = [_name(element.get("id"), how), *([how.style.dress("score", f"{kind}:")] if kind else []), *middle]
-    return " ".join([*words, *_trailing(element, "symmetrical")]), []
+    middle = (
+        _format_resource_sets(sets, "action", rendering)
+        if sets
+        else _format_resource_pair(element, "first", "then", "action", rendering)
+    )
+    tokens = [
+        _format_id(element.get("id"), rendering),
+        *([rendering.style.highlight("score", f"{kind}:")] if kind else []),
+        *middle,
+    ]
+    return " ".join([*tokens, *_format_trailing_attributes(element, "symmetrical")]), []
 
 
-def ticket(element: Element, how: Rendering) -> tuple[str, list[str]]:
+def format_ticket(element: Element, rendering: Rendering) -> tuple[str, list[str]]:
     sets = element.findall("resource_set")
     if sets:
-        middle = _sets(sets, "role", how)
+        middle = _format_resource_sets(sets, "role", rendering)
     else:
         role = element.get("rsc-role")
-        middle = [_name(element.get("rsc"), how) + (f":{role}" if role else "")]
-    words = [_name(element.get("id"), how), f"{element.get('ticket')}:", *middle]
-    return " ".join([*words, *_trailing(element, "loss-policy")]), []
+        middle = [_format_id(element.get("rsc"), rendering) + (f":{role}" if role else "")]
+    tokens = [_format_id(element.get("id"), rendering), f"{element.get('ticket')}:", *middle]
+    return " ".join([*tokens, *_format_trailing_attributes(element, "loss-policy")]), []

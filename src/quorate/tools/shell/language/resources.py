@@ -11,8 +11,8 @@ from __future__ import annotations
 from lxml import etree
 
 from .kinds import Element
-from .lexer import LanguageError, Words, did_you_mean
-from .sets import Context, attribute_set, nvpair, pair, pair_of, resolve
+from .lexer import LanguageError, TokenCursor, did_you_mean
+from .sets import Context, nvpair, pair_of, parse_attribute_set, parse_pair, resolve
 
 MEMBER = "member"  # the tag of a member placeholder in a parsed container
 CONTAINER_ENGINES = ("docker", "podman", "rkt")
@@ -38,33 +38,33 @@ _ENDS = (
 )  # keywords that end an attribute list; the operation keywords are never attribute names, wherever they appear
 
 
-def primitive(words: Words, context: Context) -> Element:
-    words.need(2, "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [op ...]")
+def parse_primitive(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID [CLASS:[PROVIDER:]]TYPE|@TEMPLATE [params ...] [meta ...] [op ...]")
     element = etree.Element("primitive")
-    set_id(element, words)
-    spec = words.take("an agent")
+    set_id(element, cursor)
+    spec = cursor.take("an agent")
     if spec.startswith("@"):
         element.set("template", spec[1:])
     else:
         _set_agent(element, spec, context)
-    _body(words, element, context)
+    _parse_resource_body(cursor, element, context)
     return element
 
 
-def template(words: Words, context: Context) -> Element:
-    words.need(2, "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]")
+def parse_template(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID [CLASS:[PROVIDER:]]TYPE [params ...] [meta ...] [op ...]")
     element = etree.Element("template")
-    set_id(element, words)
-    spec = words.take("an agent")
+    set_id(element, cursor)
+    spec = cursor.take("an agent")
     if spec.startswith("@"):
-        raise words.error("a template cannot be made of a template", near=spec)
+        raise cursor.error("a template cannot be made of a template", near=spec)
     _set_agent(element, spec, context)
-    _body(words, element, context)
+    _parse_resource_body(cursor, element, context)
     return element
 
 
-def set_id(element: Element, words: Words) -> None:
-    element.set("id", bare_id(words.take("an id")))
+def set_id(element: Element, cursor: TokenCursor) -> None:
+    element.set("id", bare_id(cursor.take("an id")))
 
 
 def bare_id(text: str) -> str:
@@ -80,40 +80,40 @@ def _set_agent(element: Element, spec: str, context: Context) -> None:
     element.set("type", kind)
 
 
-def description(words: Words, element: Element) -> None:
-    text = words.take_if(lambda word: word.startswith("description="))
+def parse_description(cursor: TokenCursor, element: Element) -> None:
+    text = cursor.take_if(lambda word: word.startswith("description="))
     if text is not None:
         element.set("description", text.partition("=")[2])
 
 
-def _body(words: Words, element: Element, context: Context) -> None:
-    description(words, element)
-    first = words.peek()
+def _parse_resource_body(cursor: TokenCursor, element: Element, context: Context) -> None:
+    parse_description(cursor, element)
+    first = cursor.peek()
     if first is not None and first.lower().removesuffix(":") not in _PARTS:
-        element.append(attribute_set(words, "instance_attributes", context, _ENDS))
+        element.append(parse_attribute_set(cursor, "instance_attributes", context, _ENDS))
     operations: Element | None = None
-    while (part := words.keyword(*_PARTS)) is not None:
+    while (part := cursor.take_keyword(*_PARTS)) is not None:
         if part in _SETS:
-            element.append(attribute_set(words, _SETS[part], context, _ENDS))
+            element.append(parse_attribute_set(cursor, _SETS[part], context, _ENDS))
         elif part == "operations":
-            operations = _operations(words, element, operations, context)
+            operations = _parse_operations_ids(cursor, element, operations, context)
         else:
             if operations is None:
                 operations = etree.SubElement(element, "operations")
-            operations.append(operation(words, context))
-    words.done()
-    _raise_requirements(element)
+            operations.append(parse_operation(cursor, context))
+    cursor.expect_end()
+    _move_requires_to_meta(element)
 
 
-def _raise_requirements(element: Element) -> None:
+def _move_requires_to_meta(element: Element) -> None:
     """Move the legacy `requires` attribute of operations to the resource's meta attributes, unless the resource sets it
     already.
     """
-    for each in element.iterfind("operations/op"):
-        value = each.get("requires")
+    for op in element.iterfind("operations/op"):
+        value = op.get("requires")
         if value is None:
             continue
-        del each.attrib["requires"]
+        del op.attrib["requires"]
         if element.find("meta_attributes/nvpair[@name='requires']") is None:
             meta = next((m for m in element.iterchildren("meta_attributes") if m.get("id-ref") is None), None)
             if meta is None:
@@ -121,90 +121,96 @@ def _raise_requirements(element: Element) -> None:
             meta.append(nvpair("requires", value))
 
 
-def _operations(words: Words, element: Element, known: Element | None, context: Context) -> Element:
-    made = known if known is not None else etree.SubElement(element, "operations")
-    own = words.take_if(lambda word: word.startswith(("$id=", "id=")))
-    if own is not None:
-        made.set("id", own.partition("=")[2])
-    reference = words.take_if(lambda word: word.startswith(("$id-ref=", "id-ref=")))
+def _parse_operations_ids(cursor: TokenCursor, element: Element, existing: Element | None, context: Context) -> Element:
+    operations = existing if existing is not None else etree.SubElement(element, "operations")
+    id_token = cursor.take_if(lambda word: word.startswith(("$id=", "id=")))
+    if id_token is not None:
+        operations.set("id", id_token.partition("=")[2])
+    reference = cursor.take_if(lambda word: word.startswith(("$id-ref=", "id-ref=")))
     if reference is not None:
-        made.set("id-ref", resolve(reference.partition("=")[2], "operations", context))
-    return made
+        operations.set("id-ref", resolve(reference.partition("=")[2], "operations", context))
+    return operations
 
 
-def operation(words: Words, context: Context) -> Element:
+def parse_operation(cursor: TokenCursor, context: Context) -> Element:
     """Parse what follows `op`: the operation's name and attributes. Unknown attributes become its instance attributes."""
-    name = words.take("the name of an operation")
+    name = cursor.take("the name of an operation")
     if pair_of(name) or name.startswith("$"):
-        raise words.error("expected the name of an operation", near=name)
+        raise cursor.error("expected the name of an operation", near=name)
     element = etree.Element("op", name=name)
-    own = words.take_if(lambda word: word.startswith("$id="))
-    if own is not None:
-        element.set("id", own[4:])
-    loose = etree.Element("instance_attributes")
-    _operation_pairs(words, element, loose)
-    while (part := words.keyword(*_OP_PARTS)) is not None:
+    id_token = cursor.take_if(lambda word: word.startswith("$id="))
+    if id_token is not None:
+        element.set("id", id_token[4:])
+    extra_attributes = etree.Element("instance_attributes")
+    _parse_operation_pairs(cursor, element, extra_attributes)
+    while (part := cursor.take_keyword(*_OP_PARTS)) is not None:
         tag = "instance_attributes" if part == "op_params" else "meta_attributes"
-        found = attribute_set(words, tag, context, (*_PARTS, *_OP_PARTS))
-        if tag == "instance_attributes" and len(loose) and found.get("id-ref") is None and not len(found.attrib):
-            loose.extend(list(found))
+        parsed_set = parse_attribute_set(cursor, tag, context, (*_PARTS, *_OP_PARTS))
+        if (
+            tag == "instance_attributes"
+            and len(extra_attributes)
+            and parsed_set.get("id-ref") is None
+            and not len(parsed_set.attrib)
+        ):
+            extra_attributes.extend(list(parsed_set))
         else:
-            element.append(found)
-    if len(loose):
-        element.insert(0, loose)
+            element.append(parsed_set)
+    if len(extra_attributes):
+        element.insert(0, extra_attributes)
         if "interval" not in element.attrib:
-            for each in loose[:100]:  # Each comparison is slow.
-                if hint := did_you_mean(each.get("name") or "", ("interval",)):
-                    raise words.error(f"operation {name}: there is no option {each.get('name')}{hint}")
-            raise words.error(
-                f"operation {name}: interval= must stand before instance attributes", near=loose[0].get("name")
+            for attribute in extra_attributes[:100]:  # Each comparison is slow.
+                if hint := did_you_mean(attribute.get("name") or "", ("interval",)):
+                    raise cursor.error(f"operation {name}: there is no option {attribute.get('name')}{hint}")
+            raise cursor.error(
+                f"operation {name}: interval= must stand before instance attributes",
+                near=extra_attributes[0].get("name"),
             )
     if "interval" not in element.attrib:
         element.set("interval", "0")
     return element
 
 
-def _operation_pairs(words: Words, element: Element, loose: Element) -> None:
+def _parse_operation_pairs(cursor: TokenCursor, element: Element, extra_attributes: Element) -> None:
     stop = (*_PARTS, *_OP_PARTS)
-    while (text := words.peek()) is not None and text.lower().removesuffix(":") not in stop:
-        found = pair_of(text)
-        if found is None or found[0] not in OP_ATTRIBUTES:
-            shared = pair(text, words) if text.startswith(("$", "@")) else None
-            words.take("a pair")
-            loose.append(shared if shared is not None else nvpair(*(found or (text, None))))
+    while (text := cursor.peek()) is not None and text.lower().removesuffix(":") not in stop:
+        name_value = pair_of(text)
+        if name_value is None or name_value[0] not in OP_ATTRIBUTES:
+            shared = parse_pair(text, cursor) if text.startswith(("$", "@")) else None
+            cursor.take("a pair")
+            extra_attributes.append(shared if shared is not None else nvpair(*(name_value or (text, None))))
             continue
-        words.take("a pair")
-        element.set(*found)
+        cursor.take("a pair")
+        element.set(*name_value)
 
 
-def group(words: Words, context: Context) -> Element:
-    words.need(2, "ID MEMBER [MEMBER ...] [description=...] [meta ...]")
+def parse_group(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID MEMBER [MEMBER ...] [description=...] [meta ...]")
     element = etree.Element("group")
-    set_id(element, words)
+    set_id(element, cursor)
     seen: set[str] = set()
-    while (name := words.peek()) is not None and not pair_of(name) and name.lower() not in ("params", "meta"):
-        words.take("a member")
+    while (name := cursor.peek()) is not None and not pair_of(name) and name.lower() not in ("params", "meta"):
+        cursor.take("a member")
         if name in seen:
-            raise words.error("is named twice in the group", near=name)
+            raise cursor.error("is named twice in the group", near=name)
         seen.add(name)
         etree.SubElement(element, MEMBER, id=name)
     if not seen:
-        raise words.error("a group needs a member")
-    _container_body(words, element, context)
+        raise cursor.error("a group needs a member")
+    _parse_container_body(cursor, element, context)
     return element
 
 
-def clone(words: Words, context: Context) -> Element:
-    return _clone(words, context, "clone")
+def parse_clone(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_clone_as(cursor, context, "clone")
 
 
-def master(words: Words, context: Context) -> Element:
-    return _clone(words, context, "master")
+def parse_master(cursor: TokenCursor, context: Context) -> Element:
+    return _parse_clone_as(cursor, context, "master")
 
 
-def promotable(words: Words, context: Context) -> Element:
+def parse_promotable(cursor: TokenCursor, context: Context) -> Element:
     """Parse `promotable`, the shorthand for a clone with `promotable=true`."""
-    element = _clone(words, context, "clone")
+    element = _parse_clone_as(cursor, context, "clone")
     meta = element.find("meta_attributes")
     if meta is None:
         meta = etree.Element("meta_attributes")
@@ -214,76 +220,76 @@ def promotable(words: Words, context: Context) -> Element:
     return element
 
 
-def _clone(words: Words, context: Context, tag: str) -> Element:
-    words.need(2, "ID RESOURCE [description=...] [meta ...]")
+def _parse_clone_as(cursor: TokenCursor, context: Context, tag: str) -> Element:
+    cursor.require_tokens(2, "ID RESOURCE [description=...] [meta ...]")
     element = etree.Element(tag)
-    set_id(element, words)
-    etree.SubElement(element, MEMBER, id=words.take("a resource"))
-    _container_body(words, element, context)
+    set_id(element, cursor)
+    etree.SubElement(element, MEMBER, id=cursor.take("a resource"))
+    _parse_container_body(cursor, element, context)
     return element
 
 
-def _container_body(words: Words, element: Element, context: Context) -> None:
+def _parse_container_body(cursor: TokenCursor, element: Element, context: Context) -> None:
     """Parse a group's or clone's description and attribute sets. The sets go before the members, as older schemas
     require.
     """
-    description(words, element)
-    place = 0
-    first = words.peek()
+    parse_description(cursor, element)
+    position = 0
+    first = cursor.peek()
     if first is not None and first.lower().removesuffix(":") not in ("params", "meta"):
-        element.insert(place, attribute_set(words, "instance_attributes", context, ("params", "meta")))
-        place += 1
-    while (part := words.keyword("params", "meta")) is not None:
-        element.insert(place, attribute_set(words, _SETS[part], context, ("params", "meta")))
-        place += 1
-    words.done()
+        element.insert(position, parse_attribute_set(cursor, "instance_attributes", context, ("params", "meta")))
+        position += 1
+    while (part := cursor.take_keyword("params", "meta")) is not None:
+        element.insert(position, parse_attribute_set(cursor, _SETS[part], context, ("params", "meta")))
+        position += 1
+    cursor.expect_end()
 
 
-def bundle(words: Words, context: Context) -> Element:
-    words.need(2, "ID docker|podman IMAGE... [network ...] [storage ...] [primitive RESOURCE] [meta ...]")
+def parse_bundle(cursor: TokenCursor, context: Context) -> Element:
+    cursor.require_tokens(2, "ID docker|podman IMAGE... [network ...] [storage ...] [primitive RESOURCE] [meta ...]")
     element = etree.Element("bundle")
-    set_id(element, words)
-    description(words, element)
-    engine = words.keyword(*CONTAINER_ENGINES)
+    set_id(element, cursor)
+    parse_description(cursor, element)
+    engine = cursor.take_keyword(*CONTAINER_ENGINES)
     if engine is None:
-        raise words.error(f"expected one of {', '.join(CONTAINER_ENGINES)}", near=words.peek())
-    _plain(words, etree.SubElement(element, engine))
-    if words.keyword("network"):
+        raise cursor.error(f"expected one of {', '.join(CONTAINER_ENGINES)}", near=cursor.peek())
+    _parse_xml_attributes(cursor, etree.SubElement(element, engine))
+    if cursor.take_keyword("network"):
         network = etree.SubElement(element, "network")
-        _plain(words, network)
-        while words.keyword("port-mapping"):
-            _plain(words, etree.SubElement(network, "port-mapping"))
-    if words.keyword("storage"):
+        _parse_xml_attributes(cursor, network)
+        while cursor.take_keyword("port-mapping"):
+            _parse_xml_attributes(cursor, etree.SubElement(network, "port-mapping"))
+    if cursor.take_keyword("storage"):
         storage = etree.SubElement(element, "storage")
-        while words.keyword("storage-mapping"):
-            _plain(words, etree.SubElement(storage, "storage-mapping"))
-    while (part := words.keyword("primitive", "meta", "params")) is not None:
+        while cursor.take_keyword("storage-mapping"):
+            _parse_xml_attributes(cursor, etree.SubElement(storage, "storage-mapping"))
+    while (part := cursor.take_keyword("primitive", "meta", "params")) is not None:
         if part == "primitive":
-            etree.SubElement(element, MEMBER, id=words.take("a resource"))
+            etree.SubElement(element, MEMBER, id=cursor.take("a resource"))
         else:
-            element.append(attribute_set(words, _SETS[part], context, ("primitive", "meta", "params")))
-    words.done()
+            element.append(parse_attribute_set(cursor, _SETS[part], context, ("primitive", "meta", "params")))
+    cursor.expect_end()
     return element
 
 
-def _plain(words: Words, element: Element) -> None:
-    while (text := words.peek()) is not None and (found := pair_of(text)) is not None:
-        words.take("a pair")
+def _parse_xml_attributes(cursor: TokenCursor, element: Element) -> None:
+    while (text := cursor.peek()) is not None and (name_value := pair_of(text)) is not None:
+        cursor.take("a pair")
         try:
-            element.set(*found)
+            element.set(*name_value)
         except ValueError:
             raise LanguageError("is not the name of an attribute", near=text) from None
 
 
-def monitor(words: Words) -> tuple[str, Element]:
+def parse_monitor(cursor: TokenCursor) -> tuple[str, Element]:
     """Parse `monitor RSC[:ROLE] INTERVAL[:TIMEOUT]`, and return the resource id and the `op` element."""
-    words.need(2, "RSC[:ROLE] INTERVAL[:TIMEOUT]")
-    name, colon, role = words.take("a resource").partition(":")
-    interval = words.take("an interval")
-    words.done()
+    cursor.require_tokens(2, "RSC[:ROLE] INTERVAL[:TIMEOUT]")
+    name, colon, role = cursor.take("a resource").partition(":")
+    interval = cursor.take("an interval")
+    cursor.expect_end()
     parts = interval.split(":")
     if len(parts) > 2 or not parts[0] or (colon and not role):
-        raise words.error("expected INTERVAL[:TIMEOUT]", near=interval)
+        raise cursor.error("expected INTERVAL[:TIMEOUT]", near=interval)
     element = etree.Element("op", name="monitor")
     if role:
         element.set("role", role)

@@ -17,7 +17,7 @@ from lxml import etree
 from quorate.model.patterns import lazy_pattern
 
 from .kinds import Element
-from .lexer import LanguageError, Words
+from .lexer import LanguageError, TokenCursor
 
 _PAIR = lazy_pattern(r"([^=@$][^=]*)=(.*)", re.DOTALL)
 _PAIR_WITH_ID = lazy_pattern(r"\$([^:=]+)(?::([^=]+))?=(.*)", re.DOTALL)
@@ -78,29 +78,29 @@ def pair_of(text: str) -> tuple[str, str] | None:
     return (match[1], match[2]) if match else None
 
 
-def attribute_set(words: Words, tag: str, context: Context, stop: Sequence[str] = ()) -> Element:
+def parse_attribute_set(cursor: TokenCursor, tag: str, context: Context, stop: Sequence[str] = ()) -> Element:
     """Parse an attribute set, up to the first keyword in `stop` or the first token that cannot belong to the set."""
     element = etree.Element(tag)
-    _ids(words, element, tag, context)
+    _parse_ids(cursor, element, tag, context)
     if element.get("id-ref") is not None:
         return element
-    score = words.take_if(lambda w: _SCORE.fullmatch(w) is not None and w[:-1].lower() not in stop)
+    score = cursor.take_if(lambda w: _SCORE.fullmatch(w) is not None and w[:-1].lower() not in stop)
     if score is not None:
         kind, value = score_value(score[:-1])
         if kind != "score":
-            raise words.error("a score is a number or inf", near=score)
+            raise cursor.error("a score is a number or inf", near=score)
         element.set("score", value)
-    while words.keyword("rule"):
-        element.append(rule(words, context))
-    pairs(words, element, stop)
+    while cursor.take_keyword("rule"):
+        element.append(parse_rule(cursor, context))
+    parse_pairs(cursor, element, stop)
     return element
 
 
-def _ids(words: Words, element: Element, tag: str, context: Context) -> None:
-    own = words.take_if(lambda w: _ID.fullmatch(w) is not None)
-    if own is not None:
-        element.set("id", own[4:])
-    reference = words.take_if(lambda w: _REFERENCE.fullmatch(w) is not None)
+def _parse_ids(cursor: TokenCursor, element: Element, tag: str, context: Context) -> None:
+    id_token = cursor.take_if(lambda w: _ID.fullmatch(w) is not None)
+    if id_token is not None:
+        element.set("id", id_token[4:])
+    reference = cursor.take_if(lambda w: _REFERENCE.fullmatch(w) is not None)
     if reference is not None:
         element.set("id-ref", resolve(reference[8:], tag, context))
 
@@ -109,30 +109,30 @@ def resolve(name: str, tag: str, context: Context) -> str:
     """Return the id of the set that `name` refers to. `name` is the id of either the set itself or an object that
     contains one.
     """
-    found = context.find(name)
-    if found is not None and found.tag != tag:
-        inner = found.find(tag)
+    element = context.find(name)
+    if element is not None and element.tag != tag:
+        inner = element.find(tag)
         if inner is not None and inner.get("id"):
             return str(inner.get("id"))
     return name
 
 
-def pairs(words: Words, element: Element, stop: Sequence[str] = ()) -> int:
+def parse_pairs(cursor: TokenCursor, element: Element, stop: Sequence[str] = ()) -> int:
     """Parse name-value pairs, append them to `element`, and return their number. A bare name is a pair without a value."""
     count = 0
     while True:
-        text = words.peek()
+        text = cursor.peek()
         if text is None or text.lower().removesuffix(":") in stop or text == "rule":
             return count
-        made = pair(text, words)
-        if made is None:
+        pair_element = parse_pair(text, cursor)
+        if pair_element is None:
             return count
-        words.take("a pair")
-        element.append(made)
+        cursor.take("a pair")
+        element.append(pair_element)
         count += 1
 
 
-def pair(text: str, words: Words) -> Element | None:
+def parse_pair(text: str, cursor: TokenCursor) -> Element | None:
     """Return the nvpair element for one token, or None if the token belongs to the syntax that follows."""
     if text.startswith("@"):
         reference, _, name = text[1:].partition(":")
@@ -144,15 +144,15 @@ def pair(text: str, words: Words) -> Element | None:
     if text.startswith("$"):
         named = _PAIR_WITH_ID.fullmatch(text)
         if named is None or named[1] in ("id", "id-ref"):
-            raise words.error(
+            raise cursor.error(
                 "an id comes first in its list", near=text, remedy="for the id of one pair say $ID:NAME=VALUE"
             )
         element = nvpair(named[2] or named[1], named[3])
         element.set("id", named[1])
         return element
-    found = pair_of(text)
-    if found is not None:
-        return nvpair(*found)
+    name_value = pair_of(text)
+    if name_value is not None:
+        return nvpair(*name_value)
     if text in ("{", "}", "(", ")", "[", "]") or text.endswith(":"):
         return None
     return nvpair(text, None)
@@ -169,95 +169,100 @@ def nvpair(name: str, value: str | None) -> Element:
     return element
 
 
-def rule(words: Words, context: Context) -> Element:
+def parse_rule(cursor: TokenCursor, context: Context) -> Element:
     """Parse what follows the keyword `rule`: ids, role, score and expressions."""
     element = etree.Element("rule")
-    _ids(words, element, "rule", context)
+    _parse_ids(cursor, element, "rule", context)
     if element.get("id-ref") is not None:
         return element
-    role = words.take_if(lambda w: w.startswith(("$role=", "role=")))
+    role = cursor.take_if(lambda w: w.startswith(("$role=", "role=")))
     if role is not None:
         element.set("role", role.partition("=")[2])
-    score = words.take_if(lambda w: _SCORE.fullmatch(w) is not None)
+    score = cursor.take_if(lambda w: _SCORE.fullmatch(w) is not None)
     kind, value = score_value(score[:-1]) if score is not None else ("score", "INFINITY")
     element.set(kind, value)
-    joined: str | None = None
+    boolean_op: str | None = None
     while True:
-        element.append(_expression(words))
-        word = words.keyword("and", "or")
+        element.append(_parse_expression(cursor))
+        word = cursor.take_keyword("and", "or")
         if word is None:
             break
-        if joined is not None and joined != word:
-            raise words.error(f"and and or cannot be mixed in one rule ({joined}, then {word})", remedy="use two rules")
-        joined = word
-    if joined == "or":
+        if boolean_op is not None and boolean_op != word:
+            raise cursor.error(
+                f"and and or cannot be mixed in one rule ({boolean_op}, then {word})", remedy="use two rules"
+            )
+        boolean_op = word
+    if boolean_op == "or":
         element.set("boolean-op", "or")
     return element
 
 
-def _expression(words: Words) -> Element:
-    if words.keyword("date"):
-        return _date(words)
-    unary = words.keyword("defined", "not_defined")
+def _parse_expression(cursor: TokenCursor) -> Element:
+    if cursor.take_keyword("date"):
+        return _parse_date_expression(cursor)
+    unary = cursor.take_keyword("defined", "not_defined")
     element = etree.Element("expression")
     if unary is not None:
         element.set("operation", unary)
-        element.set("attribute", _identifier(words))
+        element.set("attribute", _take_attribute_name(cursor))
         return element
-    attribute = _identifier(words)
-    if attribute == "rsc_type" and "=" in (words.peek() or ""):
-        raise words.error("resource expressions are not written like this", near=words.peek())
-    operation = words.take("a comparison (lt, gt, lte, gte, eq, ne)")
+    attribute = _take_attribute_name(cursor)
+    if attribute == "rsc_type" and "=" in (cursor.peek() or ""):
+        raise cursor.error("resource expressions are not written like this", near=cursor.peek())
+    operation = cursor.take("a comparison (lt, gt, lte, gte, eq, ne)")
     match = _OPERATION.fullmatch(operation)
     if match is None:
-        raise words.error("expected a comparison: [string|integer|number|version:]lt|gt|lte|gte|eq|ne", near=operation)
+        raise cursor.error("expected a comparison: [string|integer|number|version:]lt|gt|lte|gte|eq|ne", near=operation)
     element.set("operation", match[2].lower())
     element.set("attribute", attribute)
     if match[1]:
         element.set("type", match[1].lower())
-    element.set("value", words.take("the value to compare with"))
+    element.set("value", cursor.take("the value to compare with"))
     return element
 
 
-def _identifier(words: Words) -> str:
-    text = words.take("the name of a node attribute")
+def _take_attribute_name(cursor: TokenCursor) -> str:
+    text = cursor.take("the name of a node attribute")
     if not re.fullmatch(r"[\w#$-][^=()\[\]{}\s]*", text):
-        raise words.error("expected the name of a node attribute", near=text)
+        raise cursor.error("expected the name of a node attribute", near=text)
     return text
 
 
-def _date(words: Words) -> Element:
-    operation = words.take("a date expression (in, gt, lt, spec)")
+def _parse_date_expression(cursor: TokenCursor) -> Element:
+    operation = cursor.take("a date expression (in, gt, lt, spec)")
     name = _DATE_OPERATIONS.get(operation.lower())
     if name is None:
-        raise words.error("expected in, gt, lt or spec behind date", near=operation)
+        raise cursor.error("expected in, gt, lt or spec behind date", near=operation)
     element = etree.Element("date_expression", operation=name)
     if name == "date_spec":
         spec = etree.SubElement(element, "date_spec")
-        if not _date_pairs(words, {**dict.fromkeys(DATE_PARTS, spec)}):
-            raise words.error("expected parts of a date, such as hours=9-16", near=words.peek())
+        if not _parse_date_pairs(cursor, {**dict.fromkeys(DATE_PARTS, spec)}):
+            raise cursor.error("expected parts of a date, such as hours=9-16", near=cursor.peek())
     elif name == "in_range":
         duration = etree.Element("duration")
-        where = {"start": element, "end": element, **dict.fromkeys(DATE_PARTS, duration)}
-        if _date_pairs(words, where) < 2:
-            raise words.error("in needs start=... and end=... or the parts of a duration", near=words.peek())
+        element_by_name = {"start": element, "end": element, **dict.fromkeys(DATE_PARTS, duration)}
+        if _parse_date_pairs(cursor, element_by_name) < 2:
+            raise cursor.error("in needs start=... and end=... or the parts of a duration", near=cursor.peek())
         if len(duration.attrib):
             element.append(duration)
     else:
-        text = words.take("a date")
-        found = pair_of(text)
-        element.set("end" if name == "lt" else "start", found[1] if found and found[0] in ("start", "end") else text)
+        text = cursor.take("a date")
+        name_value = pair_of(text)
+        element.set(
+            "end" if name == "lt" else "start",
+            name_value[1] if name_value and name_value[0] in ("start", "end") else text,
+        )
     return element
 
 
-def _date_pairs(words: Words, where: dict[str, Element]) -> int:
+def _parse_date_pairs(cursor: TokenCursor, element_by_name: dict[str, Element]) -> int:
     """Parse pairs while their names are in `element_by_name`, set each on its element, and return their number."""
     count = 0
-    while (text := words.peek()) is not None:
-        found = pair_of(text)
-        if found is None or found[0] not in where:
+    while (text := cursor.peek()) is not None:
+        name_value = pair_of(text)
+        if name_value is None or name_value[0] not in element_by_name:
             break
-        words.take("a pair")
-        where[found[0]].set(*found)
+        cursor.take("a pair")
+        element_by_name[name_value[0]].set(*name_value)
         count += 1
     return count

@@ -69,9 +69,9 @@ class Level(msgspec.Struct, frozen=True, kw_only=True):
 
     def find(self, word: str) -> Command | None:
         """Return the command that has this name, or None. `-` and `_` are interchangeable."""
-        wanted = word.replace("-", "_")
+        normalized = word.replace("-", "_")
         for command in self.commands:
-            if any(name.replace("-", "_") == wanted for name in command.names):
+            if any(name.replace("-", "_") == normalized for name in command.names):
                 return command
         return None
 
@@ -107,9 +107,9 @@ ALIASES: dict[str, str] = {"report": "history"}
 
 def level(name: str) -> Level:
     """Import and return a level by its name or alias. Raises KeyError if there is no such level."""
-    found = importlib.import_module(f"{__name__}.{LEVELS[ALIASES.get(name, name)]}").LEVEL
-    assert isinstance(found, Level)
-    return found
+    definition = importlib.import_module(f"{__name__}.{LEVELS[ALIASES.get(name, name)]}").LEVEL
+    assert isinstance(definition, Level)
+    return definition
 
 
 def is_level(name: str) -> bool:
@@ -118,8 +118,8 @@ def is_level(name: str) -> bool:
 
 def full_name(word: str, among: Iterable[str]) -> str | None:
     """Return the level in `among` that `word` names or abbreviates, or None if there is no match or more than one."""
-    found = [name for name in among if name.startswith(word)]
-    return word if word in found else found[0] if len(found) == 1 and len(word) > 1 else None
+    matches = [name for name in among if name.startswith(word)]
+    return word if word in matches else matches[0] if len(matches) == 1 and len(word) > 1 else None
 
 
 def top_levels() -> list[str]:

@@ -20,36 +20,36 @@ from . import Command, Level
 LIVE = ("live", "")
 
 
-def _complete(session: Session, words: list[str]) -> Iterable[str]:
+def _complete(session: Session, args: list[str]) -> Iterable[str]:
     return shadow_names(session.call)
 
 
-def _existing(session: Session, name: str) -> str:
+def _require_shadow(session: Session, name: str) -> str:
     """Return the path of a shadow configuration. Raises CommandFailed if it does not exist."""
     path = shadow_path(session.call, name)
     if not os.path.exists(path):
-        meant = did_you_mean(name, shadow_names(session.call))
-        raise CommandFailed(Exit.NOSUCH, f"{name}: there is no such shadow configuration{meant}")
+        hint = did_you_mean(name, shadow_names(session.call))
+        raise CommandFailed(Exit.NOSUCH, f"{name}: there is no such shadow configuration{hint}")
     return path
 
 
-def _current(session: Session) -> str | None:
+def _current_shadow(session: Session) -> str | None:
     return session.call.environ.get("CIB_shadow")
 
 
-def _new(session: Session, words: list[str]) -> int:
+def _new(session: Session, args: list[str]) -> int:
     """Run `new NAME [withstatus] [force] [empty]`: create a shadow configuration and switch to it."""
-    options = {word for word in words[1:] if word.lstrip("-") in ("withstatus", "force", "empty")}
-    if not words or len(options) != len(words) - 1:
+    options = {word for word in args[1:] if word.lstrip("-") in ("withstatus", "force", "empty")}
+    if not args or len(options) != len(args) - 1:
         raise session.usage("cib new NAME [withstatus] [force] [empty]")
     plain = {word.lstrip("-") for word in options}
     forced = ["--force"] if "force" in plain or session.options.force else []
     kind = "--create-empty" if "empty" in plain else "--create"
-    code, _, errors = session.output_of("crm_shadow", kind, words[0], "--batch", *forced, at_home=True)
+    code, _, errors = session.output_of("crm_shadow", kind, args[0], "--batch", *forced, on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
-    session.info(f"{words[0]} shadow configuration made")
-    session.use_shadow(words[0])
+    session.info(f"{args[0]} shadow configuration made")
+    session.use_shadow(args[0])
     return 0
 
 
@@ -58,25 +58,25 @@ def use(session: Session, name: str | None) -> None:
     if name is None or name in LIVE:
         session.use_shadow(None)
         return
-    _existing(session, name)
+    _require_shadow(session, name)
     session.use_shadow(name)
 
 
-def _use(session: Session, words: list[str]) -> int:
-    if len(words) > 2 or (len(words) == 2 and words[1] != "withstatus"):
+def _use(session: Session, args: list[str]) -> int:
+    if len(args) > 2 or (len(args) == 2 and args[1] != "withstatus"):
         raise session.usage("cib use [NAME]")
     if session.has_staged_changes and not session.confirm("staged changes are lost; go on", default=True):
         return 1
-    use(session, words[0] if words else None)
+    use(session, args[0] if args else None)
     return 0
 
 
-def _reset(session: Session, words: list[str]) -> int:
-    name = words[0] if words else _current(session)
-    if name is None or len(words) > 1:
+def _reset(session: Session, args: list[str]) -> int:
+    name = args[0] if args else _current_shadow(session)
+    if name is None or len(args) > 1:
         raise session.usage("cib reset NAME")
-    _existing(session, name)
-    code, _, errors = session.output_of("crm_shadow", "--reset", name, "--batch", "--force", at_home=True)
+    _require_shadow(session, name)
+    code, _, errors = session.output_of("crm_shadow", "--reset", name, "--batch", "--force", on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"copied the cluster's configuration to {name}")
@@ -84,31 +84,31 @@ def _reset(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _delete(session: Session, words: list[str]) -> int:
-    if not words:
+def _delete(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("cib delete NAME [NAME ...]")
-    for name in words:
-        path = _existing(session, name)
-        if name == _current(session):
+    for name in args:
+        path = _require_shadow(session, name)
+        if name == _current_shadow(session):
             raise CommandFailed(Exit.USAGE, f"{name} is in use; leave it first: cib use")
         os.unlink(path)
         session.info(f"{name} shadow configuration deleted")
     return 0
 
 
-def _commit(session: Session, words: list[str]) -> int:
+def _commit(session: Session, args: list[str]) -> int:
     """Verify a shadow configuration and commit it to the cluster."""
-    name = words[0] if words else _current(session)
-    if name is None or len(words) > 1:
+    name = args[0] if args else _current_shadow(session)
+    if name is None or len(args) > 1:
         raise session.usage("cib commit [NAME]")
-    path = _existing(session, name)
+    path = _require_shadow(session, name)
     code, _, errors = session.output_of("crm_verify", "--xml-file", path, "-V")
     if code != 0 and not session.options.force:
         session.call.err.write(errors)
         return session.error(
             f"{name} was not committed; correct it, or commit it in spite of that: crm -F cib commit {name}"
         )
-    code, _, errors = session.output_of("crm_shadow", "--commit", name, "--force", "--batch", at_home=True)
+    code, _, errors = session.output_of("crm_shadow", "--commit", name, "--force", "--batch", on_base_cib=True)
     if code != 0:
         raise CommandFailed(code, errors.strip().removeprefix("crm_shadow: "))
     session.info(f"committed {name} to the cluster")
@@ -116,31 +116,31 @@ def _commit(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _diff(session: Session, words: list[str]) -> int:
-    if _current(session) is None:
+def _diff(session: Session, args: list[str]) -> int:
+    if _current_shadow(session) is None:
         raise CommandFailed(Exit.NOSUCH, "no shadow configuration is in use; cib use NAME")
-    code, output, errors = session.output_of("crm_shadow", "--diff", at_home=True)
+    code, output, errors = session.output_of("crm_shadow", "--diff", on_base_cib=True)
     session.call.out.write(output)
     session.call.err.write(errors)
     return 0 if code in (0, 1) else 1
 
 
-def _list(session: Session, words: list[str]) -> int:
+def _list(session: Session, args: list[str]) -> int:
     for name in shadow_names(session.call):
-        session.say(f"{name}{' (in use)' if name == _current(session) else ''}")
+        session.print_text(f"{name}{' (in use)' if name == _current_shadow(session) else ''}")
     return 0
 
 
-def _import(session: Session, words: list[str]) -> int:
+def _import(session: Session, args: list[str]) -> int:
     """Create a shadow configuration from a CIB file and switch to it."""
-    if len(words) not in (1, 2):
+    if len(args) not in (1, 2):
         raise session.usage("cib import FILE [NAME]")
-    name = words[1] if len(words) == 2 else os.path.basename(words[0])
-    data = session.call.read_file(words[0])
+    name = args[1] if len(args) == 2 else os.path.basename(args[0])
+    data = session.call.read_file(args[0])
     try:
         cib = Cib.parse(data)
     except CibError as error:
-        raise CommandFailed(Exit.CONFIG, f"{words[0]}: {error}") from None
+        raise CommandFailed(Exit.CONFIG, f"{args[0]}: {error}") from None
     path = shadow_path(session.call, name)
     os.makedirs(os.path.dirname(path), mode=0o750, exist_ok=True)
     write_private(path, cib.serialize(pretty=True))
@@ -200,7 +200,7 @@ LEVEL = Level(
             summary="Make a shadow configuration of a file",
             example="cib import /tmp/cib.xml trial",
             run=_import,
-            complete=completions.words(),
+            complete=completions.fixed_choices(),
         ),
     ),
 )

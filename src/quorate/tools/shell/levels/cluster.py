@@ -16,16 +16,16 @@ from quorate.base.locations import config_file
 from quorate.core.doctor import Severity, cost_of_leaving, examine
 from quorate.model import python
 from quorate.model.messages import protocol
-from quorate.model.node_names import as_known
+from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 
 from ... import overview
 from ...doctor.gathering import gather
-from ...doctor.text import verdict
+from ...doctor.text import format_verdict
 from ...failure import CommandFailed, Exit
 from ...installation.places import UNIT, has_systemd
-from ...node_files import LEAVING_SECONDS, has_left, is_running, read_settings, who_stays
+from ...node_files import LEAVE_TIMEOUT_S, has_exited, is_running, read_settings, wait_for_nodes_to_leave
 from ...setup.check import faulty_arbiters
 from .. import completions
 from ..session import Session
@@ -37,45 +37,49 @@ STEP_SECONDS = 0.5
 _READY = ("S_IDLE", "S_NOT_DC", "S_POLICY_ENGINE", "S_TRANSITION_ENGINE")
 
 
-def _facts(session: Session) -> protocol.StatusReply:
+def _query_status(session: Session) -> protocol.StatusReply:
     if not session.live:
         raise CommandFailed(Exit.DISCONNECT, "this needs a running cluster; CIB_file or CIB_shadow is set")
     return session.backend.status(cib=False)
 
 
-def _status(session: Session, words: list[str]) -> int:
-    facts = _facts(session)
-    session.say(overview.describe(facts).rstrip())
-    return 0 if facts.quorate else 1
+def _status(session: Session, args: list[str]) -> int:
+    status = _query_status(session)
+    session.print_text(overview.format_status(status).rstrip())
+    return 0 if status.quorate else 1
 
 
-def _health(session: Session, words: list[str]) -> int:
+def _health(session: Session, args: list[str]) -> int:
     """Print one line for each health check, and return 1 if any check fails."""
-    facts = _facts(session)
-    absent = [node.name for node in facts.nodes if not (node.in_view and node.manager)]
-    down = [f"{link.peer} over {link.link}" for link in facts.links if not link.up]
+    status = _query_status(session)
+    absent = [node.name for node in status.nodes if not (node.in_view and node.manager)]
+    down = [f"{link.peer} over {link.link}" for link in status.links if not link.up]
     checks = [
-        ("quorum", facts.quorate, f"{facts.votes} of {facts.expected_votes} votes"),
-        ("DC", facts.dc is not None, facts.dc or "nobody decides; look at quorum and links"),
-        ("nodes", not absent, f"not members: {', '.join(absent)}" if absent else f"all {len(facts.nodes)} are members"),
-        ("links", not down, f"down: {', '.join(down)}" if down else f"all {len(facts.links)} are up"),
-        _verified(session),
-        _failures(session),
-        *_safety(session),
+        ("quorum", status.quorate, f"{status.votes} of {status.expected_votes} votes"),
+        ("DC", status.dc is not None, status.dc or "nobody decides; look at quorum and links"),
+        (
+            "nodes",
+            not absent,
+            f"not members: {', '.join(absent)}" if absent else f"all {len(status.nodes)} are members",
+        ),
+        ("links", not down, f"down: {', '.join(down)}" if down else f"all {len(status.links)} are up"),
+        _check_configuration(session),
+        _check_failed_actions(session),
+        *_check_safety(session),
     ]
     for name, good, text in checks:
-        session.tell(f"{'ok  ' if good else 'BAD '} {name:<13} {text}")
-    for banner in facts.banners:
-        session.tell(f"BAD  {'safety':<13} {banner}")
-    return 0 if all(good for _, good, _ in checks) and not facts.banners else 1
+        session.print_line(f"{'ok  ' if good else 'BAD '} {name:<13} {text}")
+    for banner in status.banners:
+        session.print_line(f"BAD  {'safety':<13} {banner}")
+    return 0 if all(good for _, good, _ in checks) and not status.banners else 1
 
 
-def _safety(session: Session) -> list[tuple[str, bool, str]]:
+def _check_safety(session: Session) -> list[tuple[str, bool, str]]:
     """Return a failed check for each finding that `quorate doctor` rates as unsafe. If there are none, return its
     summary.
     """
     try:
-        gathered = gather(_config(session), None, session.call.environ)
+        gathered = gather(_config_path(session), None, session.call.environ)
     except SettingsError as error:
         return [("safety", False, f"{error.mistakes[0]}")]
     diagnosis = examine(gathered.facts)
@@ -86,17 +90,25 @@ def _safety(session: Session) -> list[tuple[str, bool, str]]:
             for finding in unsafe
         ]
     return [
-        ("safety", True, f"{verdict(diagnosis, gathered)}" + ("; see quorate doctor" if diagnosis.findings else ""))
+        (
+            "safety",
+            True,
+            f"{format_verdict(diagnosis, gathered)}" + ("; see quorate doctor" if diagnosis.findings else ""),
+        )
     ]
 
 
-def _verified(session: Session) -> tuple[str, bool, str]:
+def _check_configuration(session: Session) -> tuple[str, bool, str]:
     code, _, err = session.output_of("crm_verify", "-L", "-V")
-    said = [line for line in err.splitlines() if line.startswith(("error:", "warning:"))]
-    return "configuration", code == 0, "valid" if code == 0 else "; ".join(said) or "not valid; see crm_verify -L -V"
+    messages = [line for line in err.splitlines() if line.startswith(("error:", "warning:"))]
+    return (
+        "configuration",
+        code == 0,
+        "valid" if code == 0 else "; ".join(messages) or "not valid; see crm_verify -L -V",
+    )
 
 
-def _failures(session: Session) -> tuple[str, bool, str]:
+def _check_failed_actions(session: Session) -> tuple[str, bool, str]:
     code, out, err = session.output_of("crm_mon", "-1", "--include=none,failures", "--output-as=text")
     failed = [line.strip(" *") for line in out.splitlines() if line.startswith("  * ")]
     if code:
@@ -104,18 +116,18 @@ def _failures(session: Session) -> tuple[str, bool, str]:
     return "resources", not failed, "; ".join(failed) if failed else "no failed actions"
 
 
-def _start(session: Session, words: list[str]) -> int:
+def _start(session: Session, args: list[str]) -> int:
     """Start the cluster on this node through systemd. For another node, tell the user to start it there."""
-    if words:
+    if args:
         return session.error(
-            f"{', '.join(words)} cannot be reached before the program runs there; "
+            f"{', '.join(args)} cannot be reached before the program runs there; "
             "run `crm cluster start` (or `quorate run`) on it"
         )
     try:
-        facts = _facts(session)
+        status = _query_status(session)
     except CommandFailed:
         return _start_here(session)
-    session.info(f"{facts.node} runs already")
+    session.info(f"{status.node} runs already")
     return 0
 
 
@@ -124,54 +136,56 @@ def _start_here(session: Session) -> int:
         return session.error(
             "systemd does not run here: start this node with `quorate run` under what supervises its services"
         )
-    done = subprocess.run(["systemctl", "start", UNIT], capture_output=True, text=True, errors="replace", check=False)
-    if done.returncode:
-        return session.error(f"systemctl start {UNIT}: {done.stderr.strip()}")
+    process = subprocess.run(
+        ["systemctl", "start", UNIT], capture_output=True, text=True, errors="replace", check=False
+    )
+    if process.returncode:
+        return session.error(f"systemctl start {UNIT}: {process.stderr.strip()}")
     session.info("started")
     return 0
 
 
-def _stop(session: Session, words: list[str]) -> int:
+def _stop(session: Session, args: list[str]) -> int:
     """Stop the cluster on the given nodes, and wait until they have left.
 
     Each node hands over its resources, leaves the cluster and exits. If that would cost quorum or a service, the user
     is warned first and must confirm.
     """
-    forced = session.options.force or "--force" in words
-    words = [word for word in words if word != "--force"]
-    facts = _facts(session)
-    known = [node.name for node in facts.nodes]
-    names = known if words == ["--all"] else [as_known(word, known) for word in words] or [facts.node]
+    forced = session.options.force or "--force" in args
+    args = [word for word in args if word != "--force"]
+    status = _query_status(session)
+    node_names = [node.name for node in status.nodes]
+    names = node_names if args == ["--all"] else [canonical_name(word, node_names) for word in args] or [status.node]
     for name in names:
-        if name not in known:
-            return session.error(f"{name} is no node of the cluster{did_you_mean(name, known)}")
-    running = [node.name for node in facts.nodes if node.manager]
-    if not _is_worth_it(session, facts, [name for name in names if name in running], forced):
+        if name not in node_names:
+            return session.error(f"{name} is no node of the cluster{did_you_mean(name, node_names)}")
+    running = [node.name for node in status.nodes if node.manager]
+    if not _confirm_stop(session, status, [name for name in names if name in running], forced):
         return session.error("nothing was done; to stop all the same: crm cluster stop --force")
     # Stop this node last, because the requests to the other nodes go through it.
-    for name in sorted((n for n in names if n in running), key=lambda n: n == facts.node):
+    for name in sorted((n for n in names if n in running), key=lambda n: n == status.node):
         session.backend.request("shutdown", node=name)
         session.info(f"{name} is asked to hand over its resources and leave")
     for name in (n for n in names if n not in running):
         session.info(f"{name} does not run")
-    return _see_out(session, facts.node, {name for name in names if name in running})
+    return _wait_until_stopped(session, status.node, {name for name in names if name in running})
 
 
-def _see_out(session: Session, here: str, leaving: set[str]) -> int:
+def _wait_until_stopped(session: Session, local_node: str, leaving: set[str]) -> int:
     """Wait until the nodes have left, so that the next command finds them stopped."""
-    if staying := who_stays(leaving, lambda: _present(session, here)):
+    if staying := wait_for_nodes_to_leave(leaving, lambda: _present_nodes(session, local_node)):
         return session.error(
-            f"{' '.join(staying)}: not left within {LEAVING_SECONDS:g} s; `crm_mon -1` shows what holds it"
+            f"{' '.join(staying)}: not left within {LEAVE_TIMEOUT_S:g} s; `crm_mon -1` shows what holds it"
         )
     return 0
 
 
-def _present(session: Session, here: str) -> set[str]:
+def _present_nodes(session: Session, local_node: str) -> set[str]:
     """Return the members as this node sees them. Once its manager stops answering, return only this node until it has
     exited.
     """
     try:
-        settings = read_settings(_config(session))
+        settings = read_settings(_config_path(session))
     except SettingsError:  # this user may not have permission to read the file
         settings = None
     if settings is None or is_running(settings):
@@ -179,51 +193,51 @@ def _present(session: Session, here: str) -> set[str]:
             return {node.name for node in session.backend.status(cib=False).nodes if node.in_view}
         except CommandFailed:
             session.reopen()
-    return {here} if settings is not None and not has_left(settings) else set()
+    return {local_node} if settings is not None and not has_exited(settings) else set()
 
 
-def _is_worth_it(session: Session, facts: protocol.StatusReply, leaving: list[str], forced: bool) -> bool:
+def _confirm_stop(session: Session, status: protocol.StatusReply, leaving: list[str], forced: bool) -> bool:
     """Return whether to stop the nodes: either it costs neither quorum nor a service, or the user forces or confirms
     it.
     """
     if not leaving:
         return True
     try:
-        settings = read_settings(_config(session))
+        settings = read_settings(_config_path(session))
     except SettingsError:  # no permission, or the file is being edited: assume simple majority quorum
         settings = None
     cib, now = session.cib(), int(session.call.wall())
-    cost = cost_of_leaving(cib, facts, settings, leaving, now)
+    cost = cost_of_leaving(cib, status, settings, leaving, now)
     if cost.arbiters and settings is not None:
-        cost = cost_of_leaving(cib, facts, settings, leaving, now, silent=faulty_arbiters(settings))
+        cost = cost_of_leaving(cib, status, settings, leaving, now, silent=faulty_arbiters(settings))
     if cost.is_harmless:
         if cost.arbiters:
-            session.note(in_words(cost.said))
+            session.note(in_words(cost.message))
         return True
     if forced or session.ask is None:
-        session.warn_aside(in_words(cost.said))
-    return forced or session.confirm(f"{in_words(cost.said)}; go on")
+        session.warn_stderr(in_words(cost.message))
+    return forced or session.confirm(f"{in_words(cost.message)}; go on")
 
 
-def _config(session: Session) -> Path:
+def _config_path(session: Session) -> Path:
     return Path(config_file(session.call.environ))
 
 
-def _wait_for_startup(session: Session, words: list[str]) -> int:
-    if len(words) > 1 or (words and not words[0].isdecimal()):
+def _wait_for_startup(session: Session, args: list[str]) -> int:
+    if len(args) > 1 or (args and not args[0].isdecimal()):
         raise session.usage("cluster wait_for_startup [SECONDS]")
-    seconds = int(words[0]) if words else STARTUP_SECONDS
-    until = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + seconds * 10**9
+    seconds = int(args[0]) if args else STARTUP_SECONDS
+    deadline = time.clock_gettime_ns(time.CLOCK_BOOTTIME) + seconds * 10**9
     while True:
         try:
             if session.backend.status(cib=False).controller_state in _READY:
                 return 0
-            seen = "the controller is not ready"
+            reason = "the controller is not ready"
         except CommandFailed as failure:
-            seen = failure.message
+            reason = failure.message
             session.reopen()
-        if time.clock_gettime_ns(time.CLOCK_BOOTTIME) > until:
-            return session.error(f"the cluster has not started within {seconds} s: {seen}")
+        if time.clock_gettime_ns(time.CLOCK_BOOTTIME) > deadline:
+            return session.error(f"the cluster has not started within {seconds} s: {reason}")
         time.sleep(STEP_SECONDS)
 
 
@@ -231,26 +245,26 @@ def _wait_for_startup(session: Session, words: list[str]) -> int:
 _REMOVAL_OPTIONS = ("-c", "--cluster-node", "-y", "--yes", "-F", "--force", "-q", "--quiet")
 
 
-def _remove(session: Session, words: list[str]) -> int:
+def _remove(session: Session, args: list[str]) -> int:
     """Remove nodes as crmsh does: drain each one, stop it, and delete it from the settings of all nodes.
 
     Stop at the first node that cannot be removed.
     """
-    if "--qdevice" in words:
+    if "--qdevice" in args:
         return session.error(
             "`quorate arbiters` shows who is asked beside the nodes, and `quorate arbiter remove NAME` takes one out"
         )
-    names = [word for word in words if not word.startswith("-")]  # includes the name after -c
-    if not names or any(word.startswith("-") and word not in _REMOVAL_OPTIONS for word in words):
+    names = [word for word in args if not word.startswith("-")]  # includes the name after -c
+    if not names or any(word.startswith("-") and word not in _REMOVAL_OPTIONS for word in args):
         raise session.usage("cluster remove [--yes] [--force] NODE ...")
-    forced = session.options.force or "-F" in words or "--force" in words
-    is_wanted = forced or "-y" in words or "--yes" in words
-    is_up = {node.name: node.in_view for node in _facts(session).nodes}
+    forced = session.options.force or "-F" in args or "--force" in args
+    is_confirmed = forced or "-y" in args or "--yes" in args
+    is_up = {node.name: node.in_view for node in _query_status(session).nodes}
     for name in names:
         if name not in is_up:  # a remote node, or one that is left only in the CIB
             code = session.command("crm_node", "--remove", name, *(["--force"] if forced else []))
-        elif is_wanted or _may_go(session, name, is_up[name]):
-            code = _take_out(session, name, forced)
+        elif is_confirmed or _confirm_removal(session, name, is_up[name]):
+            code = _remove_member(session, name, forced)
         else:
             return 1
         session.drop_staged()
@@ -259,7 +273,7 @@ def _remove(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _may_go(session: Session, name: str, is_up: bool) -> bool:
+def _confirm_removal(session: Session, name: str, is_up: bool) -> bool:
     """Return whether a node may be removed.
 
     An interactive user is asked. A script may remove a node that is down without confirmation, as it always could.
@@ -274,12 +288,12 @@ def _may_go(session: Session, name: str, is_up: bool) -> bool:
     return False
 
 
-def _take_out(session: Session, name: str, forced: bool) -> int:
+def _remove_member(session: Session, name: str, forced: bool) -> int:
     """Remove a node with `quorate node remove`, and relay that command's output in the shell's message format."""
     session.info(f"removing {name}")
-    words = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
-    done = subprocess.run(
-        _program("node", words),
+    args = ["remove", name, "--stop", "--yes", *(["--force"] if forced else [])]
+    process = subprocess.run(
+        _quorate_argv("node", args),
         cwd=session.call.cwd,
         text=True,
         errors="replace",
@@ -287,67 +301,67 @@ def _take_out(session: Session, name: str, forced: bool) -> int:
         check=False,
         env={**os.environ, **session.call.environ},
     )
-    for line in done.stdout.splitlines():
-        session.say(line)
-    for line in done.stderr.splitlines():
+    for line in process.stdout.splitlines():
+        session.print_text(line)
+    for line in process.stderr.splitlines():
         kind, _, text = line.partition(": ")
         if kind == "warning":
-            session.warn_aside(text)
+            session.warn_stderr(text)
         else:
             session.error(text if kind == "error" else line)
-    return done.returncode
+    return process.returncode
 
 
-def _init(session: Session, words: list[str]) -> int:
-    if not words:
+def _init(session: Session, args: list[str]) -> int:
+    if not args:
         return session.error(
             "`quorate init` makes a cluster's first files; name the cluster and its nodes, as in `crm cluster init --cluster web "
             "--node a=10.0.0.1 --node b=10.0.0.2`"
         )
-    return _quorate(session, "init", words)
+    return _run_quorate(session, "init", args)
 
 
-def _invite(session: Session, words: list[str]) -> int:
-    return _quorate(session, "invite", words)
+def _invite(session: Session, args: list[str]) -> int:
+    return _run_quorate(session, "invite", args)
 
 
-def _join(session: Session, words: list[str]) -> int:
-    if not words or words[0] in ("-c", "--cluster-node"):  # crmsh's syntax
+def _join(session: Session, args: list[str]) -> int:
+    if not args or args[0] in ("-c", "--cluster-node"):  # crmsh's syntax
         return session.error("`crm cluster invite`, on a node that has its files, prints the line to type here")
-    return _quorate(session, "join", words)
+    return _run_quorate(session, "join", args)
 
 
-def _quorate(session: Session, subcommand: str, words: list[str]) -> int:
+def _run_quorate(session: Session, subcommand: str, args: list[str]) -> int:
     """Run a subcommand of `quorate` in a child process, because it writes files or waits.
 
     In an interactive session the child writes directly to the terminal.
     """
-    has_screen = session.call.interactive
-    if has_screen:
+    has_terminal = session.call.interactive
+    if has_terminal:
         sys.stdout.flush()
-    done = subprocess.run(
-        _program(subcommand, words),
+    process = subprocess.run(
+        _quorate_argv(subcommand, args),
         cwd=session.call.cwd,
         text=True,
         errors="replace",
-        capture_output=not has_screen,
+        capture_output=not has_terminal,
         check=False,
         env={**os.environ, **session.call.environ},
     )
-    if not has_screen:
-        session.call.out.write(done.stdout)
-        session.call.err.write(done.stderr)
-    return min(done.returncode, 1)
+    if not has_terminal:
+        session.call.out.write(process.stdout)
+        session.call.err.write(process.stderr)
+    return min(process.returncode, 1)
 
 
-def _program(subcommand: str, words: list[str]) -> list[str]:
-    return python.command(subcommand, *words)
+def _quorate_argv(subcommand: str, args: list[str]) -> list[str]:
+    return python.command(subcommand, *args)
 
 
-def _elsewhere(remedy: str) -> Run:
+def _unsupported_command(remedy: str) -> Run:
     """Return a stub for a command that crmsh runs over ssh. The stub only prints `remedy`, the alternative, and fails."""
 
-    def run(session: Session, words: list[str]) -> int:
+    def run(session: Session, args: list[str]) -> int:
         return session.error(remedy)
 
     return run
@@ -422,7 +436,7 @@ LEVEL = Level(
             name="restart",
             summary="Why there is none",
             example="cluster stop",
-            run=_elsewhere(
+            run=_unsupported_command(
                 "stop the node with `crm cluster stop`, then start it again: a node that left cannot be told anything"
             ),
         ),

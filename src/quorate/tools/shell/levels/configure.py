@@ -10,78 +10,80 @@ from collections.abc import Iterable
 from functools import partial
 
 from .. import advice, completions
-from ..language.lexer import LanguageError, Words
+from ..language.lexer import LanguageError, TokenCursor
 from ..language.parse import keyword_of
-from ..language.resources import monitor
+from ..language.resources import parse_monitor
 from ..session import Session
 from ..structure import delete, find, group_add, group_remove, rename, require
 from . import Command, Level, configure_changes, configure_commit, configure_load, configure_show
 
 
-def say_notes(session: Session, notes: Iterable[str]) -> None:
+def print_notes(session: Session, notes: Iterable[str]) -> None:
     for text in notes:
         session.info(text)
 
 
-def create(session: Session, keyword: str, words: list[str]) -> int:
+def create_object(session: Session, keyword: str, args: list[str]) -> int:
     """Stage one object from a line of the configuration language, and point out risky settings and outdated spellings."""
     staged = session.staged
-    line = [keyword_of(keyword) or keyword, *words]
-    for text in advice.on_words([keyword, *words]):
+    line = [keyword_of(keyword) or keyword, *args]
+    for text in advice.deprecation_notes([keyword, *args]):
         session.note(text)
-    found, notes = staged.create(line)
-    for text in staged.book.old_spellings:
+    obj, notes = staged.create(line)
+    for text in staged.agent_registry.old_spellings:
         session.note(text)
-    staged.book.old_spellings.clear()
-    say_notes(session, notes)
-    for text in advice.on_object(found, words):
+    staged.agent_registry.old_spellings.clear()
+    print_notes(session, notes)
+    for text in advice.risk_notes(obj, args):
         session.note(text)
-    if found.keyword == "property":
-        _say_maintenance(session, words)
+    if obj.keyword == "property":
+        _note_maintenance_overrides(session, args)
     return 0
 
 
-def _say_maintenance(session: Session, words: list[str]) -> None:
+def _note_maintenance_overrides(session: Session, args: list[str]) -> None:
     """If `args` set `maintenance-mode`, list the resources whose own `maintenance` attribute overrides it."""
-    if not any(word.startswith("maintenance-mode=") for word in words):
+    if not any(word.startswith("maintenance-mode=") for word in args):
         return
-    own = [
-        holder.get("id") or ""
+    overriding_ids = [
+        owner.get("id") or ""
         for pair in session.staged.configuration.iterfind(".//meta_attributes/nvpair[@name='maintenance']")
-        if (pairs := pair.getparent()) is not None and (holder := pairs.getparent()) is not None
+        if (pairs := pair.getparent()) is not None and (owner := pairs.getparent()) is not None
     ]
-    if own:
-        session.note(f"these have a maintenance attribute of their own, which counts for them: {', '.join(own)}")
+    if overriding_ids:
+        session.note(
+            f"these have a maintenance attribute of their own, which counts for them: {', '.join(overriding_ids)}"
+        )
 
 
-def _monitor(session: Session, words: list[str]) -> int:
-    name, operation = monitor(Words(["monitor", *words]))
+def _add_monitor(session: Session, args: list[str]) -> int:
+    name, operation = parse_monitor(TokenCursor(["monitor", *args]))
     staged = session.staged
-    found = require(staged.configuration, name, ("primitive",))
-    if found.element.tag not in ("primitive", "template"):
-        raise LanguageError(f"{name} is a {found.keyword}, not a primitive")
+    resource = require(staged.configuration, name, ("primitive",))
+    if resource.element.tag not in ("primitive", "template"):
+        raise LanguageError(f"{name} is a {resource.keyword}, not a primitive")
     interval = operation.get("interval") or ""
-    for each in found.element.iterfind("operations/op"):
+    for existing_op in resource.element.iterfind("operations/op"):
         if (
-            each.get("name") == "monitor"
-            and each.get("interval") == interval
-            and each.get("role") == operation.get("role")
+            existing_op.get("name") == "monitor"
+            and existing_op.get("interval") == interval
+            and existing_op.get("role") == operation.get("role")
         ):
             raise LanguageError(f"{name} has a monitor operation with interval {interval} already")
-        if each.get("name") == "monitor" and each.get("interval") == interval:
+        if existing_op.get("name") == "monitor" and existing_op.get("interval") == interval:
             raise LanguageError(
                 f"{name} has a monitor operation with interval {interval} for another role",
                 remedy="each monitor operation needs an interval of its own",
             )
     with staged.step():
-        configure_changes.add_operation(staged.configuration, found.element, operation)
+        configure_changes.add_operation(staged.configuration, resource.element, operation)
     return 0
 
 
-def _modgroup(session: Session, words: list[str]) -> int:
-    if len(words) < 3:
+def _modify_group(session: Session, args: list[str]) -> int:
+    if len(args) < 3:
         raise session.usage("modgroup GROUP add MEMBER [after|before MEMBER] | modgroup GROUP remove MEMBER")
-    group, action, member, *rest = words
+    group, action, member, *rest = args
     staged = session.staged
     with staged.step():
         if action == "add":
@@ -100,32 +102,32 @@ def _modgroup(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _delete(session: Session, words: list[str]) -> int:
-    forced = session.options.force or "--force" in words
-    names = [word for word in words if word != "--force"]
+def _delete(session: Session, args: list[str]) -> int:
+    forced = session.options.force or "--force" in args
+    names = [word for word in args if word != "--force"]
     if not names:
         return 0
     staged = session.staged
-    chosen = configure_show.chosen_ids(session, names)
+    selected_ids = configure_show.resolve_ids(session, names)
     if not forced:
-        configure_changes.refuse_active(session, chosen)
+        configure_changes.refuse_if_running(session, selected_ids)
     with staged.step():
-        notes = delete(staged.configuration, chosen)
+        notes = delete(staged.configuration, selected_ids)
     if forced:
         staged.released.update(staged.removed_resources())
-    say_notes(session, notes)
+    print_notes(session, notes)
     return 0
 
 
-def _rename(session: Session, words: list[str]) -> int:
-    if len(words) != 2:
+def _rename(session: Session, args: list[str]) -> int:
+    if len(args) != 2:
         raise session.usage("rename OLD-ID NEW-ID")
-    if find(session.staged.configuration, words[0]) is not None:
-        configure_changes.refuse_active(session, [words[0]])
+    if find(session.staged.configuration, args[0]) is not None:
+        configure_changes.refuse_if_running(session, [args[0]])
     with session.staged.step():
-        notes = rename(session.staged.configuration, *words)
-    session.staged.released.add(words[0])
-    say_notes(session, notes)
+        notes = rename(session.staged.configuration, *args)
+    session.staged.released.add(args[0])
+    print_notes(session, notes)
     return 0
 
 
@@ -145,7 +147,7 @@ def _object_command(
         usage=usage,
         summary=summary,
         example=f"configure {example}",
-        run=lambda session, words: create(session, keyword, words),
+        run=lambda session, args: create_object(session, keyword, args),
         complete=partial(completions.object_line, keyword),
         aliases=aliases,
         older=older,
@@ -274,7 +276,7 @@ LEVEL = Level(
     name="configure",
     summary="The configuration: resources, constraints, options; staged until committed",
     sublevels=("cib", "template", "ra"),
-    leave=configure_commit.leave,
+    leave=configure_commit.on_leave,
     commands=(
         *_OBJECTS,
         Command(
@@ -282,7 +284,7 @@ LEVEL = Level(
             usage="RESOURCE[:ROLE] INTERVAL[:TIMEOUT]",
             summary="Add a monitor operation",
             example="configure monitor vip 20s:30s",
-            run=_monitor,
+            run=_add_monitor,
             complete=completions.first(completions.primitives),
         ),
         Command(
@@ -290,7 +292,7 @@ LEVEL = Level(
             usage="GROUP add MEMBER [after|before MEMBER] | GROUP remove MEMBER",
             summary="Add a member to a group, or take one out",
             example="configure modgroup web-group add fs before web",
-            run=_modgroup,
+            run=_modify_group,
             complete=completions.modgroup,
         ),
         Command(

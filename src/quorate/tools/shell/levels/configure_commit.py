@@ -11,7 +11,7 @@ import os
 
 from quorate.model.cib.document import SCHEMA_DEFAULT
 from quorate.model.options import CLUSTER, option_value
-from quorate.model.options.cluster import default_of
+from quorate.model.options.cluster import pacemaker_default
 from quorate.model.values import is_true
 
 from ...commands.cib import upgrade
@@ -20,14 +20,14 @@ from .. import completions
 from ..agent_checks import Remark
 from ..agents import spec_of
 from ..configuration import HIDDEN_DEFAULT
-from ..language.kinds import listed, objects
+from ..language.kinds import in_listing_order, objects
 from ..language.lexer import LanguageError
 from ..language.render import render
 from ..language.render_sets import Rendering
 from ..session import Session
 from ..structure import did_you_mean, find
 from . import Command
-from .configure_changes import refuse_active
+from .configure_changes import refuse_if_running
 
 SCHEMAS = (
     "pacemaker-1.0",
@@ -40,13 +40,13 @@ SCHEMAS = (
 )
 
 
-def say_findings(session: Session, findings: list[Remark]) -> bool:
+def report_findings(session: Session, findings: list[Remark]) -> bool:
     """Print the findings of a configuration check, and return True if none of them is an error."""
     for finding in findings:
         if finding.error:
             session.error(finding.text, line=session.staged.origins.get(finding.about))
         elif finding.is_note:
-            session.warn_aside(finding.text)
+            session.warn_stderr(finding.text)
         else:
             session.warn(finding.text)
     return not any(finding.error for finding in findings)
@@ -57,39 +57,39 @@ def commit(session: Session, *, force: bool = False, replace_all: bool = False) 
     staged.
     """
     staged = session.staged
-    if not staged.changed:
+    if not staged.has_changes:
         session.info("there is nothing to commit")
         return 0
     forced = force or session.options.force
     findings = staged.new_findings()
-    if not say_findings(session, findings):
+    if not report_findings(session, findings):
         if not forced:
-            way = (
+            force_hint = (
                 "use `commit force`"
                 if session.options.interactive
                 else "give the command again with -F: `crm -F configure ...`"
             )
-            session.error(f"nothing was committed; correct what is said above, or {way}")
+            session.error(f"nothing was committed; correct what is said above, or {force_hint}")
             return 1
         session.info("commit forced")
     elif findings and session.options.interactive and not session.confirm("commit anyway", default=True):
         return 1
     # This covers every way to remove a resource: delete, erase, an editor, or a file that omits it.
     if not forced:
-        refuse_active(session, staged.removed_resources())
+        refuse_if_running(session, staged.removed_resources())
     staged.commit(replace_all=replace_all, forced=forced)
     session.wants_wait = True
     return 0
 
 
-def _commit(session: Session, words: list[str]) -> int:
-    unknown = [word for word in words if word not in ("force", "replace")]
+def _commit(session: Session, args: list[str]) -> int:
+    unknown = [word for word in args if word not in ("force", "replace")]
     if unknown:
         raise session.usage("commit [force] [replace]")
-    return commit(session, force="force" in words, replace_all="replace" in words)
+    return commit(session, force="force" in args, replace_all="replace" in args)
 
 
-def leave(session: Session) -> int:
+def on_leave(session: Session) -> int:
     """Handle changes that are still staged when the user leaves the level.
 
     The interactive shell asks whether to commit them, unless `--force` is set. Otherwise they are committed without a
@@ -98,7 +98,7 @@ def leave(session: Session) -> int:
     if not session.has_staged_changes:
         return 0
     if session.options.interactive and not session.options.force:
-        session.call.out.write(staged_difference(session))
+        session.call.out.write(format_staged_diff(session))
         if not session.confirm("there are changes that are not committed; commit them", default=False):
             session.drop_staged()
             return 0
@@ -107,45 +107,47 @@ def leave(session: Session) -> int:
     return code
 
 
-def _verify(session: Session, words: list[str]) -> int:
-    return 0 if say_findings(session, session.staged.findings(all_objects=True)) else 1
+def _verify(session: Session, args: list[str]) -> int:
+    return 0 if report_findings(session, session.staged.findings(all_objects=True)) else 1
 
 
-def _diff(session: Session, words: list[str]) -> int:
+def _diff(session: Session, args: list[str]) -> int:
     """Print what a commit would change, in the configuration language."""
-    session.call.out.write(staged_difference(session))
+    session.call.out.write(format_staged_diff(session))
     return 0
 
 
-def staged_difference(session: Session) -> str:
+def format_staged_diff(session: Session) -> str:
     """Return a unified diff from the cluster's configuration to the staged one, with secrets hidden."""
     staged = session.staged
-    how = Rendering(
+    rendering = Rendering(
         hidden=staged.rendering(hide=HIDDEN_DEFAULT).hidden, nodes=staged.node_names(), checked=False, masks_urls=True
     )
     before = [
-        line for each in listed(objects(staged.original.configuration)) for line in render(each, how).splitlines()
+        line
+        for obj in in_listing_order(objects(staged.original.configuration))
+        for line in render(obj, rendering).splitlines()
     ]
-    after = [line for each in staged.objects() for line in render(each, how).splitlines()]
+    after = [line for obj in staged.objects() for line in render(obj, rendering).splitlines()]
     lines = difflib.unified_diff(before, after, "in the cluster", "staged", lineterm="", n=1)
     return "".join(f"{line}\n" for line in lines)
 
 
-def _ptest(session: Session, words: list[str]) -> int:
+def _ptest(session: Session, args: list[str]) -> int:
     """Show what the cluster would do with the staged configuration."""
-    arguments = ["--xml-pipe", "--simulate"]
-    for word in words:
+    simulate_args = ["--xml-pipe", "--simulate"]
+    for word in args:
         if word and set(word) == {"v"}:
             continue
-        known = {"scores": "--show-scores", "utilization": "--show-utilization", "actions": "", "nograph": ""}
-        if word not in known:
-            raise LanguageError(f"ptest: {word!r} is unknown{did_you_mean(word, known)}")
-        if known[word]:
-            arguments.append(known[word])
-    return session.command("crm_simulate", *arguments, stdin=session.staged.cib.serialize())
+        flag_by_word = {"scores": "--show-scores", "utilization": "--show-utilization", "actions": "", "nograph": ""}
+        if word not in flag_by_word:
+            raise LanguageError(f"ptest: {word!r} is unknown{did_you_mean(word, flag_by_word)}")
+        if flag_by_word[word]:
+            simulate_args.append(flag_by_word[word])
+    return session.command("crm_simulate", *simulate_args, stdin=session.staged.cib.serialize())
 
 
-def _refresh(session: Session, words: list[str]) -> int:
+def _refresh(session: Session, args: list[str]) -> int:
     if session.has_staged_changes and session.ask is not None:
         if not session.confirm("all staged changes are lost; go on", default=False):
             return 1
@@ -153,21 +155,21 @@ def _refresh(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _schema(session: Session, words: list[str]) -> int:
+def _show_or_set_schema(session: Session, args: list[str]) -> int:
     current = session.staged.cib.root.get("validate-with") or ""
-    if not words:
-        session.say(current)
+    if not args:
+        session.print_text(current)
         return 0
-    if len(words) > 1 or words[0] not in SCHEMAS:
-        raise LanguageError(f"there is no schema {' '.join(words)}{did_you_mean(words[0], SCHEMAS)}")
-    session.staged.cib.root.set("validate-with", words[0])
+    if len(args) > 1 or args[0] not in SCHEMAS:
+        raise LanguageError(f"there is no schema {' '.join(args)}{did_you_mean(args[0], SCHEMAS)}")
+    session.staged.cib.root.set("validate-with", args[0])
     session.staged.cib.touch()
     return 0
 
 
-def _upgrade(session: Session, words: list[str]) -> int:
+def _upgrade(session: Session, args: list[str]) -> int:
     """Upgrade the cluster's configuration to the current schema immediately, without staging the change."""
-    if words not in ([], ["force"]):
+    if args not in ([], ["force"]):
         raise session.usage("upgrade [force]")
     if session.has_staged_changes:
         raise LanguageError("commit or refresh first: an upgrade works on what is in the cluster")
@@ -179,12 +181,12 @@ def _upgrade(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _get_property(session: Session, words: list[str]) -> int:
-    as_truth = bool(words) and words[0] in ("-t", "--true")
-    names = words[1:] if as_truth else words
+def _get_property(session: Session, args: list[str]) -> int:
+    as_boolean = bool(args) and args[0] in ("-t", "--true")
+    names = args[1:] if as_boolean else args
     if not names:
         for name in sorted(CLUSTER):
-            session.say(name)
+            session.print_text(name)
         return 0
     for name in names:
         pair = (
@@ -194,10 +196,12 @@ def _get_property(session: Session, words: list[str]) -> int:
         )
         value = pair.get("value") if pair is not None else None
         if value is None:
-            value = CLUSTER[name].default if name in CLUSTER else default_of(name)
-        if as_truth:
-            means = is_true(value) if name not in CLUSTER else option_value(CLUSTER[name], {name: value or ""}) is True
-            session.say(str(means).lower())
+            value = CLUSTER[name].default if name in CLUSTER else pacemaker_default(name)
+        if as_boolean:
+            is_enabled = (
+                is_true(value) if name not in CLUSTER else option_value(CLUSTER[name], {name: value or ""}) is True
+            )
+            session.print_text(str(is_enabled).lower())
         elif value is None:
             raise LanguageError(f"{name} is not set{did_you_mean(name, list(CLUSTER))}")
         else:
@@ -205,28 +209,28 @@ def _get_property(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _validate_all(session: Session, words: list[str]) -> int:
+def _validate_all(session: Session, args: list[str]) -> int:
     """Run the agent's `validate-all` action on the staged parameters of a resource."""
-    if len(words) != 1:
+    if len(args) != 1:
         raise session.usage("validate-all RESOURCE")
-    found = find(session.staged.configuration, words[0])
-    if found is None or found.element.tag != "primitive":
+    resource = find(session.staged.configuration, args[0])
+    if resource is None or resource.element.tag != "primitive":
         raise LanguageError(
-            f"validate-all: there is no primitive {words[0]}"
-            + did_you_mean(words[0], [e.id for e in session.staged.objects() if e.keyword == "primitive"])
+            f"validate-all: there is no primitive {args[0]}"
+            + did_you_mean(args[0], [e.id for e in session.staged.objects() if e.keyword == "primitive"])
         )
-    element = found.element
+    element = resource.element
     if element.get("template") is not None:
         template = find(session.staged.configuration, element.get("template") or "")
         element = template.element if template is not None else element
-    known = session.staged.book.metadata(spec_of(element))
-    if known is None or not known.has_action("validate-all"):
+    metadata = session.staged.agent_registry.metadata(spec_of(element))
+    if metadata is None or not metadata.has_action("validate-all"):
         session.note(f"{spec_of(element)} cannot check its parameters")
         return 0
-    given = {
+    parameters = {
         pair.get("name") or "": pair.get("value") or ""
-        for holder in (element, found.element)
-        for pair in holder.iterfind("instance_attributes/nvpair")
+        for owner in (element, resource.element)
+        for pair in owner.iterfind("instance_attributes/nvpair")
     }
     from ...commands import agent_actions
 
@@ -235,8 +239,8 @@ def _validate_all(session: Session, words: list[str]) -> int:
         standard=element.get("class") or "",
         provider=element.get("provider"),
         agent=element.get("type") or "",
-        resource=found.id,
-        parameters=given,
+        resource=resource.id,
+        parameters=parameters,
     )
     result = agent_actions.run(call, session.call.environ, timeout_s=20)
     session.call.out.write(result.output)
@@ -244,18 +248,18 @@ def _validate_all(session: Session, words: list[str]) -> int:
     return 0 if result.code == 0 else 1
 
 
-def _rsctest(session: Session, words: list[str]) -> int:
+def _test_resources(session: Session, args: list[str]) -> int:
     """Run the validate and monitor actions of each resource's agent directly, bypassing the cluster."""
-    if not words:
+    if not args:
         raise session.usage("rsctest RESOURCE [RESOURCE ...]")
     if os.geteuid() != 0:
         raise CommandFailed(Exit.INSUFFICIENT_PRIV, "testing resources needs root")
-    worst = 0
-    for name in words:
+    exit_code = 0
+    for name in args:
         for action in ("validate", "force-check"):
             code = session.command("crm_resource", f"--{action}", "--resource", name)
-            worst = worst or (1 if code not in (0, 7) else 0)
-    return worst
+            exit_code = exit_code or (1 if code not in (0, 7) else 0)
+    return exit_code
 
 
 COMMANDS = (
@@ -265,7 +269,7 @@ COMMANDS = (
         summary="Check the staged changes and send them to the cluster",
         example="configure commit",
         run=_commit,
-        complete=completions.words("force", "replace"),
+        complete=completions.fixed_choices("force", "replace"),
     ),
     Command(name="verify", summary="Check the staged configuration", example="configure verify", run=_verify),
     Command(name="diff", summary="Show the staged changes", example="configure diff", run=_diff, aliases=("changes",)),
@@ -276,7 +280,7 @@ COMMANDS = (
         summary="Show what the cluster would do with the staged configuration",
         example="configure ptest",
         run=_ptest,
-        complete=completions.words("scores", "utilization", "actions", "nograph"),
+        complete=completions.fixed_choices("scores", "utilization", "actions", "nograph"),
     ),
     Command(
         name="refresh",
@@ -289,8 +293,8 @@ COMMANDS = (
         usage="[SCHEMA]",
         summary="Show or choose the schema",
         example="configure schema",
-        run=_schema,
-        complete=completions.first(completions.words(*SCHEMAS)),
+        run=_show_or_set_schema,
+        complete=completions.first(completions.fixed_choices(*SCHEMAS)),
     ),
     Command(
         name="upgrade",
@@ -306,7 +310,7 @@ COMMANDS = (
         example="configure get-property stonith-enabled",
         run=_get_property,
         older=("get_property",),
-        complete=completions.words(*CLUSTER),
+        complete=completions.fixed_choices(*CLUSTER),
     ),
     Command(
         name="validate-all",
@@ -322,7 +326,7 @@ COMMANDS = (
         usage="RESOURCE [RESOURCE ...]",
         summary="Try resources past the cluster",
         example="configure rsctest vip",
-        run=_rsctest,
+        run=_test_resources,
         complete=completions.primitives,
     ),
 )

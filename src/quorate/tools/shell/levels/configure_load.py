@@ -22,21 +22,21 @@ from quorate.model.patterns import lazy_pattern
 from ...failure import CommandFailed, Exit
 from .. import advice, completions, failover_time
 from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, ObjectKind, id_of, members, objects
-from ..language.lexer import LanguageError, check_length, lines_of, split, straighten
+from ..language.lexer import LanguageError, check_length, lines_of, normalize_typography, split
 from ..language.parse import keyword_of, kind_for, parse, parse_xml
 from ..language.resources import bare_id
-from ..putting import existing, insert, merge, named, replace
-from ..session import Session, text_from
-from ..structure import MERGED, detached, did_you_mean, erase, section
+from ..putting import find_existing, insert, merge, objects_with_id, replace
+from ..session import Session, decode_text
+from ..structure import MERGED_KEYWORDS, detach, did_you_mean, erase, section
 from . import Command
 
 METHODS = ("replace", "update", "push")
 URL_BYTES_MAX = 16 * 1024 * 1024
 URL_SECONDS = 20
-_WIDE = lazy_pattern(
+_WIDE_ENCODING_DECLARATION = lazy_pattern(
     r"^(\s*<\?xml[^>]*?)(?<!\s)\s++encoding=[\"']UTF-(?:16|32)\w*[\"']", re.IGNORECASE
 )  # it is no longer
-_ORDER = {
+_LOAD_ORDER = {
     "node": 0, "property": 1, "rsc_defaults": 1, "op_defaults": 1, "rsc_template": 2, "primitive": 3, "group": 4, "clone": 5,
     "ms": 5, "promotable": 5, "bundle": 5, "tag": 7, "fencing_topology": 7, "location": 8, "colocation": 8, "order": 8,
     "rsc_ticket": 8, "role": 9, "user": 10, "acl_target": 10, "acl_group": 10, "alert": 11,
@@ -65,13 +65,13 @@ def read_source(session: Session, name: str) -> str:
         # Otherwise Python 3.13 rejects certificates made by plain openssl.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         try:
-            with urlopen(name, timeout=URL_SECONDS, context=context) as answer:  # The user chose this URL.
-                data: bytes = answer.read(URL_BYTES_MAX + 1)
+            with urlopen(name, timeout=URL_SECONDS, context=context) as response:  # The user chose this URL.
+                data: bytes = response.read(URL_BYTES_MAX + 1)
         except (URLError, OSError, ValueError) as error:
             raise CommandFailed(Exit.NOINPUT, f"cannot read {name}: {error}") from None
         if len(data) > URL_BYTES_MAX:
             raise CommandFailed(Exit.DATAERR, f"{name} is larger than {URL_BYTES_MAX // 2**20} MiB")
-        return text_from(data, name)
+        return decode_text(data, name)
     try:
         return session.read_text(os.path.expanduser(name))
     except OSError as error:
@@ -84,89 +84,89 @@ def ordered_lines(session: Session, text: str) -> list[LoadedLine]:
     Raises LanguageError with the number of the faulty line.
     """
     check_length(text)
-    text, note = straighten(text)
+    text, note = normalize_typography(text)
     if note:
         session.note(note)
-    found: list[LoadedLine] = []
+    lines: list[LoadedLine] = []
     seen: dict[tuple[str, str], int] = {}
     for line in lines_of(text):
         try:
             words = ["xml", line.text[4:]] if line.text.startswith("xml ") else split(line.text)
             keyword = keyword_of(words[0]) if words else None
             if keyword is None:
-                known = [*_ORDER, "xml"]
+                keywords = [*_LOAD_ORDER, "xml"]
                 raise LanguageError(
                     f"{words[0] if words else ''!r} begins no object of a configuration"
-                    + did_you_mean(words[0] if words else "", known)
+                    + did_you_mean(words[0] if words else "", keywords)
                 )
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
         if keyword == "xml":
-            element = _xml_of(line.number, " ".join(words[1:]))
+            element = _parse_xml_line(line.number, " ".join(words[1:]))
             keyword = kind_for([keyword], element).keyword
         name = bare_id(words[1]) if len(words) > 1 else ""
         key = ("resource" if keyword in ("primitive", "group", "clone", "ms", "bundle") else keyword, name)
         if key in seen and keyword not in ("node", "property", "rsc_defaults", "op_defaults", "fencing_topology"):
             raise LanguageError(f"line {line.number}: {name} is defined in line {seen[key]} already")
         seen.setdefault(key, line.number)
-        found.append(LoadedLine(number=line.number, keyword=keyword, words=words, comments=line.comments))
-    return sorted(found, key=lambda each: _ORDER.get(each.keyword, 6))
+        lines.append(LoadedLine(number=line.number, keyword=keyword, words=words, comments=line.comments))
+    return sorted(lines, key=lambda loaded_line: _LOAD_ORDER.get(loaded_line.keyword, 6))
 
 
-def _xml_of(number: int, text: str) -> Element:
+def _parse_xml_line(number: int, text: str) -> Element:
     try:
         return parse_xml(text)
     except LanguageError as error:
         raise LanguageError(f"line {number}: {error}") from None
 
 
-def named_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
+def defined_objects(lines: list[LoadedLine]) -> set[tuple[str, str]]:
     """Return the (keyword, id) of each object that the lines define, in the form that staged objects use."""
-    named: set[tuple[str, str]] = set()
+    keys: set[tuple[str, str]] = set()
     for line in lines:
         words = line.words[1:]
         keyword = "clone" if line.keyword == "promotable" else line.keyword
         if keyword == "fencing_topology":
-            named.add((keyword, "fencing_topology"))
+            keys.add((keyword, "fencing_topology"))
         elif line.words[0] == "xml":
-            named.add((keyword, id_of(parse_xml(" ".join(line.words[1:])))))
+            keys.add((keyword, id_of(parse_xml(" ".join(line.words[1:])))))
         elif keyword == "node":
             name = (
                 words[1]
                 if len(words) > 1 and (words[0].endswith(":") or words[0].startswith("$id="))
                 else (words or [""])[0]
             )
-            named.add((keyword, name.partition(":")[0]))
+            keys.add((keyword, name.partition(":")[0]))
         elif keyword in ("property", "rsc_defaults", "op_defaults"):
             default = {"property": "cib-bootstrap-options", "rsc_defaults": "rsc-options", "op_defaults": "op-options"}
             first = words[0] if words else ""
-            own = first[4:] if first.startswith("$id=") else first[:-1] if first.endswith(":") else default[keyword]
-            named.add((keyword, own))
+            set_id = first[4:] if first.startswith("$id=") else first[:-1] if first.endswith(":") else default[keyword]
+            keys.add((keyword, set_id))
         else:
-            named.add((keyword, bare_id((words or [""])[0]).removesuffix(":")))
-    return named
+            keys.add((keyword, bare_id((words or [""])[0]).removesuffix(":")))
+    return keys
 
 
-def put_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> None:
+def stage_lines(session: Session, lines: list[LoadedLine], *, whole: bool) -> None:
     """Stage the object of each line, and print any advice with its line number.
 
     With `whole`, nodes and option sets are replaced by their line instead of being merged with it.
     """
     staged = session.staged
     for line in lines:
-        for text in advice.on_words(line.words):
+        for text in advice.deprecation_notes(line.words):
             session.note(f"line {line.number}: {text}")
         try:
-            found, notes = staged.put(line.words, line.comments, line=line.number, whole=whole)
-            _check_resources(session, line.keyword, found.element)
+            obj, notes = staged.put(line.words, line.comments, line=line.number, whole=whole)
+            _check_resources(session, line.keyword, obj.element)
         except LanguageError as error:
             raise LanguageError(f"line {line.number}: {error}") from None
         for note in notes:
             session.info(note)
-        for text in staged.book.old_spellings:
+        for text in staged.agent_registry.old_spellings:
             session.note(f"line {line.number}: {text}")
-        staged.book.old_spellings.clear()
-        for text in advice.on_object(found, line.words):
+        staged.agent_registry.old_spellings.clear()
+        for text in advice.risk_notes(obj, line.words):
             session.note(f"line {line.number}: {text}")
 
 
@@ -177,53 +177,53 @@ def _check_resources(session: Session, keyword: str, element: Element) -> None:
     names = [element.get(a) for a in ("rsc", "with-rsc", "first", "then")]
     names += [reference.get("id") for reference in element.iter("resource_ref")]
     for name in names:
-        if name is not None and not named(session.staged.cib, name):
-            known = [o.id for o in session.staged.objects() if o.element.tag in RESOURCE_TAGS]
-            raise LanguageError(f"{element.get('id')}: there is no resource {name}{did_you_mean(name, known)}")
+        if name is not None and not objects_with_id(session.staged.cib, name):
+            resource_ids = [o.id for o in session.staged.objects() if o.element.tag in RESOURCE_TAGS]
+            raise LanguageError(f"{element.get('id')}: there is no resource {name}{did_you_mean(name, resource_ids)}")
 
 
-def from_xml(session: Session, text: str, method: str) -> set[str]:
+def stage_xml(session: Session, text: str, method: str) -> set[str]:
     """Stage all objects of a <cib> or <configuration>, and return the names of the cluster options that it sets."""
     try:
-        root = parse_fragment(_WIDE.sub(r"\1", text).encode(errors="surrogateescape"))
+        root = parse_fragment(_WIDE_ENCODING_DECLARATION.sub(r"\1", text).encode(errors="surrogateescape"))
     except CibError as error:
         raise LanguageError(str(error)) from None
-    given = root if root.tag == "configuration" else root.find("configuration")
-    if given is None:
+    configuration = root if root.tag == "configuration" else root.find("configuration")
+    if configuration is None:
         raise LanguageError("the XML has no <configuration>", remedy="give a whole document, as `save xml` writes it")
     cib = session.staged.cib
     if method == "replace":
         erase(cib.configuration)
     elif method == "push":
-        _drop_others(cib.configuration, {(kind.keyword, id_of(e)) for e, kind in _top_objects(given)})
+        _remove_objects_except(cib.configuration, {(kind.keyword, id_of(e)) for e, kind in _top_objects(configuration)})
     cib.touch()
-    for element, kind in _top_objects(given):
-        _put_element(cib, element, kind.keyword)
-    return {pair.get("name", "") for pair in given.iterfind("crm_config/cluster_property_set/nvpair")}
+    for element, kind in _top_objects(configuration):
+        _stage_element(cib, element, kind.keyword)
+    return {pair.get("name", "") for pair in configuration.iterfind("crm_config/cluster_property_set/nvpair")}
 
 
 def _top_objects(configuration: Element) -> list[tuple[Element, ObjectKind]]:
     """Return the objects of `configuration` that are not inside a group, clone or other container."""
-    found: list[tuple[Element, ObjectKind]] = []
-    for each in objects(configuration):
-        parent = each.element.getparent()
+    top_level: list[tuple[Element, ObjectKind]] = []
+    for obj in objects(configuration):
+        parent = obj.element.getparent()
         if parent is not None and parent.tag not in CONTAINERS:
-            found.append((each.element, each.kind))
-    return found
+            top_level.append((obj.element, obj.kind))
+    return top_level
 
 
-def _put_element(cib: Cib, element: Element, keyword: str) -> None:
+def _stage_element(cib: Cib, element: Element, keyword: str) -> None:
     """Insert a copy of `element` into the CIB. An existing object of that kind and id is merged with it or replaced."""
     kind = BY_KEYWORD[keyword]
     for inner in element.iter(*RESOURCE_TAGS):  # Remove each new member from its previous position.
-        for other in named(cib, inner.get("id") or "")[:1] if inner is not element else ():
+        for other in objects_with_id(cib, inner.get("id") or "")[:1] if inner is not element else ():
             cib.unindex_subtree(other.element)
-            detached(other.element)
-    old = existing(cib, kind, element)
+            detach(other.element)
+    old = find_existing(cib, kind, element)
     parsed = etree.fromstring(etree.tostring(element, with_tail=False))
     if old is None or old.kind != kind:
         insert(cib, kind, parsed)
-    elif keyword in MERGED:
+    elif keyword in MERGED_KEYWORDS:
         merge(cib, old.element, parsed)
     else:
         kept = {m.get("id") for m in members(parsed)}
@@ -235,50 +235,50 @@ def _put_element(cib: Cib, element: Element, keyword: str) -> None:
         replace(cib, old, parsed, kind)
 
 
-def _drop_others(configuration: Element, named: set[tuple[str, str]]) -> None:
+def _remove_objects_except(configuration: Element, keep: set[tuple[str, str]]) -> None:
     """Remove every object, except nodes, whose (keyword, id) is not in `keep`.
 
     Members of a removed container become top-level resources if they are in `keep`.
     """
-    for each in list(objects(configuration)):
-        if (each.keyword, each.id) in named or each.keyword == "node":
+    for obj in list(objects(configuration)):
+        if (obj.keyword, obj.id) in keep or obj.keyword == "node":
             continue
-        parent = each.element.getparent()
+        parent = obj.element.getparent()
         if parent is None:
             continue
-        if each.element.tag in CONTAINERS:
-            home = section(configuration, "resources")
-            for member in members(each.element):
-                home.append(member)
-        parent.remove(each.element)
+        if obj.element.tag in CONTAINERS:
+            resources_section = section(configuration, "resources")
+            for member in members(obj.element):
+                resources_section.append(member)
+        parent.remove(obj.element)
 
 
 def load(session: Session, method: str, text: str, *, xml: bool) -> None:
     """Load `text` into the staged configuration, completely or not at all."""
     was_auto = failover_time.is_auto(session.staged.cib)
     with session.staged.step():
-        named_options = from_xml(session, text, method) if xml else _from_lines(session, text, method)
+        named_options = stage_xml(session, text, method) if xml else _stage_text(session, text, method)
         if was_auto:
-            failover_time.settle_after_load(session, named_options, is_update=method == "update")
+            failover_time.reconcile_after_load(session, named_options, is_update=method == "update")
 
 
-def _from_lines(session: Session, text: str, method: str) -> set[str]:
+def _stage_text(session: Session, text: str, method: str) -> set[str]:
     """Stage a file of the configuration language, and return the names of the cluster options that it sets."""
     staged, lines = session.staged, ordered_lines(session, text)
     if method == "replace":
         erase(staged.configuration)
         staged.cib.touch()
     elif method == "push":
-        _drop_others(staged.configuration, named_objects(lines))
+        _remove_objects_except(staged.configuration, defined_objects(lines))
         staged.cib.touch()
-    put_lines(session, lines, whole=False)
+    stage_lines(session, lines, whole=False)
     if method != "update":
-        _plain_nodes(session, lines)
+        _replace_nodes(session, lines)
     sets = (parse(line.words, staged.context()) for line in lines if line.keyword == "property")
     return {pair.get("name", "") for element in sets for pair in element.iter("nvpair")}
 
 
-def _plain_nodes(session: Session, lines: list[LoadedLine]) -> None:
+def _replace_nodes(session: Session, lines: list[LoadedLine]) -> None:
     """Stage the node lines again without merging: after `replace` or `push`, a listed node has exactly what its line
     says.
     """
@@ -287,9 +287,9 @@ def _plain_nodes(session: Session, lines: list[LoadedLine]) -> None:
             session.staged.put(line.words, line.comments, line=line.number, whole=True)
 
 
-def _load(session: Session, words: list[str]) -> int:
-    xml = bool(words) and words[0] == "xml"
-    rest = words[1:] if xml else words
+def _load(session: Session, args: list[str]) -> int:
+    xml = bool(args) and args[0] == "xml"
+    rest = args[1:] if xml else args
     if len(rest) != 2:
         raise session.usage("load [xml] replace|update|push FILE|URL|-")
     method, name = rest
@@ -309,6 +309,6 @@ COMMANDS = (
         summary="Load a configuration from a file",
         example="configure load update web.crm",
         run=_load,
-        complete=completions.first(completions.words("xml", *METHODS)),
+        complete=completions.first(completions.fixed_choices("xml", *METHODS)),
     ),
 )

@@ -36,38 +36,38 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     everything: bool  # True if no selector was given, so that all objects are selected.
 
 
-def _select(staged: StagedCib, words: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
+def _select(staged: StagedCib, args: list[str], *, hide: tuple[str, ...] = HIDDEN_DEFAULT) -> Selection:
     """Return the objects that `args` select.
 
     An `obscure:PATTERN` argument adds to the patterns in `hide`. If the first of the other arguments is `xml`, the
     output is XML.
     """
     xml = False
-    hide += tuple(word[8:] for word in words if word.startswith("obscure:"))
-    terms = [word for word in words if not word.startswith("obscure:")]
+    hide += tuple(word[8:] for word in args if word.startswith("obscure:"))
+    terms = [word for word in args if not word.startswith("obscure:")]
     if terms and terms[0] == "xml":
         xml, terms = True, terms[1:]
-    everything = staged.objects()
+    all_objects = staged.objects()
     if not terms:
-        return Selection(objects=everything, missing=[], hide=hide, xml=xml, everything=True)
-    chosen: list[Object] | None = None
+        return Selection(objects=all_objects, missing=[], hide=hide, xml=xml, everything=True)
+    selected: list[Object] | None = None
     missing: list[str] = []
-    joined = "or"
+    operator = "or"
     for term in terms:
         if term in ("and", "or"):
-            joined = term
+            operator = term
             continue
-        found = _term(staged, everything, term)
-        if not found and not _may_be_empty(term):
+        matches = _match_term(staged, all_objects, term)
+        if not matches and not _may_be_empty(term):
             missing.append(term)
-        if chosen is None:
-            chosen = found
-        elif joined == "and":
-            chosen = [each for each in chosen if each in found]
+        if selected is None:
+            selected = matches
+        elif operator == "and":
+            selected = [obj for obj in selected if obj in matches]
         else:
-            chosen = chosen + [each for each in found if each not in chosen]
-        joined = "or"
-    ordered = [each for each in everything if each in (chosen or [])]
+            selected = selected + [obj for obj in matches if obj not in selected]
+        operator = "or"
+    ordered = [obj for obj in all_objects if obj in (selected or [])]
     return Selection(objects=ordered, missing=missing, hide=hide, xml=xml, everything=False)
 
 
@@ -75,56 +75,54 @@ def _may_be_empty(term: str) -> bool:
     return term == "changed" or term.partition(":")[0] in ("type", "tag", "related")
 
 
-def _term(staged: StagedCib, everything: list[Object], term: str) -> list[Object]:
+def _match_term(staged: StagedCib, all_objects: list[Object], term: str) -> list[Object]:
     """Return the objects that one selector matches."""
-    word, colon, rest = term.partition(":")
+    prefix, colon, rest = term.partition(":")
     if term == "changed":
-        changed = {(each.keyword, each.id) for each in staged.changed_objects()}
-        return [each for each in everything if (each.keyword, each.id) in changed]
-    if colon and word == "type":
-        return [each for each in everything if each.keyword == rest]
-    if colon and word == "tag":
+        changed = {(obj.keyword, obj.id) for obj in staged.changed_objects()}
+        return [obj for obj in all_objects if (obj.keyword, obj.id) in changed]
+    if colon and prefix == "type":
+        return [obj for obj in all_objects if obj.keyword == rest]
+    if colon and prefix == "tag":
         names = [
             reference.get("id")
-            for tag in everything
+            for tag in all_objects
             if tag.keyword == "tag" and tag.id == rest
             for reference in tag.element.iterchildren("obj_ref")
         ]
-        return [each for each in everything if each.id in names]
-    if colon and word == "related":
-        return _related(everything, rest)
-    exact = [
-        each for each in everything if each.id == term or (each.keyword == "node" and each.element.get("id") == term)
-    ]
+        return [obj for obj in all_objects if obj.id in names]
+    if colon and prefix == "related":
+        return _related_objects(all_objects, rest)
+    exact = [obj for obj in all_objects if obj.id == term or (obj.keyword == "node" and obj.element.get("id") == term)]
     if exact:
         return exact
-    return [each for each in everything if fnmatch.fnmatchcase(each.id, term)] if any(c in term for c in "*?[") else []
+    return [obj for obj in all_objects if fnmatch.fnmatchcase(obj.id, term)] if any(c in term for c in "*?[") else []
 
 
-def _related(everything: list[Object], name: str) -> list[Object]:
+def _related_objects(all_objects: list[Object], name: str) -> list[Object]:
     """Return the object `name`, its container, and the constraints and tags that refer to it.
 
     If `name` is an agent, return the resources that use it.
     """
-    found = []
-    for each in everything:
-        element = each.element
-        if each.id == name and each.keyword != "node":
-            found.append(each)
-        elif element.tag in ("primitive", "template") and name in _agent_names(each):
-            found.append(each)
+    related = []
+    for obj in all_objects:
+        element = obj.element
+        if obj.id == name and obj.keyword != "node":
+            related.append(obj)
+        elif element.tag in ("primitive", "template") and name in _agent_names(obj):
+            related.append(obj)
         elif element.tag in RESOURCE_TAGS and any(m.get("id") == name for m in members(element)):
-            found.append(each)
-        elif each.kind.section == "constraints" and refers_to(element, name):
-            found.append(each)
-        elif each.keyword == "tag" and any(ref.get("id") == name for ref in element):
-            found.append(each)
-    return found
+            related.append(obj)
+        elif obj.kind.section == "constraints" and refers_to(element, name):
+            related.append(obj)
+        elif obj.keyword == "tag" and any(ref.get("id") == name for ref in element):
+            related.append(obj)
+    return related
 
 
-def _agent_names(found: Object) -> tuple[str, ...]:
+def _agent_names(resource: Object) -> tuple[str, ...]:
     """Return the short and long names by which the agent of `resource` can be selected."""
-    element = found.element
+    element = resource.element
     full = ":".join(p for p in (element.get("class"), element.get("provider"), element.get("type")) if p)
     return (element.get("type") or "", agent_name(element), full)
 
@@ -147,34 +145,34 @@ def _hidden_patterns(session: Session) -> tuple[str, ...]:
     return tuple(part for part in setting.replace("|", " ").split() if part)
 
 
-def chosen_ids(session: Session, names: list[str]) -> list[str]:
+def resolve_ids(session: Session, names: list[str]) -> list[str]:
     """Expand names and glob patterns (`d*`) to object ids. Raises LanguageError if one of them matches nothing."""
-    found: list[str] = []
+    ids: list[str] = []
     for name in names:
-        if not any(letter in name for letter in "*?["):
+        if not any(char in name for char in "*?["):
             require(session.staged.configuration, name)
-            found.append(name)
+            ids.append(name)
             continue
         selection = _select(session.staged, [name])
         _require_all(session.staged, selection)
-        found += [each.id for each in selection.objects]
-    return found
+        ids += [obj.id for obj in selection.objects]
+    return ids
 
 
-def _show(session: Session, words: list[str]) -> int:
-    selection = _select(session.staged, words, hide=_hidden_patterns(session))
+def _show(session: Session, args: list[str]) -> int:
+    selection = _select(session.staged, args, hide=_hidden_patterns(session))
     if selection.xml:
-        session.document(_xml_text(session, selection))
+        session.print_verbatim(_format_xml(session, selection))
         _require_all(session.staged, selection)
         return 0
     _require_all(session.staged, selection)
     text = session.staged.text(selection.objects, hide=selection.hide)
     if text:
-        session.document(text)
+        session.print_verbatim(text)
     return 0
 
 
-def _xml_text(session: Session, selection: Selection) -> str:
+def _format_xml(session: Session, selection: Selection) -> str:
     """Return the selection as a CIB document. A selected member is shown with its whole container."""
     root = etree.Element("cib")
     for name, value in session.staged.cib.root.attrib.items():
@@ -188,41 +186,41 @@ def _xml_text(session: Session, selection: Selection) -> str:
     return '<?xml version="1.0" ?>\n' + etree.tostring(root, pretty_print=True, encoding="unicode")
 
 
-def _extract(source: etree._Element, chosen: list[Object]) -> etree._Element:
+def _extract(source: etree._Element, selected: list[Object]) -> etree._Element:
     """Return a new `<configuration>` with a copy of each selected object, or of its outermost container."""
     configuration = etree.Element("configuration")
     for name in _ALWAYS_SHOWN:
         etree.SubElement(configuration, name)
-    done: list[etree._Element] = []
-    for each in chosen:
-        top = each.element
-        for ancestor in each.element.iterancestors(*CONTAINERS):
+    copied: list[etree._Element] = []
+    for obj in selected:
+        top = obj.element
+        for ancestor in obj.element.iterancestors(*CONTAINERS):
             top = ancestor
-        if top in done:
+        if top in copied:
             continue
-        done.append(top)
-        if each.keyword == "fencing_topology":
+        copied.append(top)
+        if obj.keyword == "fencing_topology":
             configuration.append(copy.deepcopy(top))
             continue
-        holder = configuration.find(each.kind.section)
-        if holder is None:
-            holder = etree.SubElement(configuration, each.kind.section)
-        holder.append(copy.deepcopy(top))
+        section = configuration.find(obj.kind.section)
+        if section is None:
+            section = etree.SubElement(configuration, obj.kind.section)
+        section.append(copy.deepcopy(top))
     return configuration
 
 
-def _save(session: Session, words: list[str]) -> int:
-    if not words or words == ["xml"]:
+def _save(session: Session, args: list[str]) -> int:
+    if not args or args == ["xml"]:
         raise session.usage("save [xml] [ID ...] FILE")
-    *chosen, name = words
-    selection = _select(session.staged, chosen, hide=())
+    *selectors, name = args
+    selection = _select(session.staged, selectors, hide=())
     _require_all(session.staged, selection)
     if selection.xml:
-        text = _xml_text(session, selection)
+        text = _format_xml(session, selection)
     else:
         text = session.staged.text(selection.objects, hide=(), plain=True)
     if name == "-":
-        session.document(text)
+        session.print_verbatim(text)
         return 0
     path = session.call.path(name)
     if os.path.exists(path) and not session.confirm(f"{name} exists; write over it", default=True):
@@ -232,16 +230,16 @@ def _save(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _text_to_change(session: Session, selection: Selection, *, single_line: bool) -> str:
+def _format_for_editing(session: Session, selection: Selection, *, single_line: bool) -> str:
     from ..language.render import render
 
     if selection.xml:
-        return _xml_text(session, selection)
-    how = session.staged.rendering()
-    return "".join(render(each, how, single_line=single_line) + "\n" for each in selection.objects)
+        return _format_xml(session, selection)
+    rendering = session.staged.rendering()
+    return "".join(render(obj, rendering, single_line=single_line) + "\n" for obj in selection.objects)
 
 
-def _take_back(session: Session, selection: Selection, text: str) -> None:
+def _apply_edited_text(session: Session, selection: Selection, text: str) -> None:
     """Stage the edited text, completely or not at all.
 
     In the configuration language, selected objects that the text no longer defines are deleted. XML replaces the
@@ -250,26 +248,26 @@ def _take_back(session: Session, selection: Selection, text: str) -> None:
     staged = session.staged
     with staged.step():
         if selection.xml:
-            configure_load.from_xml(session, text, "replace" if selection.everything else "update")
+            configure_load.stage_xml(session, text, "replace" if selection.everything else "update")
             return
         lines = configure_load.ordered_lines(session, text)
-        named = configure_load.named_objects(lines)
-        gone = [each.id for each in selection.objects if (each.keyword, each.id) not in named]
-        if gone:
-            for note in delete(staged.configuration, [name for name in gone]):
+        defined = configure_load.defined_objects(lines)
+        removed_ids = [obj.id for obj in selection.objects if (obj.keyword, obj.id) not in defined]
+        if removed_ids:
+            for note in delete(staged.configuration, [name for name in removed_ids]):
                 session.info(note)
             staged.cib.touch()
-        configure_load.put_lines(session, lines, whole=True)
+        configure_load.stage_lines(session, lines, whole=True)
 
 
-def _filter(session: Session, words: list[str]) -> int:
-    if not words:
+def _filter(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("filter PROGRAM [xml] [ID ...]")
-    selection = _select(session.staged, words[1:], hide=())
+    selection = _select(session.staged, args[1:], hide=())
     _require_all(session.staged, selection)
-    before = _text_to_change(session, selection, single_line=True)
-    done = subprocess.run(
-        words[0],
+    before = _format_for_editing(session, selection, single_line=True)
+    result = subprocess.run(
+        args[0],
         shell=True,
         input=before,
         capture_output=True,
@@ -279,24 +277,24 @@ def _filter(session: Session, words: list[str]) -> int:
         check=False,
         env={**os.environ, **session.call.environ},
     )
-    if done.stderr:
-        session.call.err.write(done.stderr)
-    if done.returncode != 0:
-        if not done.stderr:
-            session.error(f"filter: {words[0]} ended with {done.returncode}; nothing was changed")
+    if result.stderr:
+        session.call.err.write(result.stderr)
+    if result.returncode != 0:
+        if not result.stderr:
+            session.error(f"filter: {args[0]} ended with {result.returncode}; nothing was changed")
         return 1
-    if done.stdout != before:
-        _take_back(session, selection, done.stdout)
+    if result.stdout != before:
+        _apply_edited_text(session, selection, result.stdout)
     return 0
 
 
-def _edit(session: Session, words: list[str]) -> int:
+def _edit(session: Session, args: list[str]) -> int:
     if session.ask is None or not session.call.interactive:
         return session.error("edit needs a terminal; use filter in scripts")
-    selection = _select(session.staged, words, hide=())
+    selection = _select(session.staged, args, hide=())
     _require_all(session.staged, selection)
     text = before = (
-        _text_to_change(session, selection, single_line=False)
+        _format_for_editing(session, selection, single_line=False)
         if selection.xml
         else (session.staged.text(selection.objects, hide=(), plain=True) + "\n")
     )
@@ -305,7 +303,7 @@ def _edit(session: Session, words: list[str]) -> int:
         if text == before:
             return 0
         try:
-            _take_back(session, selection, text)
+            _apply_edited_text(session, selection, text)
         except LanguageError as error:
             session.error(str(error))
             if not session.confirm("edit again", default=True):
@@ -322,9 +320,9 @@ def _run_editor(session: Session, text: str, suffix: str) -> str:
     with tempfile.NamedTemporaryFile("w", suffix=suffix, prefix="crm-", delete=False, encoding="utf-8") as file:
         file.write(text)
     try:
-        done = subprocess.run([*split(editor), file.name], check=False)
-        if done.returncode != 0:
-            raise LanguageError(f"the editor {editor} ended with {done.returncode}; nothing was changed")
+        result = subprocess.run([*split(editor), file.name], check=False)
+        if result.returncode != 0:
+            raise LanguageError(f"the editor {editor} ended with {result.returncode}; nothing was changed")
         return session.read_text(file.name)
     finally:
         os.unlink(file.name)
@@ -337,7 +335,7 @@ COMMANDS = (
         summary="Show the configuration, or some objects of it",
         example="configure show type:primitive",
         run=_show,
-        complete=completions.shown,
+        complete=completions.show_filters,
     ),
     Command(
         name="save",
@@ -345,7 +343,7 @@ COMMANDS = (
         summary="Write the configuration to a file",
         example="configure save /root/cluster.crm",
         run=_save,
-        complete=completions.shown,
+        complete=completions.show_filters,
     ),
     Command(
         name="edit",
@@ -353,7 +351,7 @@ COMMANDS = (
         summary="Change objects in an editor",
         example="configure edit vip",
         run=_edit,
-        complete=completions.shown,
+        complete=completions.show_filters,
     ),
     Command(
         name="filter",

@@ -22,37 +22,37 @@ _VIEWS = {
 }
 
 
-def _embedded(session: Session) -> bool:
+def _is_engine_embedded(session: Session) -> bool:
     """Return True if this node's settings are readable and select the embedded engine."""
-    return group_facts.own_settings(session.call.environ) is not None
+    return group_facts.embedded_engine_settings(session.call.environ) is not None
 
 
-def _status(session: Session, words: list[str]) -> int:
-    view = words[0] if words else "ring"
-    if len(words) > 1 or view not in _VIEWS:
+def _status(session: Session, args: list[str]) -> int:
+    view = args[0] if args else "ring"
+    if len(args) > 1 or view not in _VIEWS:
         raise LanguageError(
             f"there is no view {view}{did_you_mean(view, _VIEWS)}", remedy="one of " + ", ".join(_VIEWS)
         )
     return session.run(*_VIEWS[view])
 
 
-def _get(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _get(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("corosync get KEY")
-    return session.run("corosync-cmapctl", "-g", words[0])
+    return session.run("corosync-cmapctl", "-g", args[0])
 
 
-def _show(session: Session, words: list[str]) -> int:
-    if _embedded(session):
+def _show(session: Session, args: list[str]) -> int:
+    if _is_engine_embedded(session):
         return session.error(
             "the engine of this node is the embedded one, which has no corosync.conf; see quorate.toml"
         )
-    session.say(session.call.read_file(CONFIGURATION).decode(errors="replace").rstrip())
+    session.print_text(session.call.read_file(CONFIGURATION).decode(errors="replace").rstrip())
     return 0
 
 
-def _reload(session: Session, words: list[str]) -> int:
-    if _embedded(session):
+def _reload(session: Session, args: list[str]) -> int:
+    if _is_engine_embedded(session):
         return session.error("the engine of this node is the embedded one; its settings are read at the start")
     return session.run("corosync-cfgtool", "-R")
 
@@ -67,7 +67,7 @@ LEVEL = Level(
             summary="Links, quorum or members",
             example="corosync status quorum",
             run=_status,
-            complete=completions.first(completions.words(*_VIEWS)),
+            complete=completions.first(completions.fixed_choices(*_VIEWS)),
         ),
         Command(
             name="get",

@@ -19,7 +19,7 @@ from quorate.model.cib.copies import copies
 from quorate.model.messages import protocol
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.fencings import MANUAL
-from quorate.model.time import in_calendar
+from quorate.model.time import clamp_to_calendar
 
 from ...client import raw_settings
 from ...failure import CommandFailed, Exit
@@ -30,25 +30,25 @@ from ..structure import did_you_mean
 from . import Command, Level
 
 STATE_DEFAULT = "/var/lib/quorate"
-_INPUT = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")
-_WORDS = {"0": "ok", "7": "not running", "8": "promoted", "193": "no result yet"}
+_INPUT_FILE_NAME = lazy_pattern(r"^pe-input-(\d+)\.(?:bz2|xml)$")
+_RESULT_TEXTS = {"0": "ok", "7": "not running", "8": "promoted", "193": "no result yet"}
 SHOWN_DEFAULT = 20  # Number of transitions that `history transitions` lists by default.
 
 
-class Happening(msgspec.Struct, frozen=True, order=True):
+class HistoryEvent(msgspec.Struct, frozen=True, order=True):
     """One event of the timeline."""
 
     at: int  # Wall-clock time in seconds, by the clock of the node on which the event happened.
     node: str
-    what: str
+    description: str
     resource: str = ""
 
-    def line(self) -> str:
-        when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(in_calendar(self.at)))
-        return f"{when}  {self.node:<12} {self.what}"
+    def format_line(self) -> str:
+        timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(clamp_to_calendar(self.at)))
+        return f"{timestamp}  {self.node:<12} {self.description}"
 
 
-def operations(cib: Cib) -> Iterator[Happening]:
+def operation_events(cib: Cib) -> Iterator[HistoryEvent]:
     """Yield an event for each operation in the CIB's status section."""
     for state in cib.root.iterfind("status/node_state"):
         for resource in state.iterfind("lrm/lrm_resources/lrm_resource"):
@@ -58,72 +58,77 @@ def operations(cib: Cib) -> Iterator[Happening]:
                     continue
                 task, code, name = op.get("operation") or "", op.get("rc-code") or "", resource.get("id") or ""
                 interval = op.get("interval") or "0"
-                every = "" if interval == "0" else f" every {interval} ms"
-                expected = (op.get("transition-key") or "").split(":")
-                wanted = expected[2] if len(expected) > 3 else "0"
-                mark = "" if code == wanted else "  UNEXPECTED"
+                interval_suffix = "" if interval == "0" else f" every {interval} ms"
+                key_fields = (op.get("transition-key") or "").split(":")
+                expected_code = key_fields[2] if len(key_fields) > 3 else "0"
+                mark = "" if code == expected_code else "  UNEXPECTED"
                 reason = f" ({op.get('exit-reason')})" if op.get("exit-reason") else ""
-                said = _WORDS.get(code, f"failed with {code}")
-                yield Happening(
-                    int(at), state.get("uname") or "", f"{task} of {name}{every}: {said}{reason}{mark}", name
+                result_text = _RESULT_TEXTS.get(code, f"failed with {code}")
+                yield HistoryEvent(
+                    int(at),
+                    state.get("uname") or "",
+                    f"{task} of {name}{interval_suffix}: {result_text}{reason}{mark}",
+                    name,
                 )
 
 
-def _fencing(session: Session) -> Iterator[Happening]:
+def _fencing_events(session: Session) -> Iterator[HistoryEvent]:
     if not session.live:
         return
     for record in session.backend.status(cib=False).fences:
-        who = record.executor or "nobody yet"
-        why = f" ({record.reason})" if record.reason else ""
+        executor = record.executor or "nobody yet"
+        reason = f" ({record.reason})" if record.reason else ""
         cause = f"; cause: {record.cause}" if record.cause else ""
-        what = f"{record.action} of {record.target} by {who} for {record.client}: {record.state}{why}{cause}"
-        yield Happening(record.ended_at or record.began_at, record.target, what, record.target)
+        description = (
+            f"{record.action} of {record.target} by {executor} for {record.client}: {record.state}{reason}{cause}"
+        )
+        yield HistoryEvent(record.ended_at or record.began_at, record.target, description, record.target)
 
 
-def _copies(cib: Cib) -> Iterator[Happening]:
+def _multiple_active_events(cib: Cib) -> Iterator[HistoryEvent]:
     """Yield an event for each time that a resource was found running on several nodes at once."""
-    for found in copies(cib.root):
-        what = f"{found.resource} WAS FOUND RUNNING on {' and '.join(found.nodes)} at once"
-        yield Happening(found.at, found.holders[0], what, found.resource)
+    for incident in copies(cib.root):
+        description = f"{incident.resource} WAS FOUND RUNNING on {' and '.join(incident.nodes)} at once"
+        yield HistoryEvent(incident.at, incident.holders[0], description, incident.resource)
 
 
-def _timeline(session: Session, words: list[str]) -> int:
+def _timeline(session: Session, args: list[str]) -> int:
     cib = session.cib()
-    nodes = [each.get("uname") or "" for each in cib.configuration.iterfind("nodes/node")]
-    found = sorted([*operations(cib), *_fencing(session), *_copies(cib)])
-    known = {*nodes, *(each.resource for each in found), *completions.resources(session, [])}
-    for word in words:
-        if word not in known:
-            raise LanguageError(f"{word} is neither a node nor a resource{did_you_mean(word, sorted(known))}")
-    for each in found:
-        if not words or each.node in words or each.resource in words:
-            session.tell(each.line())
+    nodes = [node.get("uname") or "" for node in cib.configuration.iterfind("nodes/node")]
+    events = sorted([*operation_events(cib), *_fencing_events(session), *_multiple_active_events(cib)])
+    known_names = {*nodes, *(event.resource for event in events), *completions.resources(session, [])}
+    for word in args:
+        if word not in known_names:
+            raise LanguageError(f"{word} is neither a node nor a resource{did_you_mean(word, sorted(known_names))}")
+    for event in events:
+        if not args or event.node in args or event.resource in args:
+            session.print_line(event.format_line())
     return 0
 
 
 # These agents send gratuitous ARP at the end of their start.
 ADDRESS_AGENTS = frozenset({"IPaddr", "IPaddr2", "IPv6addr", "SharedAddress"})
 # A start on another node within this time after the fencing completed counts as part of the failover.
-TAKEOVER_S = 120
+FAILOVER_WINDOW_S = 120
 
 
-def _takeovers(session: Session, words: list[str]) -> int:
+def _show_failovers(session: Session, args: list[str]) -> int:
     """Print each successful fencing and the resource starts that followed it.
 
     The replicated data has a resolution of one second. The DC's log has the milliseconds.
     """
-    if len(words) > 1:
+    if len(args) > 1:
         raise session.usage("history takeovers [NODE]")
     if not session.live:
         return session.error("a file knows nothing of fencing; ask a live cluster")
     records = session.backend.status(cib=False).fences
-    told = [r for r in records if r.state == "success" and r.action != "on" and (not words or r.target == words[0])]
-    if not told:
-        session.info("nothing was taken over" + (f" from {words[0]}" if words else ""))
+    fencings = [r for r in records if r.state == "success" and r.action != "on" and (not args or r.target == args[0])]
+    if not fencings:
+        session.info("nothing was taken over" + (f" from {args[0]}" if args else ""))
     starts = list(_starts(session.cib()))
-    for record in told:
-        for line in takeover_lines(record, starts):
-            session.tell(line)
+    for record in fencings:
+        for line in format_failover(record, starts):
+            session.print_line(line)
     return 0
 
 
@@ -134,34 +139,40 @@ def _starts(cib: Cib) -> Iterator[tuple[int, str, str, bool]]:
             for op in resource.iterfind("lrm_rsc_op"):
                 at = op.get("last-rc-change") or ""
                 if op.get("operation") in ("start", "promote") and op.get("rc-code") == "0" and at.isdecimal():
-                    address = resource.get("type") in ADDRESS_AGENTS and op.get("operation") == "start"
-                    yield int(at), resource.get("id") or "", state.get("uname") or "", address
+                    announces_address = resource.get("type") in ADDRESS_AGENTS and op.get("operation") == "start"
+                    yield int(at), resource.get("id") or "", state.get("uname") or "", announces_address
 
 
-def takeover_lines(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
+def format_failover(record: protocol.FenceRecord, starts: Iterable[tuple[int, str, str, bool]]) -> list[str]:
     """Return one line for each step of a failover, in order. Steps that did not happen are left out."""
-    began, ended = record.began_at, record.ended_at
-    following = sorted(each for each in starts if ended <= each[0] <= ended + TAKEOVER_S and each[2] != record.target)
-    by = f"device {record.device}" if record.device != MANUAL else f"confirmed by hand: {record.reason}"
+    began_at, ended_at = record.began_at, record.ended_at
+    later_starts = sorted(
+        start for start in starts if ended_at <= start[0] <= ended_at + FAILOVER_WINDOW_S and start[2] != record.target
+    )
+    method = f"device {record.device}" if record.device != MANUAL else f"confirmed by hand: {record.reason}"
     lines = [
-        Happening(began, record.target, f"lost or condemned: {record.cause}").line(),
-        Happening(began, record.target, f"+{0:>3} s  {record.action} asked of {record.executor or 'nobody'}").line(),
-        Happening(
-            ended, record.target, f"+{ended - began:>3} s  the power is off ({by}); no access from here on"
-        ).line(),
+        HistoryEvent(began_at, record.target, f"lost or condemned: {record.cause}").format_line(),
+        HistoryEvent(
+            began_at, record.target, f"+{0:>3} s  {record.action} asked of {record.executor or 'nobody'}"
+        ).format_line(),
+        HistoryEvent(
+            ended_at, record.target, f"+{ended_at - began_at:>3} s  the power is off ({method}); no access from here on"
+        ).format_line(),
     ]
-    for at, resource, node, address in following:
-        lines.append(Happening(at, node, f"+{at - began:>3} s  {resource} started").line())
-        if address:
-            lines.append(Happening(at, node, f"+{at - began:>3} s  neighbours told of {resource} (ARP)").line())
+    for at, resource, node, announces_address in later_starts:
+        lines.append(HistoryEvent(at, node, f"+{at - began_at:>3} s  {resource} started").format_line())
+        if announces_address:
+            lines.append(
+                HistoryEvent(at, node, f"+{at - began_at:>3} s  neighbours told of {resource} (ARP)").format_line()
+            )
     return lines
 
 
-def _failures(session: Session, words: list[str]) -> int:
+def _failures(session: Session, args: list[str]) -> int:
     return session.run("crm_mon", "-1", "-f", "--include=none,failures,failcounts,fencing")
 
 
-def _directory(session: Session) -> str:
+def _inputs_directory(session: Session) -> str:
     """Return the directory in which this node saves the scheduler's inputs."""
     path = config_file(session.call.environ)
     try:
@@ -175,63 +186,63 @@ def _directory(session: Session) -> str:
 
 def _inputs(session: Session) -> dict[int, str]:
     """Return the paths of the saved scheduler inputs by their number, oldest first."""
-    directory = _directory(session)
+    directory = _inputs_directory(session)
     try:
         names = os.listdir(directory)
     except FileNotFoundError:
         names = []
-    found = {int(match[1]): os.path.join(directory, name) for name in names if (match := _INPUT.match(name))}
-    return dict(sorted(found.items(), key=lambda each: (os.stat(each[1]).st_mtime_ns, each[0])))
+    paths = {int(match[1]): os.path.join(directory, name) for name in names if (match := _INPUT_FILE_NAME.match(name))}
+    return dict(sorted(paths.items(), key=lambda item: (os.stat(item[1]).st_mtime_ns, item[0])))
 
 
-def _transitions(session: Session, words: list[str]) -> int:
-    if len(words) > 1 or (words and not words[0].isdecimal()):
+def _transitions(session: Session, args: list[str]) -> int:
+    if len(args) > 1 or (args and not args[0].isdecimal()):
         raise session.usage("history transitions [HOW-MANY]")
-    found = _inputs(session)
-    if not found:
+    inputs = _inputs(session)
+    if not inputs:
         session.info("this node has kept no inputs of the scheduler; the DC has them")
-    for number, path in list(found.items())[-(int(words[0]) if words else SHOWN_DEFAULT) :]:
-        when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(os.stat(path).st_mtime))
-        session.say(f"{number:>6}  {when}  {path}")
+    for number, path in list(inputs.items())[-(int(args[0]) if args else SHOWN_DEFAULT) :]:
+        timestamp = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(os.stat(path).st_mtime))
+        session.print_text(f"{number:>6}  {timestamp}  {path}")
     return 0
 
 
-def _input(session: Session, word: str) -> str:
-    found = _inputs(session)
-    if not word.isdecimal() or int(word) not in found:
-        raise LanguageError(f"this node has no transition {word}", remedy="`history transitions` lists those it has")
-    return found[int(word)]
+def _input_path(session: Session, number: str) -> str:
+    inputs = _inputs(session)
+    if not number.isdecimal() or int(number) not in inputs:
+        raise LanguageError(f"this node has no transition {number}", remedy="`history transitions` lists those it has")
+    return inputs[int(number)]
 
 
-def _transition(session: Session, words: list[str]) -> int:
-    if len(words) > 1:
+def _transition(session: Session, args: list[str]) -> int:
+    if len(args) > 1:
         raise session.usage("history transition [NUMBER]")
-    found = _inputs(session)
-    if not words and not found:
+    inputs = _inputs(session)
+    if not args and not inputs:
         return session.error("this node has kept no inputs of the scheduler; the DC has them")
-    path = _input(session, words[0]) if words else list(found.values())[-1]
+    path = _input_path(session, args[0]) if args else list(inputs.values())[-1]
     return session.run("crm_simulate", "-S", "-x", path)
 
 
-def _diff(session: Session, words: list[str]) -> int:
-    if len(words) != 2:
+def _diff(session: Session, args: list[str]) -> int:
+    if len(args) != 2:
         raise session.usage("history diff NUMBER NUMBER")
-    old, new = (_input(session, word) for word in words)
-    code, text, said = session.output_of("crm_diff", "--original", old, "--new", new)
+    old, new = (_input_path(session, word) for word in args)
+    code, text, errors = session.output_of("crm_diff", "--original", old, "--new", new)
     session.call.out.write(text)
     if code not in (0, 1):
-        return session.error(said.strip() or f"crm_diff ended with {code}")
+        return session.error(errors.strip() or f"crm_diff ended with {code}")
     if not text.strip():
         session.info("both are the same")
     return 0
 
 
-def _numbers(session: Session, words: list[str]) -> Iterable[str]:
+def _complete_input_numbers(session: Session, args: list[str]) -> Iterable[str]:
     return [str(number) for number in _inputs(session)]
 
 
-def _both(session: Session, words: list[str]) -> Iterable[str]:
-    return [*completions.nodes(session, words), *completions.resources(session, words)]
+def _complete_nodes_and_resources(session: Session, args: list[str]) -> Iterable[str]:
+    return [*completions.nodes(session, args), *completions.resources(session, args)]
 
 
 LEVEL = Level(
@@ -244,7 +255,7 @@ LEVEL = Level(
             summary="Operations and fencing of all nodes in order of time",
             example="history timeline vip",
             run=_timeline,
-            complete=_both,
+            complete=_complete_nodes_and_resources,
             aliases=("events",),
             details="Made of the replicated status: the last operation of each kind on each node, and the fencing history.",
         ),
@@ -253,7 +264,7 @@ LEVEL = Level(
             usage="[NODE]",
             summary="Each takeover step by step: lost, reset, power off, started, neighbours told",
             example="history takeovers",
-            run=_takeovers,
+            run=_show_failovers,
             complete=completions.nodes,
             details="To the second; the DC's log has one line for each (`Takeover from NODE`) with milliseconds.",
         ),
@@ -277,7 +288,7 @@ LEVEL = Level(
             summary="A decision again: what was to be done, and why",
             run=_transition,
             example="history transition 12",
-            complete=_numbers,
+            complete=_complete_input_numbers,
         ),
         Command(
             name="diff",
@@ -285,7 +296,7 @@ LEVEL = Level(
             summary="The difference between what two decisions were made of",
             example="history diff 11 12",
             run=_diff,
-            complete=_numbers,
+            complete=_complete_input_numbers,
         ),
     ),
 )

@@ -7,9 +7,9 @@ from collections.abc import Callable
 from lxml import etree
 
 from quorate.model.cib.remotes import names_in
-from quorate.model.node_names import same
+from quorate.model.node_names import is_same_name
 
-from ...commands.nodes import is_standby_wanted
+from ...commands.nodes import confirm_standby
 from ...failure import CommandFailed, Exit
 from .. import completions
 from ..language.kinds import Element, objects
@@ -21,156 +21,158 @@ from . import Command, Level
 _LIFETIMES = ("reboot", "forever")
 
 
-def _elements(session: Session) -> list[Element]:
-    return [each.element for each in objects(session.cib().configuration) if each.keyword == "node"]
+def _node_elements(session: Session) -> list[Element]:
+    return [obj.element for obj in objects(session.cib().configuration) if obj.keyword == "node"]
 
 
-def _name(element: Element) -> str:
+def _node_name(element: Element) -> str:
     return element.get("uname") or element.get("id") or ""
 
 
-def _element(session: Session, name: str) -> Element:
+def _require_node(session: Session, name: str) -> Element:
     """Return the `<node>` element with this name or id. Raises LanguageError if the cluster has no such node."""
-    found = _elements(session)
-    for element in found:
-        if same(_name(element), name) or element.get("id") == name:
+    elements = _node_elements(session)
+    for element in elements:
+        if is_same_name(_node_name(element), name) or element.get("id") == name:
             return element
     remote = names_in(session.cib().configuration)
     if name in remote:  # A remote node has no element until its first attribute is set.
         return etree.Element("node", id=name, uname=name, type="remote")
-    raise LanguageError(f"{name} is no node of the cluster{did_you_mean(name, [*map(_name, found), *remote])}")
+    raise LanguageError(f"{name} is no node of the cluster{did_you_mean(name, [*map(_node_name, elements), *remote])}")
 
 
-def _nodes_and_lifetime(session: Session, words: list[str]) -> tuple[list[str], str]:
+def _nodes_and_lifetime(session: Session, args: list[str]) -> tuple[list[str], str]:
     """Parse `[NODE ...|--all] [reboot|forever]`. The defaults are the local node and `forever`."""
-    rest = [word for word in words if word != "--all"]
+    rest = [word for word in args if word != "--all"]
     lifetime = "forever"
     if rest and rest[-1] in _LIFETIMES:
         lifetime = rest.pop()
-    if "--all" in words:
-        return [_name(each) for each in _elements(session)], lifetime
-    return ([_name(_element(session, name)) for name in rest] or [_own(session)]), lifetime
+    if "--all" in args:
+        return [_node_name(element) for element in _node_elements(session)], lifetime
+    return ([_node_name(_require_node(session, name)) for name in rest] or [_local_node_name(session)]), lifetime
 
 
-def _own(session: Session) -> str:
+def _local_node_name(session: Session) -> str:
     name = session.backend.local_node()
-    return _name(_element(session, name))
+    return _node_name(_require_node(session, name))
 
 
-def _standby(session: Session, words: list[str]) -> int:
-    forced = session.options.force or "--force" in words
-    names, lifetime = _nodes_and_lifetime(session, [word for word in words if word != "--force"])
+def _standby(session: Session, args: list[str]) -> int:
+    forced = session.options.force or "--force" in args
+    names, lifetime = _nodes_and_lifetime(session, [word for word in args if word != "--force"])
     ask = session.confirm if session.ask is not None and not forced else None
-    if not is_standby_wanted(session.backend, names, int(session.call.wall()), session.call.error, ask):
+    if not confirm_standby(session.backend, names, int(session.call.wall()), session.call.error, ask):
         return session.error("nothing was changed")
     section = "nodes" if lifetime == "forever" else "status"
-    return _set_on_all(session, names, section, "standby", "on")
+    return _set_attribute_on_nodes(session, names, section, "standby", "on")
 
 
-def _set_on_all(session: Session, names: list[str], section: str, attribute: str, value: str) -> int:
-    worst = 0
+def _set_attribute_on_nodes(session: Session, names: list[str], section: str, attribute: str, value: str) -> int:
+    exit_code = 0
     for name in names:
-        worst = session.run("crm_attribute", "-t", section, "-N", name, "-n", attribute, "-v", value) or worst
+        exit_code = session.run("crm_attribute", "-t", section, "-N", name, "-n", attribute, "-v", value) or exit_code
     session.note_change()
-    return worst
+    return exit_code
 
 
-def _online(session: Session, words: list[str]) -> int:
+def _online(session: Session, args: list[str]) -> int:
     """Take nodes out of standby.
 
     The transient and the permanent `standby` attribute are each changed only if set, because ACLs may allow writing
     only one of them. A node that was never in standby is left unchanged.
     """
-    names, _ = _nodes_and_lifetime(session, words)
+    names, _ = _nodes_and_lifetime(session, args)
     for name in names:
-        element = _element(session, name)
+        element = _require_node(session, name)
         if session.live and session.backend.attributes("standby", node=name):
             session.backend.set_attribute("standby", None, node=name)
-        if element.find("instance_attributes/nvpair[@name='standby']") is not None and _set_on_all(
+        if element.find("instance_attributes/nvpair[@name='standby']") is not None and _set_attribute_on_nodes(
             session, [name], "nodes", "standby", "off"
         ):
             return 1
     return 0
 
 
-def _maintenance(session: Session, words: list[str]) -> int:
-    if len(words) > 1:
+def _maintenance(session: Session, args: list[str]) -> int:
+    if len(args) > 1:
         raise session.usage("maintenance [NODE]")
-    element = _element(session, words[0]) if words else _element(session, session.backend.local_node())
+    element = _require_node(session, args[0]) if args else _require_node(session, session.backend.local_node())
     pairs = element.find("instance_attributes")
     if pairs is None:
-        return _set_on_all(session, [_name(element)], "nodes", "maintenance", "true")
-    known = pairs.find("nvpair[@name='maintenance']")
+        return _set_attribute_on_nodes(session, [_node_name(element)], "nodes", "maintenance", "true")
+    existing_pair = pairs.find("nvpair[@name='maintenance']")
     node = etree.Element("node", id=element.get("id") or "")
-    holder = etree.SubElement(node, "instance_attributes", id=pairs.get("id") or "")
-    own = known.get("id") if known is not None else f"{pairs.get('id')}-maintenance"
-    etree.SubElement(holder, "nvpair", id=own or "", name="maintenance", value="true")
+    attribute_set = etree.SubElement(node, "instance_attributes", id=pairs.get("id") or "")
+    pair_id = existing_pair.get("id") if existing_pair is not None else f"{pairs.get('id')}-maintenance"
+    etree.SubElement(attribute_set, "nvpair", id=pair_id or "", name="maintenance", value="true")
     session.backend.change("modify", section="nodes", xml=etree.tostring(node))
     session.note_change()
     return 0
 
 
-def _ready(session: Session, words: list[str]) -> int:
-    if len(words) > 1:
+def _ready(session: Session, args: list[str]) -> int:
+    if len(args) > 1:
         raise session.usage("ready [NODE]")
-    name = _name(_element(session, words[0])) if words else _own(session)
-    return _set_on_all(session, [name], "nodes", "maintenance", "off")
+    name = _node_name(_require_node(session, args[0])) if args else _local_node_name(session)
+    return _set_attribute_on_nodes(session, [name], "nodes", "maintenance", "off")
 
 
-def _attributes(what: str, *options: str) -> Callable[[Session, list[str]], int]:
+def _make_attribute_handler(command_name: str, *options: str) -> Callable[[Session, list[str]], int]:
     """Return the handler of `NODE show|set|delete NAME [VALUE]`. `options` select the kind of attribute in
     `crm_attribute`.
     """
 
-    def run(session: Session, words: list[str]) -> int:
-        if len(words) < 3 or words[1] not in ("show", "set", "delete") or (words[1] == "set") != (len(words) == 4):
-            raise session.usage(f"{what} NODE show|set|delete NAME [VALUE]")
-        name, action, attribute = words[:3]
-        arguments = [*options, "-N", name, "-n", attribute]
-        arguments += ["-v", words[3]] if action == "set" else ["-G" if action == "show" else "-D"]
-        code = session.run("crm_attribute", *arguments)
+    def run(session: Session, args: list[str]) -> int:
+        if len(args) < 3 or args[1] not in ("show", "set", "delete") or (args[1] == "set") != (len(args) == 4):
+            raise session.usage(f"{command_name} NODE show|set|delete NAME [VALUE]")
+        name, action, attribute = args[:3]
+        argv = [*options, "-N", name, "-n", attribute]
+        argv += ["-v", args[3]] if action == "set" else ["-G" if action == "show" else "-D"]
+        code = session.run("crm_attribute", *argv)
         session.drop_staged()
         return code
 
     return run
 
 
-def _show(session: Session, words: list[str]) -> int:
-    if len(words) > 1:
+def _show(session: Session, args: list[str]) -> int:
+    if len(args) > 1:
         raise session.usage("show [NODE]")
-    for element in _elements(session):
-        if words and words[0] != _name(element):
+    for element in _node_elements(session):
+        if args and args[0] != _node_name(element):
             continue
         kind = element.get("type")
-        session.tell(f"{_name(element)}({element.get('id')}): {'member' if kind in (None, 'normal') else kind}")
+        session.print_line(
+            f"{_node_name(element)}({element.get('id')}): {'member' if kind in (None, 'normal') else kind}"
+        )
         pairs = [f"{p.get('name')}={p.get('value')}" for p in element.iterfind("instance_attributes/nvpair")]
         if pairs:
-            session.tell(f"\t{' '.join(pairs)}")
+            session.print_line(f"\t{' '.join(pairs)}")
     return 0
 
 
-def _server(session: Session, words: list[str]) -> int:
-    for element in _elements(session):
-        if not words or _name(element) in words:
-            session.tell(_name(element))
+def _server(session: Session, args: list[str]) -> int:
+    for element in _node_elements(session):
+        if not args or _node_name(element) in args:
+            session.print_line(_node_name(element))
     return 0
 
 
-def _fence(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _fence(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("fence NODE")
-    name = _name(_element(session, words[0]))
+    name = _node_name(_require_node(session, args[0]))
     if not session.confirm(f"{name} will be fenced, and what runs there is lost; go on"):
         return session.error(f"nothing was done; to do it without a question: crm -F node fence {name}")
     if not session.live:
-        return _set_on_all(session, [name], "status", "terminate", "true")
+        return _set_attribute_on_nodes(session, [name], "status", "terminate", "true")
     return session.run("stonith_admin", "--fence", name)
 
 
-def _clearstate(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _clearstate(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("clearstate NODE")
-    name = _name(_element(session, words[0]))
+    name = _node_name(_require_node(session, args[0]))
     if not session.confirm(f"this says that {name} is certainly off; if it is not, data will be lost; go on"):
         return session.error(f"nothing was done; to do it without a question: crm -F node clearstate {name}")
     if not session.live:
@@ -178,19 +180,19 @@ def _clearstate(session: Session, words: list[str]) -> int:
     return session.run("stonith_admin", "--confirm", name)
 
 
-def _delete(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _delete(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("delete NODE")
-    element = _element(session, words[0])
-    name = _name(element)
+    element = _require_node(session, args[0])
+    name = _node_name(element)
     if session.live:
-        arguments = ["--remove", name, *(["--force"] if session.options.force else [])]
-        return session.run("crm_node", *arguments)
+        argv = ["--remove", name, *(["--force"] if session.options.force else [])]
+        return session.run("crm_node", *argv)
     if not session.options.force:
-        told = (
+        message = (
             f"whether {name} is gone only a running cluster knows; to delete it all the same: crm -F node delete {name}"
         )
-        raise CommandFailed(Exit.DISCONNECT, told)
+        raise CommandFailed(Exit.DISCONNECT, message)
     session.backend.change(
         "delete", section="nodes", xml=etree.tostring(etree.Element("node", id=element.get("id") or ""))
     )
@@ -199,8 +201,10 @@ def _delete(session: Session, words: list[str]) -> int:
     return 0
 
 
-_NODE = completions.first(completions.nodes)
-_ACTIONS = completions.sequence(completions.nodes, completions.words("show", "set", "delete"), completions.words())
+_COMPLETE_NODE = completions.first(completions.nodes)
+_COMPLETE_ATTRIBUTE_COMMAND = completions.sequence(
+    completions.nodes, completions.fixed_choices("show", "set", "delete"), completions.fixed_choices()
+)
 
 LEVEL = Level(
     name="node",
@@ -212,7 +216,7 @@ LEVEL = Level(
             summary="Nodes and their attributes",
             example="node show node1",
             run=_show,
-            complete=_NODE,
+            complete=_COMPLETE_NODE,
             older=("list",),
         ),
         Command(
@@ -237,7 +241,7 @@ LEVEL = Level(
             summary="Leave a node's resources alone",
             run=_maintenance,
             example="node maintenance node1",
-            complete=_NODE,
+            complete=_COMPLETE_NODE,
         ),
         Command(
             name="ready",
@@ -245,31 +249,31 @@ LEVEL = Level(
             summary="End a node's maintenance",
             example="node ready node1",
             run=_ready,
-            complete=_NODE,
+            complete=_COMPLETE_NODE,
         ),
         Command(
             name="attribute",
             usage="NODE show|set|delete NAME [VALUE]",
             summary="Permanent attributes",
             example="node attribute node1 set rack a",
-            run=_attributes("attribute", "-t", "nodes"),
-            complete=_ACTIONS,
+            run=_make_attribute_handler("attribute", "-t", "nodes"),
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="utilization",
             usage="NODE show|set|delete NAME [VALUE]",
             summary="What a node has to offer",
             example="node utilization node1 set memory 16384",
-            run=_attributes("utilization", "-z", "-t", "nodes"),
-            complete=_ACTIONS,
+            run=_make_attribute_handler("utilization", "-z", "-t", "nodes"),
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="status-attr",
             usage="NODE show|set|delete NAME [VALUE]",
             summary="Attributes until the next start",
             example="node status-attr node1 show pingd",
-            run=_attributes("status-attr", "-t", "status"),
-            complete=_ACTIONS,
+            run=_make_attribute_handler("status-attr", "-t", "status"),
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="server",
@@ -280,7 +284,12 @@ LEVEL = Level(
             complete=completions.nodes,
         ),
         Command(
-            name="fence", usage="NODE", summary="Fence a node", example="node fence node3", run=_fence, complete=_NODE
+            name="fence",
+            usage="NODE",
+            summary="Fence a node",
+            example="node fence node3",
+            run=_fence,
+            complete=_COMPLETE_NODE,
         ),
         Command(
             name="clearstate",
@@ -288,7 +297,7 @@ LEVEL = Level(
             summary="Say that a node is certainly off",
             run=_clearstate,
             example="node clearstate node3",
-            complete=_NODE,
+            complete=_COMPLETE_NODE,
         ),
         Command(
             name="delete",
@@ -296,7 +305,7 @@ LEVEL = Level(
             summary="Delete a node from the cluster",
             example="node delete node3",
             run=_delete,
-            complete=_NODE,
+            complete=_COMPLETE_NODE,
         ),
     ),
 )

@@ -23,7 +23,7 @@ class _Option(msgspec.Struct, frozen=True, kw_only=True):
     set: Callable[[Session, str], None]
 
 
-def _flag(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
+def _flag_accessors(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
     """Return the getter and setter of the boolean `session.options.<name>`."""
 
     def get(session: Session) -> str:
@@ -35,7 +35,7 @@ def _flag(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str],
     return get, set_to
 
 
-def _variable(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
+def _environment_accessors(name: str) -> tuple[Callable[[Session], str], Callable[[Session, str], None]]:
     """Return the getter and setter of an environment variable. Commands that start an editor or a pager read it from
     there.
     """
@@ -49,27 +49,29 @@ def _variable(name: str) -> tuple[Callable[[Session], str], Callable[[Session, s
     return get, set_to
 
 
-def _display(session: Session, value: str) -> None:
+def _set_display(session: Session, value: str) -> None:
     session.options.display = value
 
 
 def _option(
-    text: str, values: tuple[str, ...], pair: tuple[Callable[[Session], str], Callable[[Session, str], None]]
+    text: str, values: tuple[str, ...], accessors: tuple[Callable[[Session], str], Callable[[Session, str], None]]
 ) -> _Option:
-    return _Option(text=text, values=values, get=pair[0], set=pair[1])
+    return _Option(text=text, values=values, get=accessors[0], set=accessors[1])
 
 
 OPTIONS = {
-    "output": _Option(text="how things are shown", values=DISPLAYS, get=lambda s: s.options.display, set=_display),
-    "wait": _option("wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag("wait")),
-    "force": _option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag("force")),
-    "debug": _option("say more", (*TRUE_WORDS, *FALSE_WORDS), _flag("debug")),
-    "editor": _option("what `edit` starts", (), _variable("EDITOR")),
-    "pager": _option("what long texts are shown with", (), _variable("PAGER")),
+    "output": _Option(text="how things are shown", values=DISPLAYS, get=lambda s: s.options.display, set=_set_display),
+    "wait": _option(
+        "wait after each change until the cluster is idle", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("wait")
+    ),
+    "force": _option("answer yes to all questions", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("force")),
+    "debug": _option("say more", (*TRUE_WORDS, *FALSE_WORDS), _flag_accessors("debug")),
+    "editor": _option("what `edit` starts", (), _environment_accessors("EDITOR")),
+    "pager": _option("what long texts are shown with", (), _environment_accessors("PAGER")),
 }
 
 
-def _require(name: str) -> _Option:
+def _require_option(name: str) -> _Option:
     if name not in OPTIONS:
         raise LanguageError(
             f"there is no option {name}{did_you_mean(name, OPTIONS)}", remedy="one of " + ", ".join(OPTIONS)
@@ -77,28 +79,28 @@ def _require(name: str) -> _Option:
     return OPTIONS[name]
 
 
-def _show(session: Session, words: list[str]) -> int:
-    for name in words or OPTIONS:
-        option = _require(name)
-        session.say(f"{name:<8} {option.get(session) or '(not set)':<16} {option.text}".rstrip())
+def _show(session: Session, args: list[str]) -> int:
+    for name in args or OPTIONS:
+        option = _require_option(name)
+        session.print_text(f"{name:<8} {option.get(session) or '(not set)':<16} {option.text}".rstrip())
     return 0
 
 
-def _set(session: Session, words: list[str]) -> int:
-    if len(words) != 2:
+def _set(session: Session, args: list[str]) -> int:
+    if len(args) != 2:
         raise session.usage("options set NAME VALUE")
-    option, value = _require(words[0]), words[1]
+    option, value = _require_option(args[0]), args[1]
     if option.values and value not in option.values:
         remedy = "one of " + ", ".join(option.values)
-        raise LanguageError(f"{words[0]} cannot be {value}{did_you_mean(value, option.values)}", remedy=remedy)
+        raise LanguageError(f"{args[0]} cannot be {value}{did_you_mean(value, option.values)}", remedy=remedy)
     option.set(session, value)
     return 0
 
 
-def _complete(session: Session, words: list[str]) -> Iterable[str]:
-    if len(words) <= 1:
+def _complete(session: Session, args: list[str]) -> Iterable[str]:
+    if len(args) <= 1:
         return OPTIONS
-    return OPTIONS[words[0]].values if words[0] in OPTIONS else ()
+    return OPTIONS[args[0]].values if args[0] in OPTIONS else ()
 
 
 LEVEL = Level(
@@ -111,7 +113,7 @@ LEVEL = Level(
             summary="Options and their values",
             example="options show",
             run=_show,
-            complete=lambda session, words: OPTIONS,
+            complete=lambda session, args: OPTIONS,
         ),
         Command(
             name="set",

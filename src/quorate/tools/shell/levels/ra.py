@@ -10,12 +10,12 @@ import textwrap
 from collections.abc import Iterable
 
 from quorate.model.agents import AgentAction, Metadata, Parameter
-from quorate.model.time import interval_text
+from quorate.model.time import format_interval
 
 from ...commands import agent_actions, agents
 from ...failure import CommandFailed
 from .. import completions
-from ..agents import AgentBook
+from ..agents import AgentRegistry
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean
@@ -26,79 +26,80 @@ VALIDATION_SECONDS = 20
 _WIDTH = 78
 
 
-def _classes(session: Session, words: list[str]) -> int:
+def _classes(session: Session, args: list[str]) -> int:
     installed = agents.standards()
     for name in CLASSES:
         if name == "ocf":
-            session.say(f"ocf / {' '.join(agents.providers(session.call.environ))}")
+            session.print_text(f"ocf / {' '.join(agents.providers(session.call.environ))}")
         elif name in installed:
-            session.say(name)
+            session.print_text(name)
     return 0
 
 
-def _class(word: str) -> str:
-    if word in ("upstart", "nagios", "heartbeat"):
-        raise LanguageError(f"the class {word} is not supported here", remedy="today's are " + ", ".join(CLASSES))
-    if word not in CLASSES:
+def _require_class(name: str) -> str:
+    if name in ("upstart", "nagios", "heartbeat"):
+        raise LanguageError(f"the class {name} is not supported here", remedy="today's are " + ", ".join(CLASSES))
+    if name not in CLASSES:
         raise LanguageError(
-            f"there is no class {word}{did_you_mean(word, CLASSES)}", remedy="one of " + ", ".join(CLASSES)
+            f"there is no class {name}{did_you_mean(name, CLASSES)}", remedy="one of " + ", ".join(CLASSES)
         )
-    return word
+    return name
 
 
-def _list(session: Session, words: list[str]) -> int:
-    if not 1 <= len(words) <= 2:
+def _list(session: Session, args: list[str]) -> int:
+    if not 1 <= len(args) <= 2:
         raise session.usage("ra list CLASS [PROVIDER]")
-    standard, environ = _class(words[0]), session.call.environ
-    provider = words[1] if len(words) == 2 else None
+    standard, environ = _require_class(args[0]), session.call.environ
+    provider = args[1] if len(args) == 2 else None
     if provider is not None and standard == "ocf" and provider not in agents.providers(environ):
-        known = agents.providers(environ)
+        providers = agents.providers(environ)
         raise LanguageError(
-            f"there is no provider {provider}{did_you_mean(provider, known)}", remedy="one of " + ", ".join(known)
+            f"there is no provider {provider}{did_you_mean(provider, providers)}",
+            remedy="one of " + ", ".join(providers),
         )
     if standard == "systemd" and standard not in agents.standards():
         return session.error("systemd does not run on this machine, so there are no units to list")
-    found = agents.agents(environ, standard, provider)
-    session.say("\n".join(_columns(found)))
+    agent_names = agents.agents(environ, standard, provider)
+    session.print_text("\n".join(_format_columns(agent_names)))
     return 0
 
 
-def _columns(names: list[str], count: int = 3) -> list[str]:
+def _format_columns(names: list[str], count: int = 3) -> list[str]:
     """Lay out `names` in `count` columns, filled row by row as crmsh does."""
-    rows = [names[place : place + count] for place in range(0, len(names), count)]
+    rows = [names[start : start + count] for start in range(0, len(names), count)]
     return ["".join(f"{name:<26}" for name in row).rstrip() for row in rows]
 
 
-def _providers(session: Session, words: list[str]) -> int:
-    if not 1 <= len(words) <= 2:
+def _providers(session: Session, args: list[str]) -> int:
+    if not 1 <= len(args) <= 2:
         raise session.usage("ra providers TYPE [CLASS]")
-    if len(words) == 2 and _class(words[1]) != "ocf":
-        raise LanguageError(f"agents of the class {words[1]} have no providers")
-    found = agents.providers(session.call.environ, words[0])
-    if not found:
+    if len(args) == 2 and _require_class(args[1]) != "ocf":
+        raise LanguageError(f"agents of the class {args[1]} have no providers")
+    providers = agents.providers(session.call.environ, args[0])
+    if not providers:
         raise LanguageError(
-            f"there is no agent {words[0]}{did_you_mean(words[0], agents.agents(session.call.environ, 'ocf'))}"
+            f"there is no agent {args[0]}{did_you_mean(args[0], agents.agents(session.call.environ, 'ocf'))}"
         )
-    session.say(" ".join(found))
+    session.print_text(" ".join(providers))
     return 0
 
 
-def _spec(session: Session, words: list[str], usage: str) -> str:
+def _agent_spec(session: Session, args: list[str], usage: str) -> str:
     """Return the full agent name, such as `ocf:heartbeat:IPaddr2`, for `IPaddr2`, `IPaddr2 ocf heartbeat` or the full
     name itself.
     """
-    if len(words) == 1:
-        standard, provider, kind = AgentBook(session.call.environ).resolve(words[0])
-        if kind == words[0] and not agents.providers(session.call.environ, kind):
-            standard, provider = _plain(session, kind)
-    elif 2 <= len(words) <= 3:
-        kind, standard, provider = words[0], _class(words[1]), words[2] if len(words) == 3 else None
+    if len(args) == 1:
+        standard, provider, kind = AgentRegistry(session.call.environ).resolve(args[0])
+        if kind == args[0] and not agents.providers(session.call.environ, kind):
+            standard, provider = _guess_class(session, kind)
+    elif 2 <= len(args) <= 3:
+        kind, standard, provider = args[0], _require_class(args[1]), args[2] if len(args) == 3 else None
     else:
         raise session.usage(usage)
     return ":".join(part for part in (standard, provider, kind) if part)
 
 
-def _plain(session: Session, kind: str) -> tuple[str, str | None]:
+def _guess_class(session: Session, kind: str) -> tuple[str, str | None]:
     """Return the class and provider for a bare agent name that no OCF provider has. The fallback is `ocf:heartbeat`."""
     for standard in ("stonith", "lsb", "systemd"):
         if kind in agents.agents(session.call.environ, standard):
@@ -106,61 +107,63 @@ def _plain(session: Session, kind: str) -> tuple[str, str | None]:
     return "ocf", "heartbeat"
 
 
-def _metadata(session: Session, spec: str) -> Metadata:
-    book = AgentBook(session.call.environ)
-    _class(spec.partition(":")[0])
-    found = book.metadata(spec)
-    if found is None:
-        raise LanguageError(f"{spec}: {book.missing(spec)}")
-    return found
+def _require_metadata(session: Session, spec: str) -> Metadata:
+    registry = AgentRegistry(session.call.environ)
+    _require_class(spec.partition(":")[0])
+    metadata = registry.metadata(spec)
+    if metadata is None:
+        raise LanguageError(f"{spec}: {registry.explain_missing_metadata(spec)}")
+    return metadata
 
 
-def _info(session: Session, words: list[str]) -> int:
-    spec = _spec(session, words, "ra info [CLASS:[PROVIDER:]]TYPE")
-    session.say("\n".join(describe(spec, _metadata(session, spec))))
+def _info(session: Session, args: list[str]) -> int:
+    spec = _agent_spec(session, args, "ra info [CLASS:[PROVIDER:]]TYPE")
+    session.print_text("\n".join(format_agent_info(spec, _require_metadata(session, spec))))
     return 0
 
 
-def describe(spec: str, known: Metadata) -> list[str]:
+def format_agent_info(spec: str, metadata: Metadata) -> list[str]:
     """Return the lines that `ra info` prints about an agent."""
-    lines = [f"{known.short or known.name} ({spec})", "", *_paragraphs(known.long, "")]
-    if known.parameters:
+    lines = [f"{metadata.short or metadata.name} ({spec})", "", *_wrap_paragraphs(metadata.long, "")]
+    if metadata.parameters:
         lines += ["", "Parameters (*: required, []: default):", ""]
-        for parameter in known.parameters:
-            lines += [*_parameter(parameter), ""]
-    if known.actions:
+        for parameter in metadata.parameters:
+            lines += [*_format_parameter(parameter), ""]
+    if metadata.actions:
         lines += ["Operations' defaults (advisory minimum):", ""]
-        lines += [line for line in map(_action, known.actions) if line]
+        lines += [line for line in map(_format_action, metadata.actions) if line]
     return lines
 
 
-def _parameter(parameter: Parameter) -> list[str]:
+def _format_parameter(parameter: Parameter) -> list[str]:
     kind = parameter.kind
     if parameter.default is not None:
         kind += f", [{parameter.default}]"
-    notes = [word for word, holds in (("unique", parameter.unique), ("deprecated", parameter.deprecated)) if holds]
+    notes = [
+        label for label, applies in (("unique", parameter.unique), ("deprecated", parameter.deprecated)) if applies
+    ]
     head = f"{parameter.name}{'*' if parameter.required else ''} ({', '.join([kind, *notes])}): {parameter.short}"
-    lines = [head.rstrip(), *_paragraphs(parameter.long, "    ")]
+    lines = [head.rstrip(), *_wrap_paragraphs(parameter.long, "    ")]
     if parameter.values:
         lines.append(f"    One of: {', '.join(parameter.values)}")
     return lines
 
 
-def _action(action: AgentAction) -> str:
+def _format_action(action: AgentAction) -> str:
     if action.name in ("meta-data", "validate-all"):
         return ""
     name = f"{action.name}_{action.role}" if action.role else action.name
     line = f"    {name:<13}"
     if action.timeout_ms is not None:
-        line += f" timeout={interval_text(action.timeout_ms)}"
+        line += f" timeout={format_interval(action.timeout_ms)}"
     if action.interval_ms:
-        line += f" interval={interval_text(action.interval_ms)}"
+        line += f" interval={format_interval(action.interval_ms)}"
     if action.depth:
         line += f" OCF_CHECK_LEVEL={action.depth}"
     return line.rstrip()
 
 
-def _paragraphs(text: str, indent: str) -> list[str]:
+def _wrap_paragraphs(text: str, indent: str) -> list[str]:
     lines: list[str] = []
     for part in re.split(r"\n\s*\n", text.strip()):
         if lines:
@@ -169,75 +172,80 @@ def _paragraphs(text: str, indent: str) -> list[str]:
     return lines
 
 
-def _meta(session: Session, words: list[str]) -> int:
-    spec = _spec(session, words, "ra meta [CLASS:[PROVIDER:]]TYPE")
-    session.say(agents.metadata(session.call.environ, spec).rstrip())
+def _meta(session: Session, args: list[str]) -> int:
+    spec = _agent_spec(session, args, "ra meta [CLASS:[PROVIDER:]]TYPE")
+    session.print_text(agents.metadata(session.call.environ, spec).rstrip())
     return 0
 
 
-def _validate(session: Session, words: list[str]) -> int:
+def _validate(session: Session, args: list[str]) -> int:
     """Check parameters against the agent's metadata, reporting unknown and missing ones, and then let the agent
     validate them.
     """
-    if not words:
+    if not args:
         raise session.usage("ra validate [CLASS:[PROVIDER:]]TYPE [NAME=VALUE ...]")
-    spec = _spec(session, words[:1], "ra validate AGENT")
-    known = _metadata(session, spec)
-    given: dict[str, str] = {}
-    for word in words[1:]:
+    spec = _agent_spec(session, args[:1], "ra validate AGENT")
+    metadata = _require_metadata(session, spec)
+    parameters: dict[str, str] = {}
+    for word in args[1:]:
         name, equals, value = word.partition("=")
         if not equals:
             raise LanguageError(f"{word} is no parameter", remedy="write NAME=VALUE")
-        if known.parameter(name) is None:
+        if metadata.parameter(name) is None:
             raise LanguageError(
-                f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in known.parameters])}"
+                f"{spec} has no parameter {name}{did_you_mean(name, [p.name for p in metadata.parameters])}"
             )
-        given[name] = value
-    missing = [p.name for p in known.parameters if p.required and p.default is None and p.name not in given]
+        parameters[name] = value
+    missing = [p.name for p in metadata.parameters if p.required and p.default is None and p.name not in parameters]
     if missing:
         raise LanguageError(f"{spec} needs {', '.join(missing)}")
-    if not known.has_action("validate-all"):
-        session.say(f"the parameters are known; {spec} itself offers no validation")
+    if not metadata.has_action("validate-all"):
+        session.print_text(f"the parameters are known; {spec} itself offers no validation")
         return 0
-    return _ask_agent(session, spec, given)
+    return _run_agent_validation(session, spec, parameters)
 
 
-def _ask_agent(session: Session, spec: str, given: dict[str, str]) -> int:
+def _run_agent_validation(session: Session, spec: str, parameters: dict[str, str]) -> int:
     standard, _, rest = spec.partition(":")
     provider, _, kind = rest.rpartition(":")
     call = agent_actions.AgentCall(
-        action="validate", standard=standard, provider=provider or None, agent=kind, resource=None, parameters=given
+        action="validate",
+        standard=standard,
+        provider=provider or None,
+        agent=kind,
+        resource=None,
+        parameters=parameters,
     )
     result = agent_actions.run(call, session.call.environ, timeout_s=VALIDATION_SECONDS)
     if result.code:
-        said = (result.errors or result.output).strip().splitlines()
+        output_lines = (result.errors or result.output).strip().splitlines()
         reason = next(
-            (line.partition("ocf-exit-reason:")[2] for line in reversed(said) if "ocf-exit-reason:" in line), ""
+            (line.partition("ocf-exit-reason:")[2] for line in reversed(output_lines) if "ocf-exit-reason:" in line), ""
         )
         return session.error(
-            f"{spec} refuses these parameters: {reason or (said[-1] if said else f'exit code {result.code}')}"
+            f"{spec} refuses these parameters: {reason or (output_lines[-1] if output_lines else f'exit code {result.code}')}"
         )
-    session.say("the parameters are valid on this node")
+    session.print_text("the parameters are valid on this node")
     return 0
 
 
-def _complete_list(session: Session, words: list[str]) -> Iterable[str]:
-    if len(words) <= 1:
+def _complete_list(session: Session, args: list[str]) -> Iterable[str]:
+    if len(args) <= 1:
         return CLASSES
-    return agents.providers(session.call.environ) if words[0] == "ocf" else ()
+    return agents.providers(session.call.environ) if args[0] == "ocf" else ()
 
 
-def _complete_validate(session: Session, words: list[str]) -> Iterable[str]:
-    if len(words) <= 1:
-        return completions.agent_names(session, words)
+def _complete_validate(session: Session, args: list[str]) -> Iterable[str]:
+    if len(args) <= 1:
+        return completions.agent_names(session, args)
     try:
-        known = AgentBook(session.call.environ).metadata(_spec(session, words[:1], ""))
+        metadata = AgentRegistry(session.call.environ).metadata(_agent_spec(session, args[:1], ""))
     except (CommandFailed, LanguageError):
         return ()
-    return [f"{each.name}=" for each in known.parameters] if known is not None else ()
+    return [f"{parameter.name}=" for parameter in metadata.parameters] if metadata is not None else ()
 
 
-_AGENT = completions.first(completions.agent_names)
+_COMPLETE_AGENT = completions.first(completions.agent_names)
 
 LEVEL = Level(
     name="ra",
@@ -260,7 +268,7 @@ LEVEL = Level(
             summary="Who provides an agent of that name",
             run=_providers,
             example="ra providers Dummy",
-            complete=_AGENT,
+            complete=_COMPLETE_AGENT,
         ),
         Command(
             name="info",
@@ -268,7 +276,7 @@ LEVEL = Level(
             summary="What an agent does, its parameters and operations",
             example="ra info ocf:heartbeat:IPaddr2",
             run=_info,
-            complete=_AGENT,
+            complete=_COMPLETE_AGENT,
         ),
         Command(
             name="meta",
@@ -276,7 +284,7 @@ LEVEL = Level(
             summary="The agent's metadata, as XML",
             example="ra meta ocf:heartbeat:IPaddr2",
             run=_meta,
-            complete=_AGENT,
+            complete=_COMPLETE_AGENT,
         ),
         Command(
             name="validate",

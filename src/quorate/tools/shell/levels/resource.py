@@ -10,14 +10,14 @@ from collections.abc import Callable
 
 from lxml import etree
 
-from quorate.model.node_names import same
+from quorate.model.node_names import is_same_name
 from quorate.model.patterns import lazy_pattern
 from quorate.model.values import boolean, is_true
 
 from ...commands import parameters, resources
 from ...failure import CommandFailed, Exit
 from .. import completions
-from ..language.kinds import CLONES, RESOURCE_TAGS, Element, Object, assign, taken_ids
+from ..language.kinds import CLONES, RESOURCE_TAGS, Element, Object, assign_ids, taken_ids
 from ..language.lexer import LanguageError
 from ..session import Session
 from ..structure import did_you_mean, find
@@ -26,93 +26,95 @@ from . import Command, Level
 META = "meta_attributes"
 _LIFETIME = lazy_pattern(r"P\S+", re.IGNORECASE)  # An ISO 8601 duration, such as PT1H.
 TRACE_DIRECTORY = "/var/lib/heartbeat/trace_ra"
-_TRACED = ("start", "stop")
+_DEFAULT_TRACED_OPERATIONS = ("start", "stop")
 
 
-def resource(session: Session, name: str) -> Object:
+def require_resource(session: Session, name: str) -> Object:
     """Return the resource `name` from the current configuration. Raises LanguageError, with a spelling suggestion, if
     there is none.
     """
-    found = find(session.cib().configuration, name)
-    if found is None or found.element.tag not in RESOURCE_TAGS:
-        known = [each.id for each in session.staged.objects() if each.element.tag in RESOURCE_TAGS]
-        raise LanguageError(f"there is no resource {name}{did_you_mean(name, known)}")
-    return found
+    obj = find(session.cib().configuration, name)
+    if obj is None or obj.element.tag not in RESOURCE_TAGS:
+        resource_ids = [
+            candidate.id for candidate in session.staged.objects() if candidate.element.tag in RESOURCE_TAGS
+        ]
+        raise LanguageError(f"there is no resource {name}{did_you_mean(name, resource_ids)}")
+    return obj
 
 
 def set_meta(session: Session, names: list[str], attribute: str, value: str) -> int:
     """Check that all named resources exist, then set a meta attribute on each of them."""
     for name in names:
-        resource(session, name)
+        require_resource(session, name)
     for name in names:
         parameters.set_parameter(session.backend, name, attribute, value, kind=META)
     session.note_change()
-    ws = resources.look(session.backend, session.call.now())
+    working_set = resources.load_working_set(session.backend, session.call.now())
     for name in names:
-        parameters.require_heeded(ws, name, attribute, value)
-        if attribute == "target-role" and (why := parameters.left_alone(ws, name, value)):
-            session.warn_aside(why)
+        parameters.require_effective(working_set, name, attribute, value)
+        if attribute == "target-role" and (warning := parameters.format_no_effect_reason(working_set, name, value)):
+            session.warn_stderr(warning)
     return 0
 
 
-def _for_all(attribute: str, value: str, usage: str) -> Callable[[Session, list[str]], int]:
+def _make_meta_setter(attribute: str, value: str, usage: str) -> Callable[[Session, list[str]], int]:
     """Return a command handler that sets a meta attribute on every resource named in its arguments."""
 
-    def run(session: Session, words: list[str]) -> int:
-        if not words:
+    def run(session: Session, args: list[str]) -> int:
+        if not args:
             raise session.usage(usage)
-        return set_meta(session, words, attribute, value)
+        return set_meta(session, args, attribute, value)
 
     return run
 
 
-def _maintenance(session: Session, words: list[str]) -> int:
-    if not words or len(words) > 2 or (len(words) == 2 and boolean(words[1]) is None):
+def _maintenance(session: Session, args: list[str]) -> int:
+    if not args or len(args) > 2 or (len(args) == 2 and boolean(args[1]) is None):
         raise session.usage("maintenance RESOURCE [on|off]")
-    on = len(words) == 1 or is_true(words[1])
-    return set_meta(session, words[:1], "maintenance", "true" if on else "false")
+    enable = len(args) == 1 or is_true(args[1])
+    return set_meta(session, args[:1], "maintenance", "true" if enable else "false")
 
 
-def _attribute(option: str | None, what: str) -> Callable[[Session, list[str]], int]:
+def _make_attribute_handler(option: str | None, command_name: str) -> Callable[[Session, list[str]], int]:
     """Return a command handler that shows, sets or deletes one attribute with `crm_resource`.
 
     `option` selects the kind of attribute. None means the resource's parameters.
     """
 
-    def run(session: Session, words: list[str]) -> int:
-        usage = f"{what} RESOURCE show|set|delete NAME [VALUE]"
-        if len(words) < 3 or words[1] not in ("show", "set", "delete") or (words[1] == "set") != (len(words) == 4):
+    def run(session: Session, args: list[str]) -> int:
+        usage = f"{command_name} RESOURCE show|set|delete NAME [VALUE]"
+        if len(args) < 3 or args[1] not in ("show", "set", "delete") or (args[1] == "set") != (len(args) == 4):
             raise session.usage(usage)
-        name, action, attribute = words[:3]
-        arguments = [option] if option else []
-        arguments += ["--resource", name]
+        name, action, attribute = args[:3]
+        argv = [option] if option else []
+        argv += ["--resource", name]
         if action == "set":
-            arguments += ["--set-parameter", attribute, "--parameter-value", words[3]]
+            argv += ["--set-parameter", attribute, "--parameter-value", args[3]]
             session.wants_wait = True
         else:
-            arguments += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
-        code = session.run("crm_resource", *arguments)
+            argv += ["--get-parameter" if action == "show" else "--delete-parameter", attribute]
+        code = session.run("crm_resource", *argv)
         session.drop_staged()
         return code
 
     return run
 
 
-def _role(role: str) -> Callable[[Session, list[str]], int]:
+def _make_role_setter(role: str) -> Callable[[Session, list[str]], int]:
     """Return a command handler that sets the `target-role` of a promotable clone to `role`."""
 
-    def run(session: Session, words: list[str]) -> int:
-        if len(words) != 1:
+    def run(session: Session, args: list[str]) -> int:
+        if len(args) != 1:
             raise session.usage("promote|demote CLONE")
-        found = resource(session, words[0])
-        if not is_promotable(found.element):
-            raise LanguageError(f"{words[0]} is not a promotable clone")
+        clone = require_resource(session, args[0])
+        if not is_promotable(clone.element):
+            raise LanguageError(f"{args[0]} is not a promotable clone")
         session.wants_wait = True
         return session.run(
             "crm_resource",
             "--meta",
             "--resource",
-            words[0],
+            args[0],
             "--set-parameter",
             "target-role",
             "--parameter-value",
@@ -129,15 +131,15 @@ def is_promotable(element: Element) -> bool:
     return element.tag in CLONES and any(is_true(p.get("value")) for p in pairs)
 
 
-def _place_words(session: Session, words: list[str]) -> tuple[str, str | None, str | None, bool]:
+def _parse_move_args(session: Session, args: list[str]) -> tuple[str, str | None, str | None, bool]:
     """Parse the arguments of `move` and `ban` into (resource, node, lifetime, force)."""
-    rest = [word for word in words if word not in ("force", "--force")]
-    force = len(rest) < len(words) or session.options.force
+    rest = [word for word in args if word not in ("force", "--force")]
+    force = len(rest) < len(args) or session.options.force
     lifetime = None
-    for number, word in enumerate(rest):
+    for index, word in enumerate(rest):
         if word.startswith("--lifetime"):
-            lifetime = word.partition("=")[2] or (rest[number + 1] if number + 1 < len(rest) else "")
-            del rest[number : number + (1 if "=" in word else 2)]
+            lifetime = word.partition("=")[2] or (rest[index + 1] if index + 1 < len(rest) else "")
+            del rest[index : index + (1 if "=" in word else 2)]
             break
     name = rest[0]
     node = rest[1] if len(rest) > 1 else None
@@ -158,7 +160,7 @@ def _place_words(session: Session, words: list[str]) -> tuple[str, str | None, s
     return name, node, lifetime, force
 
 
-def _place_options(name: str, node: str | None, lifetime: str | None, force: bool) -> list[str]:
+def _move_options(name: str, node: str | None, lifetime: str | None, force: bool) -> list[str]:
     options = ["--resource", name]
     options += ["--node", node] if node else []
     options += ["--lifetime", lifetime] if lifetime else []
@@ -166,19 +168,19 @@ def _place_options(name: str, node: str | None, lifetime: str | None, force: boo
 
 
 def _is_node(session: Session, name: str) -> bool:
-    return any(each.keyword == "node" and same(each.id, name) for each in session.staged.objects())
+    return any(obj.keyword == "node" and is_same_name(obj.id, name) for obj in session.staged.objects())
 
 
-def _move(session: Session, words: list[str]) -> int:
-    if not words:
+def _move(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("move RESOURCE [NODE] [LIFETIME] [force]")
-    name, node, lifetime, force = _place_words(session, words)
+    name, node, lifetime, force = _parse_move_args(session, args)
     if node is not None and not _is_node(session, node):
-        known = completions.nodes(session, [])
-        raise LanguageError(f"there is no node {node}{did_you_mean(node, known)}")
+        node_names = completions.nodes(session, [])
+        raise LanguageError(f"there is no node {node}{did_you_mean(node, node_names)}")
     if node is None and not force:
         raise LanguageError("move needs a node, or force to ban the present one")
-    if session.run("crm_resource", "--quiet", "--move", *_place_options(name, node, lifetime, force)):
+    if session.run("crm_resource", "--quiet", "--move", *_move_options(name, node, lifetime, force)):
         return 1
     session.info(
         f"{name} goes to {node or 'another node'}; the move leaves a constraint"
@@ -188,11 +190,11 @@ def _move(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _ban(session: Session, words: list[str]) -> int:
-    if not words:
+def _ban(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("ban RESOURCE [NODE] [LIFETIME] [force]")
-    name, node, lifetime, force = _place_words(session, words)
-    if session.run("crm_resource", "--ban", *_place_options(name, node, lifetime, force)):
+    name, node, lifetime, force = _parse_move_args(session, args)
+    if session.run("crm_resource", "--ban", *_move_options(name, node, lifetime, force)):
         return 1
     session.info(
         f"{name} is banned from {node or 'the present node'}; `crm resource clear {name}` takes the constraint out"
@@ -201,189 +203,191 @@ def _ban(session: Session, words: list[str]) -> int:
     return 0
 
 
-def _clear(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _clear(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("clear RESOURCE")
-    resource(session, words[0])
-    if session.command("crm_resource", "--quiet", "--clear", "--resource", words[0]) != 0:
+    require_resource(session, args[0])
+    if session.command("crm_resource", "--quiet", "--clear", "--resource", args[0]) != 0:
         return 1
-    session.info(f"constraints of moves and bans of {words[0]} are taken out")
+    session.info(f"constraints of moves and bans of {args[0]} are taken out")
     session.note_change()
     return 0
 
 
-def _restart(session: Session, words: list[str]) -> int:
-    if not words:
+def _restart(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("restart RESOURCE [RESOURCE ...]")
-    for name in words:
-        resource(session, name)
+    for name in args:
+        require_resource(session, name)
     if not session.live:
         raise CommandFailed(Exit.DISCONNECT, "a restart needs a running cluster; CIB_file or CIB_shadow is set")
-    worst = 0
-    for name in words:
-        worst = session.run("crm_resource", "--restart", "--resource", name) or worst
-    return worst
+    exit_code = 0
+    for name in args:
+        exit_code = session.run("crm_resource", "--restart", "--resource", name) or exit_code
+    return exit_code
 
 
-def _status(session: Session, words: list[str]) -> int:
-    if not words:
+def _status(session: Session, args: list[str]) -> int:
+    if not args:
         return session.run("crm_resource", "--list")
-    worst = 0
-    for name in words:
-        worst = session.run("crm_resource", "--locate", "--resource", name) or worst
-    return worst
+    exit_code = 0
+    for name in args:
+        exit_code = session.run("crm_resource", "--locate", "--resource", name) or exit_code
+    return exit_code
 
 
-def _locate(session: Session, words: list[str]) -> int:
-    if not words:
+def _locate(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("locate RESOURCE [RESOURCE ...]")
-    for name in words:
+    for name in args:
         session.command("crm_resource", "--resource", name, "--locate")
     return 0
 
 
-def _constraints(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _constraints(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("constraints RESOURCE")
-    session.command("crm_resource", "--stack", "--resource", words[0])
+    session.command("crm_resource", "--stack", "--resource", args[0])
     return 0
 
 
-def _operations(session: Session, words: list[str]) -> int:
-    arguments = ["--list-all-operations"]
-    for option, word in zip(("--resource", "--node"), words, strict=False):
-        arguments += [option, word]
-    return session.run("crm_resource", *arguments)
+def _operations(session: Session, args: list[str]) -> int:
+    argv = ["--list-all-operations"]
+    for option, word in zip(("--resource", "--node"), args, strict=False):
+        argv += [option, word]
+    return session.run("crm_resource", *argv)
 
 
-def _scores(session: Session, words: list[str]) -> int:
-    if words:
+def _scores(session: Session, args: list[str]) -> int:
+    if args:
         raise session.usage("scores")
     return session.run("crm_simulate", "-sUL")
 
 
-def _why(session: Session, words: list[str]) -> int:
-    arguments = ["--why", *(["--resource", words[0]] if words else [])]
-    return session.run("crm_resource", *arguments)
+def _why(session: Session, args: list[str]) -> int:
+    argv = ["--why", *(["--resource", args[0]] if args else [])]
+    return session.run("crm_resource", *argv)
 
 
-def _history(option: str) -> Callable[[Session, list[str]], int]:
+def _make_cleanup_handler(option: str) -> Callable[[Session, list[str]], int]:
     """Return the handler of `cleanup` or `refresh`, which runs `crm_resource` with `option`."""
 
-    def run(session: Session, words: list[str]) -> int:
-        arguments = [option]
-        rest = [word for word in words if word != "force"]
-        arguments += ["--force"] if len(rest) < len(words) else []
+    def run(session: Session, args: list[str]) -> int:
+        argv = [option]
+        rest = [word for word in args if word != "force"]
+        argv += ["--force"] if len(rest) < len(args) else []
         for name, word in zip(("--resource", "--node"), rest, strict=False):
-            arguments += [name, word]
+            argv += [name, word]
         session.wants_wait = True
-        return session.run("crm_resource", *arguments)
+        return session.run("crm_resource", *argv)
 
     return run
 
 
-def _failcount(session: Session, words: list[str]) -> int:
-    if len(words) < 3 or words[1] not in ("show", "set", "delete"):
+def _failcount(session: Session, args: list[str]) -> int:
+    if len(args) < 3 or args[1] not in ("show", "set", "delete"):
         raise session.usage("failcount RESOURCE show|set|delete NODE [VALUE] [OPERATION] [INTERVAL]")
-    name, action, node, *rest = words
+    name, action, node, *rest = args
     if find(session.cib().configuration, name) is None:
         session.warn(f"there is no resource {name}")
         return 0
     if not session.live:
         raise CommandFailed(Exit.DISCONNECT, "fail counts are kept by a running cluster; CIB_file or CIB_shadow is set")
-    arguments = ["--resource", name, "--node", node]
+    argv = ["--resource", name, "--node", node]
     if action == "set":
         if not rest:
             raise session.usage("failcount RESOURCE set NODE 0")
         if rest[0] != "0":
             raise LanguageError("a fail count can only be set to 0", near=rest[0])
-        arguments.append("--delete")
+        argv.append("--delete")
         rest = rest[1:]
     else:
-        arguments.append("--query" if action == "show" else "--delete")
+        argv.append("--query" if action == "show" else "--delete")
     for option, word in zip(("--operation", "--interval"), rest, strict=False):
-        arguments += [option, word]
-    return session.run("crm_failcount", *arguments)
+        argv += [option, word]
+    return session.run("crm_failcount", *argv)
 
 
-def _traced_primitive(session: Session, name: str) -> Object:
-    found = find(session.staged.configuration, name)
-    if found is None or found.element.tag != "primitive":
+def _require_primitive(session: Session, name: str) -> Object:
+    obj = find(session.staged.configuration, name)
+    if obj is None or obj.element.tag != "primitive":
         raise LanguageError(f"there is no primitive {name}{did_you_mean(name, completions.primitives(session, []))}")
-    return found
+    return obj
 
 
-def _trace_operations(session: Session, found: Object, words: list[str]) -> list[Element]:
+def _trace_operations(session: Session, primitive: Object, args: list[str]) -> list[Element]:
     """Return the operations to trace for `args`, which is [OPERATION [INTERVAL]], adding any that are not configured.
 
     Without arguments these are all configured operations plus start and stop. A monitor operation is never added.
     """
-    operations = found.element.find("operations")
+    operations = primitive.element.find("operations")
     existing = list(operations) if operations is not None else []
-    if not words:
-        names = [each for each in _TRACED if not any(op.get("name") == each for op in existing)]
-        return existing + [_made(found, name) for name in names]
-    name = words[0]
-    chosen = [op for op in existing if op.get("name") == name]
-    if len(words) > 1:
-        chosen = [op for op in chosen if (op.get("interval") or "").rstrip("s") == words[1].rstrip("s")]
-        if not chosen:
-            raise LanguageError(f"{found.id} has no operation {name} with interval {words[1]}")
-    if not chosen and name == "monitor":
-        raise LanguageError(f"{found.id} has no monitor operation")
-    return chosen or [_made(found, name)]
+    if not args:
+        names = [
+            op_name for op_name in _DEFAULT_TRACED_OPERATIONS if not any(op.get("name") == op_name for op in existing)
+        ]
+        return existing + [_add_operation(primitive, name) for name in names]
+    name = args[0]
+    matches = [op for op in existing if op.get("name") == name]
+    if len(args) > 1:
+        matches = [op for op in matches if (op.get("interval") or "").rstrip("s") == args[1].rstrip("s")]
+        if not matches:
+            raise LanguageError(f"{primitive.id} has no operation {name} with interval {args[1]}")
+    if not matches and name == "monitor":
+        raise LanguageError(f"{primitive.id} has no monitor operation")
+    return matches or [_add_operation(primitive, name)]
 
 
-def _made(found: Object, name: str) -> Element:
-    operations = found.element.find("operations")
+def _add_operation(primitive: Object, name: str) -> Element:
+    operations = primitive.element.find("operations")
     if operations is None:
-        operations = etree.SubElement(found.element, "operations")
+        operations = etree.SubElement(primitive.element, "operations")
     return etree.SubElement(operations, "op", name=name, interval="0")
 
 
-def _trace(session: Session, words: list[str]) -> int:
-    if not words or len(words) > 4:
+def _trace(session: Session, args: list[str]) -> int:
+    if not args or len(args) > 4:
         raise session.usage("trace RESOURCE [OPERATION] [INTERVAL] [DIRECTORY]")
-    directory = next((word for word in words[1:] if word.startswith("/")), None)
-    rest = [word for word in words[1:] if word != directory]
+    directory = next((word for word in args[1:] if word.startswith("/")), None)
+    rest = [word for word in args[1:] if word != directory]
     staged = session.staged
     with staged.step():
-        found = _traced_primitive(session, words[0])
-        for op in _trace_operations(session, found, rest):
+        primitive = _require_primitive(session, args[0])
+        for op in _trace_operations(session, primitive, rest):
             pairs = op.find("instance_attributes")
             if pairs is None:
                 pairs = etree.SubElement(op, "instance_attributes")
             for name, value in (("trace_ra", "1"), *((("trace_dir", directory),) if directory else ())):
-                known = pairs.find(f"nvpair[@name='{name}']")
-                if known is None:
-                    known = etree.SubElement(pairs, "nvpair", name=name)
-                known.set("value", value)
-        assign(found.element, taken_ids(staged.configuration))
-        kind = found.element.get("type") or ""
+                pair = pairs.find(f"nvpair[@name='{name}']")
+                if pair is None:
+                    pair = etree.SubElement(pairs, "nvpair", name=name)
+                pair.set("value", value)
+        assign_ids(primitive.element, taken_ids(staged.configuration))
+        kind = primitive.element.get("type") or ""
     staged.commit(forced=True)
     session.info(
-        f"the trace of {':'.join([words[0], *rest[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + kind}"
+        f"the trace of {':'.join([args[0], *rest[:1]])} is written to {directory or TRACE_DIRECTORY + '/' + kind}"
     )
     if not rest or rest[0] != "monitor":
-        session.info(f"what is traced is the next start and stop: crm resource restart {words[0]}")
+        session.info(f"what is traced is the next start and stop: crm resource restart {args[0]}")
     return 0
 
 
-def _untrace(session: Session, words: list[str]) -> int:
-    if not words or len(words) > 3:
+def _untrace(session: Session, args: list[str]) -> int:
+    if not args or len(args) > 3:
         raise session.usage("untrace RESOURCE [OPERATION] [INTERVAL]")
     staged = session.staged
     with staged.step():
-        found = _traced_primitive(session, words[0])
-        operations = found.element.find("operations")
+        primitive = _require_primitive(session, args[0])
+        operations = primitive.element.find("operations")
         for op in list(operations) if operations is not None else []:
-            if len(words) == 1 or op.get("name") == words[1]:
+            if len(args) == 1 or op.get("name") == args[1]:
                 _drop_trace(op)
         if operations is not None and not len(operations):
-            found.element.remove(operations)
-    if staged.changed:
+            primitive.element.remove(operations)
+    if staged.has_changes:
         staged.commit(forced=True)
-    session.info(f"{words[0]} is no longer traced" + (f" in {words[1]}" if len(words) > 1 else ""))
+    session.info(f"{args[0]} is no longer traced" + (f" in {args[1]}" if len(args) > 1 else ""))
     return 0
 
 
@@ -398,14 +402,18 @@ def _drop_trace(op: Element) -> None:
         if not len(pairs):
             op.remove(pairs)
     bare = not len(op) and set(op.attrib) <= {"id", "name", "interval"} and op.get("interval") == "0"
-    holder = op.getparent()
-    if dropped and bare and holder is not None:
-        holder.remove(op)
+    parent = op.getparent()
+    if dropped and bare and parent is not None:
+        parent.remove(op)
 
 
-_NAMES = completions.resources
-_ACTIONS = completions.sequence(completions.resources, completions.words("show", "set", "delete"), completions.words())
-_AT = completions.sequence(completions.resources, completions.nodes, completions.words())
+_COMPLETE_RESOURCES = completions.resources
+_COMPLETE_ATTRIBUTE_COMMAND = completions.sequence(
+    completions.resources, completions.fixed_choices("show", "set", "delete"), completions.fixed_choices()
+)
+_COMPLETE_RESOURCE_AND_NODE = completions.sequence(
+    completions.resources, completions.nodes, completions.fixed_choices()
+)
 
 LEVEL = Level(
     name="resource",
@@ -416,16 +424,16 @@ LEVEL = Level(
             usage="RESOURCE [RESOURCE ...]",
             summary="Start resources",
             example="resource start web",
-            run=_for_all("target-role", "Started", "start RESOURCE [RESOURCE ...]"),
-            complete=_NAMES,
+            run=_make_meta_setter("target-role", "Started", "start RESOURCE [RESOURCE ...]"),
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="stop",
             usage="RESOURCE [RESOURCE ...]",
             summary="Stop resources",
             example="resource stop web",
-            run=_for_all("target-role", "Stopped", "stop RESOURCE [RESOURCE ...]"),
-            complete=_NAMES,
+            run=_make_meta_setter("target-role", "Stopped", "stop RESOURCE [RESOURCE ...]"),
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="restart",
@@ -433,39 +441,39 @@ LEVEL = Level(
             summary="Stop, wait, start",
             example="resource restart web",
             run=_restart,
-            complete=_NAMES,
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="promote",
             usage="CLONE",
             summary="Promote an instance",
             example="resource promote db-clone",
-            run=_role("Master"),
-            complete=_NAMES,
+            run=_make_role_setter("Master"),
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="demote",
             usage="CLONE",
             summary="Demote the promoted instance",
             example="resource demote db-clone",
-            run=_role("Slave"),
-            complete=_NAMES,
+            run=_make_role_setter("Slave"),
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="manage",
             usage="RESOURCE [RESOURCE ...]",
             summary="Let the cluster manage a resource again",
             example="resource manage web",
-            run=_for_all("is-managed", "true", "manage RESOURCE"),
-            complete=_NAMES,
+            run=_make_meta_setter("is-managed", "true", "manage RESOURCE"),
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="unmanage",
             usage="RESOURCE [RESOURCE ...]",
             summary="Let a resource be, but watch it",
             example="resource unmanage web",
-            run=_for_all("is-managed", "false", "unmanage RESOURCE"),
-            complete=_NAMES,
+            run=_make_meta_setter("is-managed", "false", "unmanage RESOURCE"),
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="maintenance",
@@ -473,7 +481,7 @@ LEVEL = Level(
             summary="Leave a resource alone altogether",
             example="resource maintenance web on",
             run=_maintenance,
-            complete=completions.sequence(completions.resources, completions.words("on", "off")),
+            complete=completions.sequence(completions.resources, completions.fixed_choices("on", "off")),
         ),
         Command(
             name="move",
@@ -481,7 +489,7 @@ LEVEL = Level(
             summary="Move a resource to another node",
             example="resource move web node2 PT1H",
             run=_move,
-            complete=_AT,
+            complete=_COMPLETE_RESOURCE_AND_NODE,
             older=("migrate",),
         ),
         Command(
@@ -490,7 +498,7 @@ LEVEL = Level(
             summary="Keep a resource off a node",
             example="resource ban web node1",
             run=_ban,
-            complete=_AT,
+            complete=_COMPLETE_RESOURCE_AND_NODE,
         ),
         Command(
             name="clear",
@@ -498,7 +506,7 @@ LEVEL = Level(
             summary="Take out what move and ban left",
             example="resource clear web",
             run=_clear,
-            complete=_NAMES,
+            complete=_COMPLETE_RESOURCES,
             older=("unmove", "unmigrate", "unban", "--un-move"),
         ),
         Command(
@@ -507,7 +515,7 @@ LEVEL = Level(
             summary="All resources, or where some run",
             example="resource status web",
             run=_status,
-            complete=_NAMES,
+            complete=_COMPLETE_RESOURCES,
             older=("list", "show"),
         ),
         Command(
@@ -516,47 +524,47 @@ LEVEL = Level(
             summary="Where resources run",
             example="resource locate web",
             run=_locate,
-            complete=_NAMES,
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="meta",
             usage="RESOURCE show|set|delete NAME [VALUE]",
             summary="Meta attributes of a resource",
             example="resource meta web set priority 10",
-            run=_attribute("--meta", "meta"),
-            complete=_ACTIONS,
+            run=_make_attribute_handler("--meta", "meta"),
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="param",
             usage="RESOURCE show|set|delete NAME [VALUE]",
             summary="Parameters of a resource",
             example="resource param vip set ip 10.0.0.6",
-            run=_attribute(None, "param"),
-            complete=_ACTIONS,
+            run=_make_attribute_handler(None, "param"),
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="utilization",
             usage="RESOURCE show|set|delete NAME [VALUE]",
             summary="What a resource uses",
             example="resource utilization vm set memory 4096",
-            run=_attribute("--utilization", "utilization"),
-            complete=_ACTIONS,
+            run=_make_attribute_handler("--utilization", "utilization"),
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="cleanup",
             usage="[RESOURCE] [NODE] [force]",
             summary="Forget failures",
             example="resource cleanup web",
-            run=_history("--cleanup"),
-            complete=_AT,
+            run=_make_cleanup_handler("--cleanup"),
+            complete=_COMPLETE_RESOURCE_AND_NODE,
         ),
         Command(
             name="refresh",
             usage="[RESOURCE] [NODE] [force]",
             summary="Forget all history and look again",
             example="resource refresh web",
-            run=_history("--refresh"),
-            complete=_AT,
+            run=_make_cleanup_handler("--refresh"),
+            complete=_COMPLETE_RESOURCE_AND_NODE,
             older=("reprobe",),
         ),
         Command(
@@ -565,7 +573,7 @@ LEVEL = Level(
             summary="Fail counts",
             example="resource failcount web show node1",
             run=_failcount,
-            complete=_ACTIONS,
+            complete=_COMPLETE_ATTRIBUTE_COMMAND,
         ),
         Command(
             name="operations",
@@ -573,7 +581,7 @@ LEVEL = Level(
             summary="Recorded operations",
             example="resource operations web",
             run=_operations,
-            complete=_AT,
+            complete=_COMPLETE_RESOURCE_AND_NODE,
         ),
         Command(
             name="constraints",
@@ -581,7 +589,7 @@ LEVEL = Level(
             summary="Constraints that bear on a resource",
             example="resource constraints web",
             run=_constraints,
-            complete=_NAMES,
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(name="scores", summary="Scores of all resources on all nodes", example="resource scores", run=_scores),
         Command(
@@ -590,7 +598,7 @@ LEVEL = Level(
             summary="Why a resource runs, or does not",
             example="resource why web",
             run=_why,
-            complete=_NAMES,
+            complete=_COMPLETE_RESOURCES,
         ),
         Command(
             name="trace",

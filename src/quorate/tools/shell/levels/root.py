@@ -8,7 +8,7 @@ from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level
 
-_STATUS = {  # The `crm_mon` flag for each keyword of `status`.
+_STATUS_FLAGS = {  # The `crm_mon` flag for each keyword of `status`.
     "bynode": "n",
     "inactive": "r",
     "ops": "o",
@@ -22,37 +22,37 @@ _STATUS = {  # The `crm_mon` flag for each keyword of `status`.
 }
 
 
-def _status(session: Session, words: list[str]) -> int:
-    arguments = ["-1"]
-    if not words:
-        arguments.append("-r")
-    for word in words:
+def _status(session: Session, args: list[str]) -> int:
+    argv = ["-1"]
+    if not args:
+        argv.append("-r")
+    for word in args:
         if word == "full":
-            arguments += ["-n", "-c", "-r", "-f", "-t"]
+            argv += ["-n", "-c", "-r", "-f", "-t"]
         elif word == "xml":
-            arguments.append("--as-xml")
+            argv.append("--as-xml")
         elif word == "simple":
-            arguments.append("-s")
+            argv.append("-s")
         elif word.startswith("-"):  # Pass crm_mon's own options through.
-            arguments.append(word)
-        elif word in _STATUS:
-            arguments.append(f"-{_STATUS[word]}")
+            argv.append(word)
+        elif word in _STATUS_FLAGS:
+            argv.append(f"-{_STATUS_FLAGS[word]}")
         else:
-            known = [*_STATUS, "full", "xml", "simple"]
+            keywords = [*_STATUS_FLAGS, "full", "xml", "simple"]
             raise LanguageError(
-                f"status: {word!r} is unknown{did_you_mean(word, known)}", remedy=f"one of {', '.join(known)}"
+                f"status: {word!r} is unknown{did_you_mean(word, keywords)}", remedy=f"one of {', '.join(keywords)}"
             )
-    return session.run("crm_mon", *arguments)
+    return session.run("crm_mon", *argv)
 
 
-def _report(session: Session, words: list[str]) -> int:
-    return session.run("crm_report", *words)
+def _report(session: Session, args: list[str]) -> int:
+    return session.run("crm_report", *args)
 
 
-def _verify(session: Session, words: list[str]) -> int:
+def _verify(session: Session, args: list[str]) -> int:
     code = session.command("crm_verify", "-L", "-V")
-    simulated = session.command("crm_simulate", "-L", "-j", *(["-s"] if "scores" in words else []))
-    return 0 if code == 0 and simulated == 0 else 1
+    simulate_code = session.command("crm_simulate", "-L", "-j", *(["-s"] if "scores" in args else []))
+    return 0 if code == 0 and simulate_code == 0 else 1
 
 
 LEVEL = Level(
@@ -65,7 +65,7 @@ LEVEL = Level(
             summary="Nodes and resources, as crm_mon shows them",
             example="status bynode",
             run=_status,
-            complete=completions.words(*_STATUS, "full", "xml", "simple"),
+            complete=completions.fixed_choices(*_STATUS_FLAGS, "full", "xml", "simple"),
         ),
         Command(
             name="report",

@@ -18,23 +18,23 @@ _ACTIONS = {
     "time": ("--get-attr", "last-granted"),
     "delete": ("--cleanup",),
 }
-_ASKED = {
+_CONFIRMATIONS = {
     "grant": "another site must not hold this ticket; go on",
     "revoke": "what depends on this ticket will be stopped; go on",
     "delete": "the state of this ticket will be forgotten; go on",
 }
 
 
-def _ticket(session: Session, words: list[str]) -> int:
-    if len(words) != 2:
+def _ticket(session: Session, args: list[str]) -> int:
+    if len(args) != 2:
         raise session.usage(f"site ticket {'|'.join(_ACTIONS)} TICKET")
-    action, ticket = words
+    action, ticket = args
     if action not in _ACTIONS:
         raise LanguageError(
             f"tickets cannot be told to {action}{did_you_mean(action, _ACTIONS)}",
             remedy="one of " + ", ".join(_ACTIONS),
         )
-    question = _ASKED.get(action)
+    question = _CONFIRMATIONS.get(action)
     if question is not None and not session.confirm(f"{ticket}: {question}", default=True):
         return session.error("nothing was done")
     force = ["--force"] if question is not None else []  # The shell has already handled the confirmation.
@@ -43,13 +43,15 @@ def _ticket(session: Session, words: list[str]) -> int:
     return code
 
 
-def _known(session: Session) -> list[str]:
-    found = [each.get("ticket") for each in session.cib().configuration.iterfind("constraints/rsc_ticket")]
-    return list(dict.fromkeys(name for name in found if name))
+def _configured_tickets(session: Session) -> list[str]:
+    tickets = [
+        constraint.get("ticket") for constraint in session.cib().configuration.iterfind("constraints/rsc_ticket")
+    ]
+    return list(dict.fromkeys(name for name in tickets if name))
 
 
-def _complete(session: Session, words: list[str]) -> Iterable[str]:
-    return _ACTIONS if len(words) <= 1 else _known(session)
+def _complete(session: Session, args: list[str]) -> Iterable[str]:
+    return _ACTIONS if len(args) <= 1 else _configured_tickets(session)
 
 
 LEVEL = Level(

@@ -12,13 +12,13 @@ import msgspec
 
 from quorate.model.patterns import lazy_pattern
 
-from ..completions import words as possible
-from ..language.lexer import LanguageError, quoted
+from ..completions import fixed_choices as possible
+from ..language.lexer import LanguageError, quote_value
 from ..session import Session
 from ..structure import did_you_mean
 from . import Command, Level, configure_load
 
-_BLANK = lazy_pattern(r"%([a-z][a-z0-9_]*)")
+_PLACEHOLDER = lazy_pattern(r"%([a-z][a-z0-9_]*)")
 
 
 class Template(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,53 +62,55 @@ TEMPLATES = {
 }
 
 
-def _list(session: Session, words: list[str]) -> int:
+def _list(session: Session, args: list[str]) -> int:
     for name, template in TEMPLATES.items():
-        session.say(f"{name:<14} {template.summary}")
+        session.print_text(f"{name:<14} {template.summary}")
     return 0
 
 
-def _require(name: str) -> Template:
+def _require_template(name: str) -> Template:
     if name not in TEMPLATES:
         raise LanguageError(f"there is no template {name}{did_you_mean(name, TEMPLATES)}")
     return TEMPLATES[name]
 
 
-def _show(session: Session, words: list[str]) -> int:
-    if len(words) != 1:
+def _show(session: Session, args: list[str]) -> int:
+    if len(args) != 1:
         raise session.usage("template show NAME")
-    template = _require(words[0])
-    session.say(template.summary)
+    template = _require_template(args[0])
+    session.print_text(template.summary)
     for name, text in template.blanks.items():
-        session.say(f"  {name:<12} {text}")
-    session.say(template.text)
+        session.print_text(f"  {name:<12} {text}")
+    session.print_text(template.text)
     return 0
 
 
-def _apply(session: Session, words: list[str]) -> int:
-    if not words:
+def _apply(session: Session, args: list[str]) -> int:
+    if not args:
         raise session.usage("template apply NAME BLANK=VALUE ...")
-    template = _require(words[0])
+    template = _require_template(args[0])
     values: dict[str, str] = {}
-    for word in words[1:]:
+    for word in args[1:]:
         name, equals, value = word.partition("=")
         if not equals or name not in template.blanks:
-            raise LanguageError(f"{words[0]} has no blank {name}{did_you_mean(name, template.blanks)}")
+            raise LanguageError(f"{args[0]} has no blank {name}{did_you_mean(name, template.blanks)}")
         values[name] = value
     missing = [name for name in template.blanks if not values.get(name)]
     if missing:
-        raise LanguageError(f"{words[0]} needs {', '.join(f'{name}= ({template.blanks[name]})' for name in missing)}")
-    ids = {"id", "resource"}
-    text = _BLANK.sub(lambda m: values[m[1]] if m[1] in ids else quoted(values[m[1]]), template.text)
+        raise LanguageError(f"{args[0]} needs {', '.join(f'{name}= ({template.blanks[name]})' for name in missing)}")
+    unquoted_names = {"id", "resource"}
+    text = _PLACEHOLDER.sub(
+        lambda m: values[m[1]] if m[1] in unquoted_names else quote_value(values[m[1]]), template.text
+    )
     configure_load.load(session, "update", text, xml=False)
     session.info("staged; look at `show changed`, then commit")
     return 0
 
 
-def _complete(session: Session, words: list[str]) -> Iterable[str]:
-    if len(words) <= 1:
+def _complete(session: Session, args: list[str]) -> Iterable[str]:
+    if len(args) <= 1:
         return TEMPLATES
-    return [f"{name}=" for name in TEMPLATES[words[0]].blanks] if words[0] in TEMPLATES else ()
+    return [f"{name}=" for name in TEMPLATES[args[0]].blanks] if args[0] in TEMPLATES else ()
 
 
 LEVEL = Level(

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from quorate.analysis.incidents.text import lines
+from quorate.analysis.incidents.text import format_account
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import QUIET_NS, Incident, IncidentCause, chosen, incidents
+from quorate.tools.history.incidents.account import QUIET_NS, Incident, IncidentCause, incidents, select_incident
 from quorate.tools.history.incidents.entries import EntryKind, Fact
 
 from .told import begun, dies, done, fact, runs, typed
 
 
 def told(one: Incident) -> str:
-    return "\n".join(lines(one, "n1"))
+    return "\n".join(format_account(one, "n1"))
 
 
 def away(one: Incident) -> list[tuple[str, float, float | None]]:
@@ -149,7 +149,7 @@ def test_without_a_time_the_outage_comes_before_what_is_newer_and_over() -> None
     later = [dies(300, "n1", "mail"), *done(300, "stop", "n1", "mail"), *done(301, "start", "n1", "mail")]
     found = incidents([runs(("goods", "n2"), ("mail", "n1")), *lost, *later])
     assert [one.ends is None for one in found] == [True, False]
-    assert chosen(found, None) is found[0] and chosen(found, 301 * SECOND) is found[1]
+    assert select_incident(found, None) is found[0] and select_incident(found, 301 * SECOND) is found[1]
 
 
 def test_a_service_that_nobody_can_start_is_down_until_somebody_can() -> None:
@@ -246,9 +246,9 @@ def test_what_comes_after_a_quiet_time_has_a_cause_of_its_own() -> None:
     pause = QUIET_NS / SECOND + 1
     first, second = incidents([fact(0, EntryKind.LOST, node="n1"), fact(pause, EntryKind.LOST, node="n2")])
     assert [one.facts[0].node for one in (first, second)] == ["n1", "n2"]
-    assert chosen([first, second], 1 * SECOND) is first
-    assert chosen([first, second], None) is second
-    assert chosen([], 1) is None
+    assert select_incident([first, second], 1 * SECOND) is first
+    assert select_incident([first, second], None) is second
+    assert select_incident([], 1) is None
 
 
 def test_a_node_that_is_lost_soon_after_a_change_is_an_incident_of_its_own() -> None:
@@ -284,7 +284,7 @@ def test_a_long_command_is_cut() -> None:
     (one,) = incidents(
         [runs(("web", "n1")), typed(0, "cibadmin " + "x" * 1000), *done(1, "stop", "n1"), *done(2, "start", "n2")]
     )
-    assert max(map(len, lines(one, "n1"))) < 300
+    assert max(map(len, format_account(one, "n1"))) < 300
 
 
 def test_a_wait_that_ended_early_is_not_told() -> None:

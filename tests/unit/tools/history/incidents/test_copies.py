@@ -5,13 +5,13 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from quorate.console.reading.incidents import cases, timeline
-from quorate.console.reading.look import look
-from quorate.core.controller.requests import forgotten
+from quorate.console.reading.incidents import incident_records, timeline
+from quorate.console.reading.look import build_snapshot
+from quorate.core.controller.requests import internal_cleanup
 from quorate.core.doctor import Running, Severity, examine
 from quorate.model import entries
 from quorate.model.cib import Cib
-from quorate.model.cib.copies import copies, found_twice
+from quorate.model.cib.copies import copies, detect_copies
 from quorate.model.words import in_words
 from quorate.model.zones import UTC, LocalTime
 from tests.unit.core.controller.rig import ControllerRig, cib_with
@@ -62,8 +62,8 @@ def test_a_probe_shows_it_when_the_service_answers_elsewhere(
     here: str, found: entries.ActionResult, is_told: bool
 ) -> None:
     cib = cluster(here, resources=APP + PING + POWER).cib
-    assert (found_twice(cib, found, ("n1", "n2"), AT) is not None) is is_told
-    assert found_twice(cib, found, ("n2",), AT) is None, "n1 is lost"
+    assert (detect_copies(cib, found, ("n1", "n2"), AT) is not None) is is_told
+    assert detect_copies(cib, found, ("n2",), AT) is None, "n1 is lost"
 
 
 def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
@@ -79,7 +79,7 @@ def test_the_dc_writes_it_down_until_somebody_cleans_up() -> None:
             request="r2", node=None, resource=None, fences=True
         ),  # stonith_admin --history --cleanup
         entries.HistoryCleared(request="", node=None, resource="app", failures_only=True),
-        forgotten(probe()),
+        internal_cleanup(probe()),
     ):
         rig.foreign(cleared)
         assert copies(rig.state.cib.root) == (found,)
@@ -109,8 +109,8 @@ def test_the_doctor_asks_for_a_look_at_the_data() -> None:
 
 
 def test_the_console_has_an_incident() -> None:
-    seen = look(after().reply(), LocalTime(NOW, UTC))
-    (case,) = cases(seen, ())
+    seen = build_snapshot(after().reply(), LocalTime(NOW, UTC))
+    (case,) = incident_records(seen, ())
     assert case.incident.text.text == "app was found running on n1 and n2 at once: its data may be damaged"
     assert case.incident.nodes == ("n1", "n2") and case.incident.ended_at == AT + 5
     assert [mark.kind for mark in timeline(seen, case).marks] == ["failure", "stop", "start"]
