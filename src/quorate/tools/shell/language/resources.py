@@ -137,7 +137,7 @@ def operation(words: Words, context: Context) -> Element:
     if len(loose):
         element.insert(0, loose)
         if "interval" not in element.attrib:
-            for nvpair_element in loose[:100]:  # Each comparison is slow.
+            for nvpair_element in list(loose)[:100]:  # Each comparison is slow.
                 if hint := did_you_mean(nvpair_element.get("name") or "", ("interval",)):
                     raise words.error(f"operation {name}: there is no option {nvpair_element.get('name')}{hint}")
             raise words.error(f"operation {name}: interval= must stand before instance attributes",
