@@ -20,7 +20,7 @@ import zipfile
 from pathlib import Path
 
 from quorate.cli.setup import SetupWork
-from quorate.tools.installation.places import (
+from quorate.tools.installation.layout import (
     AGENTS,
     DAEMONS_ELSEWHERE,
     DAEMONS_OF_DEBIAN,

@@ -10,11 +10,11 @@ from collections.abc import Iterator
 
 from lxml import html
 
-from quorate.console.reading.look import build_snapshot
+from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import status as console_status
 from quorate.core.doctor import MachineFacts, Running, examine
 from quorate.model.cib import Cib
-from quorate.model.messages.courier import MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state.fencings import FencingAttempts
 from quorate.model.zones import UTC, LocalTime

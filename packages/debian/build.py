@@ -9,7 +9,7 @@ from pathlib import Path
 
 from packages import content
 from packages.content import PREFIX, TOP
-from quorate.tools.installation.places import OWN_COMMANDS, RESTARTS
+from quorate.tools.installation.layout import OWN_COMMANDS, RESTARTS
 
 HERE = Path(__file__).resolve().parent
 AGAIN = "apt-get install --reinstall ./quorate_*.deb"  # no repository has it

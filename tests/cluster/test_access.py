@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, RequestRights, Share, format_grants
+from quorate.model.messages.permissions import ROWS, RequestRights, Share, format_grants
 from quorate.model.settings.agreed import Agreed
 
 from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - fixtures

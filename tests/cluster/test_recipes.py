@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, Share
+from quorate.model.messages.permissions import ROWS, Share
 from tests.recipes import HARM, PROMISED, reader, recipes
 
 from .access_helpers import agreed, as_user, is_refused, samples  # noqa: F401 - a fixture

@@ -12,7 +12,7 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from quorate.lab.stacks.quorate import BIN
-from quorate.model.harmless import UNSEEN
+from quorate.model.escaping import UNSEEN
 from quorate.model.messages import protocol
 
 from .people import MEMBERS, PeopleCluster

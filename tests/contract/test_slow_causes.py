@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from quorate.core.slowness import diagnose_wait
-from quorate.host.agents.looks import SampleTarget, decode_sample, sampler_argv
+from quorate.host.agents.sampling import SampleTarget, decode_sample, sampler_argv
 from quorate.model.agents.waits import WaitSample
 from quorate.model.words import in_words
 from tests.waiting import until

@@ -17,7 +17,7 @@ import msgspec
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.machine import TICK_NS, Store
-from quorate.model.store import between, entries, requests
+from quorate.model.store import entries, peer_messages, requests
 from quorate.store import watches
 from quorate.store.etcd import messages as etcd
 
@@ -203,7 +203,7 @@ class Pair:
     def _carry_out(self, node: str, effect: fx.Effect) -> None:
         match effect:
             case fx.Send():
-                message = between.decode(between.encode(effect.message))
+                message = peer_messages.decode(peer_messages.encode(effect.message))
                 self._queue.extend((each, ev.MessageDelivered(message, each == node)) for each in NODES)
             case fx.Save():
                 for record in effect.records:

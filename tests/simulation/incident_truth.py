@@ -22,7 +22,7 @@ from quorate.simulation.node import WALL_EPOCH
 from quorate.simulation.observers import Observer
 from quorate.simulation.services import OCF_OK, OCF_PROMOTED, primitive_id
 from quorate.simulation.world import World
-from quorate.tools.history.incidents.account import IncidentCause
+from quorate.tools.history.incidents.grouping import IncidentCause
 
 from .taped import Tapes
 

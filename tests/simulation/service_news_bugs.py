@@ -7,14 +7,14 @@ from contextlib import contextmanager
 from typing import Any
 
 from quorate.core import events as ev
-from quorate.core.executor import Executor, news
+from quorate.core.executor import Executor, early_monitors
 from quorate.core.executor.queue import AgentJob, RecurringMonitor
 from quorate.model.ids import SECOND
 
 
 def _event_is_the_judge(self: Executor, event: ev.ServiceNews, now: int) -> None:
     """No agent is asked."""
-    for instance in list(news.affected_queues(event, self._queues.values())):
+    for instance in list(early_monitors.affected_queues(event, self._queues.values())):
         for monitor in list(instance.recurring.values()):
             if instance.current is None and monitor.reported != (7, 0, ""):
                 monitor.reported = (7, 0, "")
@@ -35,16 +35,16 @@ def _puts_off_the_next(monitor: RecurringMonitor, now: int) -> int:
     return _next_at(monitor, now)
 
 
-_counts, _next_at = news.accept_result, news.next_run_time
+_counts, _next_at = early_monitors.accept_result, early_monitors.next_run_time
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "event-is-the-judge": (Executor, "_heard", _event_is_the_judge),
-    "supervisor-not-awaited": (news, "AGAIN_NS", ()),
-    "storm-of-monitors": (news, "EVERY_NS", 0),
-    "no-limit-a-minute": (news, "MINUTE_NS", SECOND),
-    "start-does-not-settle": (news, "SETTLES_NS", 0),
-    "shutdown-is-a-failure": (news, "counts", _counts_at_shutdown),
-    "event-puts-off-the-next": (news, "next_at", _puts_off_the_next),
+    "supervisor-not-awaited": (early_monitors, "AGAIN_NS", ()),
+    "storm-of-monitors": (early_monitors, "EVERY_NS", 0),
+    "no-limit-a-minute": (early_monitors, "MINUTE_NS", SECOND),
+    "start-does-not-settle": (early_monitors, "SETTLES_NS", 0),
+    "shutdown-is-a-failure": (early_monitors, "counts", _counts_at_shutdown),
+    "event-puts-off-the-next": (early_monitors, "next_at", _puts_off_the_next),
     "events-begin-nothing": (Executor, "_heard", lambda self, event, now: None),
 }
 

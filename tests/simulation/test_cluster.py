@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs
+from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs
 from quorate.model.entries import Position
 from quorate.model.ids import SECOND
 from quorate.simulation.campaigns.random_faults.campaign import find_failing_seed, plan_for, run_seed

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from quorate.core import effects as fx
-from quorate.core.arbitration.lines import ArbiterState
+from quorate.core.arbitration.arbiter_state import ArbiterState
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.quorum.last_man import text_in
 from quorate.model.ids import SECOND

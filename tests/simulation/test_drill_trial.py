@@ -15,8 +15,8 @@ from quorate.core.effects import RunFenceAgent
 from quorate.model.ids import SECOND
 from quorate.model.state.drills import Drill
 from quorate.simulation import cluster
+from quorate.simulation.campaigns.daily.external_writer_scenarios import _movable_resources
 from quorate.simulation.campaigns.daily.run import Day
-from quorate.simulation.campaigns.daily.strangers import _movable_resources
 from quorate.tools.backends.live import LiveBackend
 from quorate.tools.failure import CommandFailed
 

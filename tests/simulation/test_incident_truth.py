@@ -14,7 +14,7 @@ from quorate.analysis.incidents.facts import FactReader
 from quorate.analysis.replay.sources import find_recordings
 from quorate.cli.explain import format_incident
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import Incident, IncidentCause, incidents
+from quorate.tools.history.incidents.grouping import Incident, IncidentCause, incidents
 
 from .incident_truth import MONITOR_S, Play, Told, played, wall
 

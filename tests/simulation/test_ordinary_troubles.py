@@ -9,7 +9,7 @@ import pytest
 from quorate.analysis.shell import crm
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
-from quorate.simulation.campaigns.daily import untold
+from quorate.simulation.campaigns.daily import unexplained_outage
 from quorate.simulation.campaigns.daily.campaign import hunt, play
 from quorate.simulation.campaigns.daily.configuration import Piece, document, primitive
 from quorate.simulation.campaigns.daily.mutants import BUGS
@@ -65,22 +65,25 @@ def test_a_member_to_whom_nothing_can_be_said(one: Day, monkeypatch: pytest.Monk
 def test_a_service_that_is_down_and_nobody_is_told_why(one: Day, monkeypatch: pytest.MonkeyPatch) -> None:
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")
-    one.world.run_until(one.world.now + 3 * untold.LONG_NS)  # whoever asks is told that it is not managed
+    one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_NS)  # whoever asks is told that it is not managed
     told = json.loads(one._explain("one"))
-    monkeypatch.setattr(untold, "CAUSES", ("not_running",))
+    monkeypatch.setattr(unexplained_outage, "CAUSES", ("not_running",))
     assert not told["primitives"][0]["not_running"] and not told["waiting"]
     with pytest.raises(Violation, match="down-untold"):
-        one.world.run_until(one.world.now + 3 * untold.LONG_NS)
+        one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_NS)
 
 
 def test_a_service_is_not_down_without_a_word_because_its_failure_expires_as_one_asks(one: Day) -> None:
     """The plan that starts it is a moment away."""
     one.crm("resource unmanage one")
     one.cluster.crash_service(one.cluster.owners("one")[0], "one")
-    explained, said = untold.UnexplainedOutageChecker(one.cluster, lambda resource: next(answers)), one._explain("one")
+    explained, said = (
+        unexplained_outage.UnexplainedOutageChecker(one.cluster, lambda resource: next(answers)),
+        one._explain("one"),
+    )
     answers = iter(
         [json.dumps({"waiting": [], "primitives": []}), said, json.dumps({"waiting": [], "primitives": []}), said]
     )
     explained.watch()
-    one.world.run_until(one.world.now + 3 * untold.LONG_NS)
+    one.world.run_until(one.world.now + 3 * unexplained_outage.LONG_NS)
     assert not list(answers)

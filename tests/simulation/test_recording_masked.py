@@ -21,13 +21,13 @@ from quorate.host.manager.recorder import Recorder
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import SECOND
-from quorate.model.messages import courier, protocol
+from quorate.model.messages import peer_requests, protocol
 from quorate.model.settings.agreed import SET, Agreed
 from quorate.model.state.recording import decode_recording
 from quorate.simulation.campaigns.random_faults.cluster import PlannedCluster
 from quorate.simulation.campaigns.random_faults.plan import SeedPlan
 from quorate.tools import pacemaker_commands
-from quorate.tools.report import material
+from quorate.tools.report import collection
 from quorate.tools.report.recordings import PlaceholderMasks, recordings
 
 from .proved import settings
@@ -213,12 +213,12 @@ def test_there_is_a_bound_for_what_takes_long(nodes: Path, monkeypatch: pytest.M
 
 def test_a_report_of_a_node_has_them(nodes: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     """The state directory of n2 is that of this node; the cluster does not run."""
-    monkeypatch.setattr(material, "RECORDINGS_SECONDS", 1_000.0)
+    monkeypatch.setattr(collection, "RECORDINGS_SECONDS", 1_000.0)
     config = tmp_path / "quorate.toml"
     config.write_text(f'node = "n2"\nstate_dir = "{nodes / "n2"}"\nrun_dir = "{tmp_path}"\n')
-    found = material.collect(
+    found = collection.collect(
         str(config),
-        courier.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")),
+        peer_requests.Collect(since=0, until=FOR_EVER, parts=("recording/", "masked")),
         pacemaker_commands.execute,
     )
     kept = {name: data for name, data in found.items() if name.startswith("recording/")}

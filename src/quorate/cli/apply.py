@@ -11,7 +11,7 @@ import msgspec
 import tomlkit
 
 from quorate.model.cib import Cib
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.masked_urls import mask_urls
 from quorate.model.settings import SettingsError
 from quorate.model.settings.agreed import Agreed
@@ -25,7 +25,7 @@ from quorate.tools.backends import open_backend
 from quorate.tools.changes.cluster import ChangedCluster
 from quorate.tools.changes.proposal import ChangeOptions, ask_confirmation, run_reporting_errors
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.installation.places import start_command
+from quorate.tools.installation.layout import start_command
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.shell.configuration import HIDDEN_DEFAULT, is_hidden
 from quorate.tools.shell.language.kinds import in_listing_order, objects

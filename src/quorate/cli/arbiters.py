@@ -28,7 +28,7 @@ from quorate.host.manager_client import ask
 from quorate.host.sockets.exchange import NotRunning
 from quorate.model import settings
 from quorate.model.arbiters import Arbiter, Nature
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages import protocol
 from quorate.model.reports import ExitCode
 from quorate.model.words import in_words
@@ -159,7 +159,7 @@ def _print_trial(node_settings: settings.Settings, as_json: bool) -> int:
 
 
 def describe(data: dict[str, Any]) -> str:
-    """Format the manager's report on the arbiters (`core/manager/arbiters_told.describe`) as text."""
+    """Format the manager's report on the arbiters (`core/manager/arbiter_status.describe`) as text."""
     lines = [f"Votes:      {data['votes']} of {data['expected']}, {data['needed']} are needed"]
     if data["tie_breaker"]:
         lines.append(f"Tie:        half of the votes is enough with {data['tie_breaker']}")

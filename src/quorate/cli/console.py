@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.host import places
 from quorate.host.sockets.exchange import NotRunning, exchange
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.messages.visits import CODE_SECONDS, Open, Opened
 from quorate.model.secrets import Secret
 from quorate.model.settings import SettingsError
@@ -152,7 +152,7 @@ def distribute(secret: Secret) -> None:
     if outcome.problem:
         raise CommandFailed(Exit.ERROR, outcome.problem)
     problems = {node: answer.problem for node, answer in outcome.answers.items() if answer.problem}
-    away = sorted(node for node, answer in outcome.answers.items() if answer.reason == courier.NOT_UP.code)
+    away = sorted(node for node, answer in outcome.answers.items() if answer.reason == peer_requests.NOT_UP.code)
     if away:
         click.echo(f"{', '.join(away)}: not up; told when it comes back", err=True)
     if failed := [f"{node}: {problem}" for node, problem in sorted(problems.items()) if node not in away]:

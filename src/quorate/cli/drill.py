@@ -38,7 +38,7 @@ from quorate.checks.programs import NotChecked, require_trusted
 from quorate.checks.trusted_paths import command_paths
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib, CibError
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.state import fencings as fencing_record

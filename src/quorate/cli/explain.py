@@ -19,7 +19,7 @@ from .explain_resource import explain as of_resource
 
 if TYPE_CHECKING:
     from quorate.analysis.replay.sources import FoundRecordings, RecordingSegment
-    from quorate.tools.history.incidents.account import Incident
+    from quorate.tools.history.incidents.grouping import Incident
 
 LAST = "last"
 
@@ -32,7 +32,7 @@ def find_incident(segments: Sequence[RecordingSegment], at_ns: int | None, resou
     """
     from quorate.analysis.incidents.facts import FactReader
     from quorate.model.ids import SECOND
-    from quorate.tools.history.incidents.account import QUIET_NS, incidents, select_incident
+    from quorate.tools.history.incidents.grouping import QUIET_NS, incidents, select_incident
 
     margin_ns = 600 * SECOND
     end = len([segment for segment in segments if at_ns is None or segment.opening.wall_ns <= at_ns + margin_ns])
@@ -64,7 +64,7 @@ def select_incident(
 ) -> tuple[str, Incident]:
     """Return the node whose recording best covers the incident, and the incident. Raises CommandFailed."""
     from quorate.analysis.replay import sources, terminal
-    from quorate.tools.history.incidents.account import IncidentCause
+    from quorate.tools.history.incidents.grouping import IncidentCause
 
     if node is not None and node not in recordings.films:
         raise CommandFailed(

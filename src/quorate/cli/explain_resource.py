@@ -9,7 +9,7 @@ import click
 from lxml import etree
 
 from quorate.model.entries import matches_resource
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.sentences import say
 from quorate.model.state import left_running
 from quorate.model.words import in_words

@@ -26,13 +26,13 @@ from quorate.tools.drills import read as read_drills
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.history import restore as restoring
 from quorate.tools.history import text
-from quorate.tools.history.book import ConfigurationHistory, Entry, local_forks, take_fork
 from quorate.tools.history.difference import difference
+from quorate.tools.history.reader import ConfigurationHistory, Entry, local_forks, take_fork
 from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.node_files import read_settings
 from quorate.tools.peer_requests import ask_peers
 from quorate.tools.staging import CONFIG_HELP, ask_confirmation, echo, print_document, report_failures, show_change
-from quorate.tools.when import parse_time
+from quorate.tools.times import parse_time
 
 SHOWN_DEFAULT = 20
 PEER_TIMEOUT_SECONDS = 15.0

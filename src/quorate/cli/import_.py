@@ -28,7 +28,7 @@ from quorate.model.words import in_words
 from quorate.tools.commands import agents
 from quorate.tools.failure import CommandFailed, Exit, fail
 from quorate.tools.invocation import from_process
-from quorate.tools.migration import peer, steps
+from quorate.tools.migration import old_cluster, steps
 from quorate.tools.node_files import is_local
 from quorate.tools.pacemaker_commands.crm_verify import findings
 
@@ -43,7 +43,7 @@ STEPS = {
 class ImportPlan(msgspec.Struct, frozen=True, kw_only=True):
     """Everything that is derived from the old cluster's files, before anything is written."""
 
-    source: peer.Source  # Pacemaker's CIB.
+    source: old_cluster.Source  # Pacemaker's CIB.
     conversion: Imported  # The settings that were converted from corosync.conf.
     first: Cib  # The CIB with which quorate starts.
     key: str | None  # The text of the key file; None if none is written.
@@ -142,13 +142,13 @@ def plan_import(conf: Path, cib: str | None, node: str, overrides: dict[str, str
 
     `overrides` holds top-level keys of quorate.toml. Raises CommandFailed, CannotImport.
     """
-    root = peer.read_conf(conf)
-    source = peer.find_cib(from_process("quorate", []), cib)
+    root = old_cluster.read_conf(conf)
+    source = old_cluster.find_cib(from_process("quorate", []), cib)
     names = {
         element.get("id", ""): element.get("uname", "")
         for element in source.cib.configuration.iterfind("nodes/node[@uname]")
     }
-    known = KnownMembers(names=names, resolve=peer.resolve, source=str(conf))
+    known = KnownMembers(names=names, resolve=old_cluster.resolve, source=str(conf))
     cluster = next(
         (p.get("value", "") for p in source.cib.configuration.iter("nvpair") if p.get("name") == "cluster-name"), ""
     )

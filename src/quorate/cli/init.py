@@ -15,7 +15,7 @@ from quorate.model.files.toml import toml_text
 from quorate.model.settings import BAUD_RATES, SerialLink, Settings, SettingsError, UdpLink
 from quorate.model.words import in_words
 from quorate.tools.failure import Exit, fail
-from quorate.tools.installation.places import start_command
+from quorate.tools.installation.layout import start_command
 from quorate.tools.node_files import write_atomically
 from quorate.tools.setup import corosync
 from quorate.tools.setup.check import examine_address

@@ -17,8 +17,8 @@ import msgspec
 from quorate.core.doctor import cost_of_leaving
 from quorate.model.cib import Cib
 from quorate.model.cib.node_names import mentions
-from quorate.model.messages import courier
-from quorate.model.messages.courier import SeeOut
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import SeeOut
 from quorate.model.settings import changes as change
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
@@ -92,9 +92,9 @@ def _request_removal(cluster: ChangedCluster, request: SeeOut, peer: str) -> Non
         if failure.code in (Exit.INSUFFICIENT_PRIV, Exit.UNAVAILABLE):
             raise
     else:
-        answer = outcome.answers.get(peer, courier.NodeAnswer())
+        answer = outcome.answers.get(peer, peer_requests.NodeAnswer())
         objection = decode_msgpack(answer.data, str) if answer.data else ""
-        if answer.reason == courier.NOT_UP.code:
+        if answer.reason == peer_requests.NOT_UP.code:
             objection = answer.problem
         if objection:
             raise CommandFailed(Exit.ERROR, f"{peer}: {objection}")

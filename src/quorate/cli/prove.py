@@ -24,7 +24,7 @@ from quorate.analysis.proof.text import differences, format_comparison, format_p
 from quorate.analysis.proof.times import Times
 from quorate.analysis.proof.verdicts import FaultOutcome, Verdict, store_effects
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
 

@@ -19,8 +19,8 @@ from quorate.arbiter_servers.witness import config
 from quorate.arbiter_servers.witness.config import WitnessConfig
 from quorate.host import confinement
 from quorate.host.arbiters import tls
+from quorate.model.escaping import one_line
 from quorate.model.files.toml import FILE_BYTES_MAX
-from quorate.model.harmless import one_line
 from quorate.model.reports import ExitCode
 from quorate.model.settings import Mistake, SettingsError
 from quorate.model.untrusted import decode_json

@@ -1,6 +1,6 @@
 """The command `quorate reload`: switches this node to the installed version of quorate while its services keep running.
 
-The command tries the installed files, waits for a good moment (`good_moment`), and asks the supervisor, which does the work
+The command tries the installed files, waits for a good moment (`reload_lock`), and asks the supervisor, which does the work
 (`supervisor/succession`).
 """
 
@@ -47,7 +47,7 @@ def reload(config: str | None, timeout_s: int, force: bool) -> int:
     node is lost, and while another node is reloaded. If the installed version cannot take over, it says why and changes nothing."""
     from quorate.supervisor import reloading, trial  # these load the whole program
 
-    from .good_moment import ReloadLock
+    from .reload_lock import ReloadLock
 
     path = places.config_path(config).absolute()
     try:

@@ -17,7 +17,7 @@ import msgspec
 from quorate.tools.failure import Exit, fail
 from quorate.tools.installation import prefix
 from quorate.tools.installation.accounts import create_account, missing_accounts
-from quorate.tools.installation.places import (
+from quorate.tools.installation.layout import (
     MARK,
     OWN_COMMANDS,
     UNITS,

@@ -18,7 +18,7 @@ from quorate.tools.commands import resources
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.monitor.storage_sets import Cache, Path, SetLocation, SetState, states
 from quorate.tools.staging import echo
-from quorate.tools.storage import wanted
+from quorate.tools.storage import arguments
 from quorate.tools.storage.create import create as create_set
 from quorate.tools.storage.give_back import give_back as give_sets_back
 
@@ -133,7 +133,7 @@ class _ExportChoice(_Choice):
     """
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        return value if value == wanted.Export.DRBD.value else super().convert(value, param, ctx)
+        return value if value == arguments.Export.DRBD.value else super().convert(value, param, ctx)
 
 
 @click.group(context_settings=HELP)
@@ -209,22 +209,22 @@ def create(
     """Add the storage set SET, with its volumes and exports, to the configuration.
 
     The command shows what would change and what the cluster would do. Then it asks you. It writes nothing on the disks."""
-    export_type = wanted.Export(export)
+    export_type = arguments.Export(export)
     if not home:
-        raise wanted.refusal("a set needs a home, the controller where it belongs: --home CONTROLLER")
-    virtual_ip = wanted.parse_address(address, export_type)
-    if export_type is wanted.Export.DRBD:
+        raise arguments.refusal("a set needs a home, the controller where it belongs: --home CONTROLLER")
+    virtual_ip = arguments.parse_address(address, export_type)
+    if export_type is arguments.Export.DRBD:
         warning = "moves of such a set were never tested while somebody writes to it; test them before you rely on it"
         click.echo(f"warning: --export drbd is no longer offered: {warning}", err=True)
-    request = wanted.SetRequest(
-        name=wanted.parse_set_name(name),
-        disks=wanted.parse_disks(disks),
-        volumes=wanted.parse_volumes(volumes),
+    request = arguments.SetRequest(
+        name=arguments.parse_set_name(name),
+        disks=arguments.parse_disks(disks),
+        volumes=arguments.parse_volumes(volumes),
         home=home,
         export=export_type,
-        ports=wanted.parse_ports(ports),
-        journal=wanted.parse_device_path(journal) if journal else "",
-        portals=wanted.parse_portals(portals, export_type),
+        ports=arguments.parse_ports(ports),
+        journal=arguments.parse_device_path(journal) if journal else "",
+        portals=arguments.parse_portals(portals, export_type),
         address=virtual_ip,
         clients=clients or (str(virtual_ip.network) if virtual_ip is not None else ""),
         file_system=file_system,

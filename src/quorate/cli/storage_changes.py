@@ -24,11 +24,11 @@ from quorate.tools.invocation import Invocation, from_process
 from quorate.tools.monitor.storage_sets import SetState
 from quorate.tools.shell.session import Session
 from quorate.tools.staging import echo, show_change
-from quorate.tools.storage import admission, disks, layout, renaming, volumes
+from quorate.tools.storage import access, disks, layout, renaming, volumes
+from quorate.tools.storage.arguments import parse_volumes, refusal
 from quorate.tools.storage.create import check_names
-from quorate.tools.storage.ending import remove_resources, with_dependents
-from quorate.tools.storage.wanted import parse_volumes, refusal
-from quorate.tools.storage.works import Devices, find_set_state, require_local_set, run_steps
+from quorate.tools.storage.removal import remove_resources, with_dependents
+from quorate.tools.storage.steps import Devices, find_set_state, require_local_set, run_steps
 
 # Shared by all `quorate storage` commands: how they are invoked, and how they report failures.
 
@@ -164,7 +164,7 @@ def add_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
 
     def commit() -> None:
         if not state.storage_set.shares:
-            admission.copy_password(
+            access.copy_password(
                 call, staged, state.storage_set.volumes[0].front, f"front-{state.storage_set.name}-{new.name}"
             )
         staged.commit()
@@ -250,9 +250,9 @@ def clients(name: str, chosen: tuple[str, ...], everybody: bool, dry_run: bool, 
     with _backend(call) as backend:
         state = find_set_state(backend, name, call.now())
     if not chosen and not everybody:
-        echo(admission.format_access(state))
+        echo(access.format_access(state))
         return 0
-    return admission.set_allowed_clients(call, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
+    return access.set_allowed_clients(call, state, () if everybody else chosen, dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)
@@ -273,7 +273,7 @@ def password(name: str, user: str | None, nobody: bool, dry_run: bool, yes: bool
     call = current_invocation()
     with _backend(call) as backend:
         state = find_set_state(backend, name, call.now())
-    return admission.set_chap_credentials(call, state, user or "", dry_run=dry_run, yes=yes)
+    return access.set_chap_credentials(call, state, user or "", dry_run=dry_run, yes=yes)
 
 
 @click.command(context_settings=HELP)

@@ -15,7 +15,7 @@ from quorate.base.locations import config_path
 from quorate.model.settings import Settings
 from quorate.model.store import requests
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.monitor.words import plural
+from quorate.tools.monitor.formatting import plural
 from quorate.tools.node_files import has_exited, read_settings
 from quorate.tools.staging import config_option, report_errors
 from quorate.tools.store import backups, patroni

@@ -10,7 +10,7 @@ from typing import get_args
 import click
 
 from quorate.host.web.access import random_token, token_hash
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
 from quorate.model.state.console import DAY, TOKEN_NAME, TOKENS, Scope, Token, tokens_of
 from quorate.model.untrusted import decode_msgpack
@@ -106,8 +106,8 @@ def revoke(name: str) -> int:
 
 
 def _tokens() -> tuple[Token, ...]:
-    node = ask_peers(os.environ, courier.AllSecrets(), ()).node
-    answer = ask_peers(os.environ, courier.AllSecrets(), (node,)).answers[node]
+    node = ask_peers(os.environ, peer_requests.AllSecrets(), ()).node
+    answer = ask_peers(os.environ, peer_requests.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     return tokens_of(decode_msgpack(answer.data, list[Secret]))

@@ -21,11 +21,11 @@ import click
 from msgspec.structs import replace
 
 from quorate.analysis.update.cluster import UpdatedCluster
-from quorate.core.update.telling import cause_of, format_status
+from quorate.core.update.status_text import cause_of, format_status
 from quorate.host import clock
 from quorate.model.cib import Cib
 from quorate.model.cib.remotes import remote_nodes
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.ids import SECOND
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError

@@ -24,8 +24,8 @@ from quorate.model.state.durations import ActionStats, Durations
 from quorate.simulation.services import primitive_id
 from quorate.tools.doctor import stored
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.history.incidents.availability import Interruption, interruptions
 from quorate.tools.history.incidents.entries import EntryKind, Fact
-from quorate.tools.history.incidents.serving import Interruption, interruptions
 
 from .explain import LAST, select_incident
 from .replay import local_recording_dir

@@ -13,7 +13,7 @@ from typing import Any, NoReturn, TextIO, TypeVar
 
 import click
 
-from quorate.model.harmless import escape_for_terminal, escape_lines, format_invisible_warning, set_output_encoding
+from quorate.model.escaping import escape_for_terminal, escape_lines, format_invisible_warning, set_output_encoding
 
 EXIT_USAGE, EXIT_CONFIG, EXIT_INTERRUPTED = 64, 78, 130
 

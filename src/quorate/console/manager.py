@@ -18,14 +18,14 @@ from quorate.tools.masks import Masks
 
 from .actions.changes import StagedStore
 from .cluster import ANSWERS_BY_LINK, Principal, Refused
-from .live.acts import ActionService, Submitter
+from .live.actions import ActionService, Submitter
 from .live.connection import ManagerConnection
 from .live.visible_status import StatusViewer, incident_only_error, monotonic_seconds
 from .live.workers import Workers
 from .reading import status as reading
 from .reading.incidents import incident_records, timeline
-from .reading.look import ClusterSnapshot
 from .reading.resources import explain_placement, resources
+from .reading.snapshot import ClusterSnapshot
 from .values import Change, ConsoleAction, Done, Effects, Fencing, Incident, Proof, Status, TimeLine, Why
 
 

@@ -29,8 +29,8 @@ from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.credentials import GROUP, LateGroup, group_id
 from quorate.model import settings
 from quorate.model.access.table import CONNECTIONS, PEER_REQUESTS
-from quorate.model.messages import courier
-from quorate.model.messages.courier import PeerAnswers, PeerRequest
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import PeerAnswers, PeerRequest
 from quorate.model.secrets import Secret
 from quorate.model.sentences import say
 
@@ -47,7 +47,7 @@ REQUESTS_MAX = 16
 class _PendingRequest(msgspec.Struct):
     waiting: set[str]
     pieces: dict[str, list[bytes]] = msgspec.field(default_factory=dict)
-    answers: dict[str, courier.NodeAnswer] = msgspec.field(default_factory=dict)
+    answers: dict[str, peer_requests.NodeAnswer] = msgspec.field(default_factory=dict)
 
 
 class OpenPeerRequests:
@@ -73,29 +73,29 @@ class OpenPeerRequests:
         pending = self._open[key] = _PendingRequest(set(reachable))
         for name in targets:
             if name not in self.members:
-                pending.answers[name] = courier.refusal(courier.NOT_UP)
+                pending.answers[name] = peer_requests.refusal(peer_requests.NOT_UP)
         return reachable
 
-    def on_piece(self, sender: str, piece: courier.AnswerPiece) -> None:
+    def on_piece(self, sender: str, piece: peer_requests.AnswerPiece) -> None:
         pending = self._open.get(piece.id)
         if pending is None or sender not in pending.waiting:
             return
         pieces = pending.pieces.setdefault(sender, [])
         pieces.append(piece.data)
-        if sum(map(len, pieces)) > courier.ANSWER_BYTES_MAX:
-            self._record_answer(pending, sender, courier.refusal(say("errands.too-long")))
+        if sum(map(len, pieces)) > peer_requests.ANSWER_BYTES_MAX:
+            self._record_answer(pending, sender, peer_requests.refusal(say("errands.too-long")))
         elif piece.is_last:
             self._record_answer(
-                pending, sender, courier.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
+                pending, sender, peer_requests.NodeAnswer(problem=piece.problem, said=piece.said, data=b"".join(pieces))
             )
 
     def on_view(self, members: tuple[str, ...]) -> None:
         self.members = members
         for pending in self._open.values():
             for name in sorted(pending.waiting - set(members)):
-                self._record_answer(pending, name, courier.refusal(courier.WENT_AWAY))
+                self._record_answer(pending, name, peer_requests.refusal(peer_requests.WENT_AWAY))
 
-    def _record_answer(self, pending: _PendingRequest, sender: str, answer: courier.NodeAnswer) -> None:
+    def _record_answer(self, pending: _PendingRequest, sender: str, answer: peer_requests.NodeAnswer) -> None:
         pending.waiting.discard(sender)
         pending.pieces.pop(sender, None)
         pending.answers[sender] = answer
@@ -103,20 +103,20 @@ class OpenPeerRequests:
     def is_complete(self, key: str) -> bool:
         return not self._open[key].waiting
 
-    def close(self, key: str) -> dict[str, courier.NodeAnswer]:
+    def close(self, key: str) -> dict[str, peer_requests.NodeAnswer]:
         """Finish a request and return its answers, sorted by node. A node that has not answered gets an error."""
         pending = self._open.pop(key)
-        late = {name: courier.refusal(say("errands.late")) for name in pending.waiting}
+        late = {name: peer_requests.refusal(say("errands.late")) for name in pending.waiting}
         return dict(sorted({**pending.answers, **late}.items()))
 
 
-def split_answer(key: str, answer: courier.NodeAnswer) -> list[courier.AnswerPiece]:
-    step = courier.PIECE_BYTES
+def split_answer(key: str, answer: peer_requests.NodeAnswer) -> list[peer_requests.AnswerPiece]:
+    step = peer_requests.PIECE_BYTES
     parts = [answer.data[at : at + step] for at in range(0, len(answer.data), step)] or [b""]
     *others, last = parts
     return [
-        *(courier.AnswerPiece(id=key, is_last=False, data=part) for part in others),
-        courier.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last),
+        *(peer_requests.AnswerPiece(id=key, is_last=False, data=part) for part in others),
+        peer_requests.AnswerPiece(id=key, is_last=True, problem=answer.problem, said=answer.said, data=last),
     ]
 
 
@@ -172,7 +172,7 @@ class PeerRpcService:
         async with server:
             while True:
                 try:
-                    async with await group.join(courier.GROUP, config=self._config) as self._group:
+                    async with await group.join(peer_requests.GROUP, config=self._config) as self._group:
                         async for event in self._group:
                             await self._on_event(event)
                 except group.Ended:
@@ -193,15 +193,15 @@ class PeerRpcService:
                 self._spawn(self._offer_secrets())
         else:
             try:
-                parcel = courier.decode_group_payload(event.payload)
+                parcel = peer_requests.decode_group_payload(event.payload)
             except msgspec.MsgspecError:
                 return  # It is from another release. The requester will see no answer.
             match parcel:
-                case courier.Ask() if self._group.node in parcel.nodes:
+                case peer_requests.Ask() if self._group.node in parcel.nodes:
                     self._spawn(self._answer(parcel))
-                case courier.AnswerPiece():
+                case peer_requests.AnswerPiece():
                     self._open_requests.on_piece(event.sender, parcel)
-                case courier.Offer() if not event.is_own:
+                case peer_requests.Offer() if not event.is_own:
                     self._spawn(self._accept_secrets(parcel))
                 case _:
                     pass
@@ -213,13 +213,13 @@ class PeerRpcService:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _send(self, parcel: courier.GroupPayload) -> None:
+    async def _send(self, parcel: peer_requests.GroupPayload) -> None:
         """Send a message to the group. Raises GroupError if it is unknown whether the message arrived."""
         if self._group is None:
             raise group.Ended("this node is not in the cluster")
-        await self._group.send(courier.encode(parcel))
+        await self._group.send(peer_requests.encode(parcel))
 
-    async def _answer(self, ask: courier.Ask) -> None:
+    async def _answer(self, ask: peer_requests.Ask) -> None:
         async with self._work_slots:
             answer = await asyncio.to_thread(self._worker.do, ask.work)
             self._secrets_changed.set()
@@ -234,7 +234,7 @@ class PeerRpcService:
                 for parcel in _pack_offers(all_secrets[at : at + OFFER_SECRETS]):
                     await self._send(parcel)
 
-    async def _accept_secrets(self, offer: courier.Offer) -> None:
+    async def _accept_secrets(self, offer: peer_requests.Offer) -> None:
         try:
             await asyncio.to_thread(self._worker.store.merge, offer.secrets)
         except SecretError as error:
@@ -280,7 +280,7 @@ class PeerRpcService:
                 if not await asyncio.to_thread(files.refresh) and self._should_make_keys():
                     keys = await asyncio.to_thread(files.make_keys)
                     with contextlib.suppress(group.GroupError):  # The next view triggers another offer.
-                        await self._send(courier.Offer(secrets=keys))
+                        await self._send(peer_requests.Offer(secrets=keys))
                     continue
                 last_error = ""
             except (OSError, ValueError, SecretError, TlsError) as error:
@@ -307,9 +307,9 @@ class PeerRpcService:
             if self._client_count <= _CLIENTS_MAX:
                 request = await _read_request(reader)
                 if is_allowed(PEER_REQUESTS, writer.get_extra_info("socket"), request.work):
-                    data = courier.encode(await self._ask_nodes(request))
+                    data = peer_requests.encode(await self._ask_nodes(request))
                 else:
-                    data = courier.encode(PeerAnswers(problem="this request is not allowed"))
+                    data = peer_requests.encode(PeerAnswers(problem="this request is not allowed"))
                 writer.write(frames.frame(data))
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError, msgspec.MsgspecError):
@@ -337,7 +337,7 @@ class PeerRpcService:
         problem = ""
         try:
             if targets:
-                await self._send(courier.Ask(id=key, nodes=targets, work=request.work))
+                await self._send(peer_requests.Ask(id=key, nodes=targets, work=request.work))
             async with asyncio.timeout(min(request.timeout_ms, _TIMEOUT_MS_MAX) / 1000), self._state_changed:
                 await self._state_changed.wait_for(lambda: self._open_requests.is_complete(key))
         except TimeoutError:
@@ -350,15 +350,15 @@ class PeerRpcService:
 async def _read_request(reader: asyncio.StreamReader) -> PeerRequest:
     """Read one request from a local client. Raises TimeoutError if it does not arrive completely in time."""
     async with asyncio.timeout(_REQUEST_SECONDS):
-        return courier.decode_request(await frames.read(reader, _REQUEST_BYTES_MAX))
+        return peer_requests.decode_request(await frames.read(reader, _REQUEST_BYTES_MAX))
 
 
-def _pack_offers(secrets_: list[Secret]) -> list[courier.Offer]:
+def _pack_offers(secrets_: list[Secret]) -> list[peer_requests.Offer]:
     """Pack secrets into one offer if they fit into one message, and otherwise into one offer each."""
-    together = courier.Offer(secrets=tuple(secrets_))
-    if len(courier.encode(together)) <= courier.PIECE_BYTES:
+    together = peer_requests.Offer(secrets=tuple(secrets_))
+    if len(peer_requests.encode(together)) <= peer_requests.PIECE_BYTES:
         return [together]
-    return [courier.Offer(secrets=(secret,)) for secret in secrets_]
+    return [peer_requests.Offer(secrets=(secret,)) for secret in secrets_]
 
 
 def run(node_settings: settings.Settings, config: Path) -> int:

@@ -11,8 +11,8 @@ import msgspec
 from quorate.host.kept_settings import matches_agreed, update_config_file
 from quorate.host.places import PlaceError
 from quorate.host.secrets import SecretError, SecretStore
-from quorate.model.messages import courier
-from quorate.model.messages.courier import Fit, Fitness, Follow, SeeOut
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import Fit, Fitness, Follow, SeeOut
 from quorate.model.readiness import CouldStart
 from quorate.model.sentences import say
 from quorate.model.settings import SettingsError
@@ -25,11 +25,11 @@ from quorate.tools.changes.fitness import check_fitness
 from quorate.tools.changes.leave import remove_leaving_node
 from quorate.tools.doctor import gathering
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history.book import take_fork
+from quorate.tools.history.reader import take_fork
 from quorate.tools.masks import MaskError
 from quorate.tools.node_files import read_settings
 from quorate.tools.pacemaker_commands import execute
-from quorate.tools.report import material
+from quorate.tools.report import collection
 
 
 class Worker:
@@ -39,28 +39,28 @@ class Worker:
         self._config = config
         self.store = store
 
-    def do(self, work: courier.Work) -> courier.NodeAnswer:
+    def do(self, work: peer_requests.Work) -> peer_requests.NodeAnswer:
         try:
-            data = courier.encode(self._do(work))
+            data = peer_requests.encode(self._do(work))
         except (SecretError, MaskError, SettingsError, OSError, UnicodeError) as error:
-            return courier.refusal(error_message(error))
+            return peer_requests.refusal(error_message(error))
         except CommandFailed as failure:
-            return courier.NodeAnswer(problem=failure.message)
-        if len(data) > courier.ANSWER_BYTES_MAX:
-            return courier.refusal(say("errands.too-much", most=courier.ANSWER_BYTES_MAX // 2**20))
-        return courier.NodeAnswer(data=data)
+            return peer_requests.NodeAnswer(problem=failure.message)
+        if len(data) > peer_requests.ANSWER_BYTES_MAX:
+            return peer_requests.refusal(say("errands.too-much", most=peer_requests.ANSWER_BYTES_MAX // 2**20))
+        return peer_requests.NodeAnswer(data=data)
 
-    def _do(self, work: courier.Work) -> object:
+    def _do(self, work: peer_requests.Work) -> object:
         match work:
-            case courier.KeepSecrets():
+            case peer_requests.KeepSecrets():
                 return self.store.merge(work.secrets)
-            case courier.ReadSecret():
+            case peer_requests.ReadSecret():
                 return self.store.get(work.resource, work.parameter)
-            case courier.AllSecrets():
+            case peer_requests.AllSecrets():
                 return self.store.all()
-            case courier.Collect():
-                return material.collect(str(self._config), work, execute)
-            case courier.Examine():
+            case peer_requests.Collect():
+                return collection.collect(str(self._config), work, execute)
+            case peer_requests.Examine():
                 return gathering.examine_for_peer(self._config)
             case Fit():
                 return self._fitness(work.agreed)

@@ -215,7 +215,7 @@ class SimulatedNode(SimulatedSupervisor):
         self.deliver(ev.StopAsked())
 
     def poll_settings_file(self) -> None:
-        """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/following`)."""
+        """Read quorate.toml, as the manager's driver does every few seconds (`host/manager/settings_follower`)."""
         if self.manager_configuration.file is not None:
             self.deliver(ev.FileRead(file=self.manager_configuration.file))
 

@@ -43,7 +43,7 @@ from quorate.model import settings
 from quorate.model.ids import SECOND
 from quorate.model.sentences import Said, say
 from quorate.model.state.optional_parts import format_error
-from quorate.model.store import backup, between, requests
+from quorate.model.store import backup, peer_messages, requests
 from quorate.model.store.backup import persistent_values
 from quorate.model.store.entries import Image, ReplicaSet, UnbrokenMark
 from quorate.model.untrusted import decode_msgpack
@@ -222,24 +222,24 @@ class StoreService:
             self._dispatch(ev.ViewStarted(event.id, self._other in event.members))
             return
         try:
-            message = between.decode(event.payload)
+            message = peer_messages.decode(event.payload)
         except msgspec.MsgspecError:
             return  # it is from another release; the two stores do not open
         self._dispatch(ev.MessageDelivered(message, event.is_own))
 
-    async def _send(self, message: between.Message) -> None:
+    async def _send(self, message: peer_messages.Message) -> None:
         members = self._group
         try:
             if members is None:
                 raise group.Ended("this node is in no group")
-            await members.send(between.encode(message))
+            await members.send(peer_messages.encode(message))
         except group.GroupError:
-            if isinstance(message, between.Proposed):
+            if isinstance(message, peer_messages.Proposed):
                 self._dispatch(ev.NotSent(message.number))
             elif members is not None:
                 await self._resync_after_loss(members, message.view)
 
-    async def _resync_after_loss(self, members: group.Group, view: between.View) -> None:
+    async def _resync_after_loss(self, members: group.Group, view: peer_messages.View) -> None:
         """Leave the group after a lost message, so that the two nodes synchronise again.
 
         The other node is waiting for that message. Usually a view change has caused the loss, and the nodes synchronise
@@ -305,7 +305,7 @@ class StoreService:
             return
         self._log.write("warning", "store", {"what": say("store.fork", path=str(path), node=self._other)})
 
-    def _start_send(self, message: between.Message) -> None:
+    def _start_send(self, message: peer_messages.Message) -> None:
         self._spawn(self._send(message))  # tasks start in the order of their creation
 
     def _spawn(self, work: Awaitable[None]) -> None:

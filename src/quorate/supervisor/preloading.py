@@ -28,7 +28,7 @@ _SHARED = (
     "encodings.idna",
     "lxml.etree",
     "quorate.core.manager",
-    "quorate.core.scheduler.actions.under_way",
+    "quorate.core.scheduler.actions.in_flight",
     "quorate.core.scheduler.facts.configuration",
     "quorate.core.scheduler.facts.nodes",
     "quorate.core.scheduler.facts.bundles",

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, BinaryIO, Protocol
 
 import msgspec
 
-from quorate.model.harmless import escape_for_terminal, escape_lines, one_line
+from quorate.model.escaping import escape_for_terminal, escape_lines, one_line
 from quorate.model.zones import LocalTime, Zone, find_zone
 
 if TYPE_CHECKING:

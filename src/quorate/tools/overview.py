@@ -13,7 +13,7 @@ from __future__ import annotations
 import json
 import time
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
 

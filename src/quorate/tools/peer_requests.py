@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 import msgspec
 
 from quorate.base import frames
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.secrets import SUPERSEDED, Secret, next_version
 from quorate.model.sentences import say
 from quorate.model.untrusted import decode_msgpack
@@ -24,27 +24,27 @@ from .failure import CommandFailed, Exit
 
 RETRY_SECONDS = 20.0  # how long to retry; a membership change may take this long
 _PAUSE_SECONDS = 0.5
-_LOST_ANSWER_REASONS = (courier.WENT_AWAY.code, "errands.late")
+_LOST_ANSWER_REASONS = (peer_requests.WENT_AWAY.code, "errands.late")
 _RETRY_EXIT_CODES = (Exit.TIMEOUT, Exit.PROTOCOL)
 # added to the socket timeout: the service itself replies in time, naming the nodes that did not
 _MARGIN_SECONDS = 10.0
-_UNCHANGED = courier.encode(0)  # the answer of a node that did not store a secret
+_UNCHANGED = peer_requests.encode(0)  # the answer of a node that did not store a secret
 
-Ask = Callable[..., courier.PeerAnswers]
+Ask = Callable[..., peer_requests.PeerAnswers]
 
 
 def _boottime_s() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = None) -> courier.PeerAnswers:
+def keep_secret(environ: Mapping[str, str], secret: Secret, ask: Ask | None = None) -> peer_requests.PeerAnswers:
     """Change one secret on all nodes that are up, as `keep_secrets` does."""
     return keep_secrets(environ, [secret], ask)[0]
 
 
 def keep_secrets(
     environ: Mapping[str, str], secrets: Sequence[Secret], ask: Ask | None = None
-) -> list[courier.PeerAnswers]:
+) -> list[peer_requests.PeerAnswers]:
     """Change secrets on all nodes that are up, and return the nodes' answers for each secret.
 
     Each secret gets a version higher than any that these nodes hold for it, so the change takes effect regardless of
@@ -56,7 +56,7 @@ def keep_secrets(
     outcomes = []
     for secret in secrets:
         change = msgspec.structs.replace(secret, changed_at=next_version(versions.get(secret.key, ()), time.time_ns()))
-        outcome = ask_until_answered(environ, courier.KeepSecrets(secrets=(change,)), None, ask)
+        outcome = ask_until_answered(environ, peer_requests.KeepSecrets(secrets=(change,)), None, ask)
         refusals = _find_refusals(environ, change, outcome, ask)
         outcomes.append(msgspec.structs.replace(outcome, answers={**outcome.answers, **refusals}))
     return outcomes
@@ -66,17 +66,17 @@ def stored_secrets(environ: Mapping[str, str], ask: Ask | None = None) -> list[S
     """Return the secrets of all nodes that answer, including deletion records. A secret appears once for each node that
     has it.
     """
-    answers = ask_until_answered(environ, courier.AllSecrets(), None, ask).answers
+    answers = ask_until_answered(environ, peer_requests.AllSecrets(), None, ask).answers
     return [secret for answer in answers.values() if not answer.problem for secret in _secrets_in(answer)]
 
 
-def _secrets_in(answer: courier.NodeAnswer) -> list[Secret]:
+def _secrets_in(answer: peer_requests.NodeAnswer) -> list[Secret]:
     return decode_msgpack(answer.data, list[Secret])
 
 
 def _find_refusals(
-    environ: Mapping[str, str], change: Secret, outcome: courier.PeerAnswers, ask: Ask | None
-) -> dict[str, courier.NodeAnswer]:
+    environ: Mapping[str, str], change: Secret, outcome: peer_requests.PeerAnswers, ask: Ask | None
+) -> dict[str, peer_requests.NodeAnswer]:
     """Return a refusal for each node that dropped the change.
 
     A node that reports no change has either dropped it or has the value already (for example after a lost answer), so
@@ -86,23 +86,25 @@ def _find_refusals(
     if not nodes:
         return {}
     refusals = {}
-    for node, answer in ask_until_answered(environ, courier.AllSecrets(), nodes, ask).answers.items():
+    for node, answer in ask_until_answered(environ, peer_requests.AllSecrets(), nodes, ask).answers.items():
         if answer.problem or [secret.value for secret in _secrets_in(answer) if secret.key == change.key] != [
             change.value
         ]:
-            refusals[node] = courier.refusal(say(SUPERSEDED, parameter=change.parameter, resource=change.resource))
+            refusals[node] = peer_requests.refusal(
+                say(SUPERSEDED, parameter=change.parameter, resource=change.resource)
+            )
     return refusals
 
 
 def ask_until_answered(
-    environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, ask: Ask | None = None
-) -> courier.PeerAnswers:
+    environ: Mapping[str, str], work: peer_requests.Work, nodes: tuple[str, ...] | None, ask: Ask | None = None
+) -> peer_requests.PeerAnswers:
     """Send an idempotent request, and repeat it for nodes whose answer was lost.
 
     A membership change can lose the answers for work that was done.
     """
     send_request = ask or ask_peers
-    answers: dict[str, courier.NodeAnswer] = {}
+    answers: dict[str, peer_requests.NodeAnswer] = {}
     deadline = _boottime_s() + RETRY_SECONDS
     while True:
         try:
@@ -119,20 +121,20 @@ def ask_until_answered(
 
 
 def ask_peers(
-    environ: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, *, seconds: float = 30.0
-) -> courier.PeerAnswers:
+    environ: Mapping[str, str], work: peer_requests.Work, nodes: tuple[str, ...] | None, *, seconds: float = 30.0
+) -> peer_requests.PeerAnswers:
     """Send a request to `nodes` through the local peer RPC service, and return the answers by node.
 
     Raises CommandFailed(102) if the cluster is not running on this node, and CommandFailed(4) if permission is denied.
     """
-    path = os.path.join(run_dir(environ), courier.SOCKET_NAME)
-    body = courier.encode(courier.PeerRequest(work=work, nodes=nodes, timeout_ms=int(seconds * 1000)))
+    path = os.path.join(run_dir(environ), peer_requests.SOCKET_NAME)
+    body = peer_requests.encode(peer_requests.PeerRequest(work=work, nodes=nodes, timeout_ms=int(seconds * 1000)))
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         connection.settimeout(seconds + _MARGIN_SECONDS)
         try:
             connection.connect(path)
             connection.sendall(frames.frame(body), socket.MSG_NOSIGNAL)  # SIGPIPE would kill the command
-            outcome = courier.decode_outcome(frames.receive(connection, courier.FRAME_BYTES_MAX))
+            outcome = peer_requests.decode_outcome(frames.receive(connection, peer_requests.FRAME_BYTES_MAX))
         except PermissionError:
             raise CommandFailed(Exit.INSUFFICIENT_PRIV, f"No permission to ask {path}: be root") from None
         except TimeoutError:

@@ -14,7 +14,7 @@ from typing import ParamSpec
 
 import click
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.settings import SettingsError
 
 from .failure import CommandFailed, Exit

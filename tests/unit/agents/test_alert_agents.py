@@ -22,7 +22,7 @@ from types import ModuleType
 
 import pytest
 
-from quorate.core.alerts.news import REPORTS
+from quorate.core.alerts.content import REPORTS
 from tests import REPO_ROOT
 from tests.unit.core.alerts.sinks import HttpSink, SmtpSink, certificate, running
 from tests.waiting import PATIENCE_SECONDS

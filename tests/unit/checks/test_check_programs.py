@@ -26,7 +26,7 @@ NO_CHECKS = {
     "runs agents, services and alerts for the cluster": (
         "host/agents/process.py",
         "host/alerts/launch.py",
-        "host/ending.py",
+        "host/self_fencing.py",
         "host/services/keeper_program.py",
         "tools/commands/agent_actions.py",
         "tools/commands/fencing.py",
@@ -40,7 +40,7 @@ NO_CHECKS = {
         "host/update/service.py",
         "simulation/campaigns/runner.py",
         "simulation/campaigns/random_faults/pairs.py",
-        "tools/report/material.py",
+        "tools/report/collection.py",
     ),
     "runs the command that its caller has typed, as the caller": (
         "cli/lab.py",
@@ -58,9 +58,9 @@ NO_CHECKS = {
         "tools/firewall.py",
         "tools/installation/accounts.py",
         "cli/setup.py",
-        "tools/migration/peer.py",
+        "tools/migration/old_cluster.py",
         "tools/shell/levels/cluster.py",
-        "tools/storage/works.py",
+        "tools/storage/steps.py",
     ),
 }
 USER = 4321

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from quorate.cli import good_moment
-from quorate.cli.good_moment import ReloadLock
+from quorate.cli import reload_lock
+from quorate.cli.reload_lock import ReloadLock
 from quorate.host.places import Places
 from quorate.model.messages import protocol
 from quorate.simulation.campaigns.life.cluster import first_settings
@@ -27,9 +27,9 @@ def test_only_a_member_that_is_reloaded_is_waited_for(
             return protocol.AttributeReply(serial=1, values=values)
         return protocol.Reply(serial=1)
 
-    monkeypatch.setattr(good_moment, "ask", ask)
+    monkeypatch.setattr(reload_lock, "ask", ask)
     monkeypatch.setattr(ReloadLock, "_objection", lambda self: "")
-    monkeypatch.setattr(good_moment.time, "sleep", lambda seconds: None)
+    monkeypatch.setattr(reload_lock.time, "sleep", lambda seconds: None)
     moment = ReloadLock(Places(run=tmp_path, state=tmp_path), first_settings(("n1", "n2")), lambda text: None)
     if has_come:
         moment.acquire(0)

@@ -10,7 +10,7 @@ import msgspec
 from quorate.console.metrics.page import MetricFacts
 from quorate.model.messages import protocol
 from quorate.model.settings import Settings
-from quorate.tools.monitor.words import format_ctime
+from quorate.tools.monitor.formatting import format_ctime
 from tests import build
 from tests.build import meta, monitored
 

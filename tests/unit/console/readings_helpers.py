@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorate.console.reading.look import build_snapshot
+from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import status
 from quorate.console.values import Status
 from quorate.model.messages import protocol

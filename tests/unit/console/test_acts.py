@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from quorate.console.cluster import Principal, Refused
-from quorate.console.live import acts, visible_status
-from quorate.console.live.acts import Submitter
+from quorate.console.live import actions, visible_status
+from quorate.console.live.actions import Submitter
 from quorate.console.live.visible_status import VisibleStatus, local_now
 from quorate.console.manager import LiveCluster
 from quorate.console.reading.status import digest
@@ -198,7 +198,7 @@ def test_who_thinks_for_a_minute_can_still_do_it(
     async def work(found: LiveCluster) -> Answer:
         effects = await post(found, f"{path}?dry_run=true", body)
         now = local_now()
-        monkeypatch.setattr(acts, "local_now", lambda: LocalTime(now + 60, now.zone))
+        monkeypatch.setattr(actions, "local_now", lambda: LocalTime(now + 60, now.zone))
         return await post(found, path, body, if_match=effects.headers["etag"])
 
     answer = run(standing, tmp_path, work)

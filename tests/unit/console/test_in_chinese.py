@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from quorate.console.cluster import Principal, Refused
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.look import build_snapshot
 from quorate.console.reading.resources import explain_placement, resources
+from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import status
 from quorate.console.values import Fault, Proof, TimeLine, Why
 from quorate.core.events import AgentExited

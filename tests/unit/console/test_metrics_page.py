@@ -17,7 +17,7 @@ from starlette.applications import Starlette
 from quorate.console.cluster import Refused
 from quorate.console.metrics import drbd, own, pacemaker, page, quorum
 from quorate.console.metrics.routes import routes
-from quorate.console.metrics.sheet import Family, Samples
+from quorate.console.metrics.samples import Family, Samples
 from quorate.host import clock
 from quorate.model.cib import parse_fragment
 from quorate.model.messages.protocol import StatusReply

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from starlette.requests import Request
 
 from quorate.console.cluster import Principal, Refused
-from quorate.console.live.acts import _outcome_unknown_error
+from quorate.console.live.actions import _outcome_unknown_error
 from quorate.console.live.connection import ManagerUnavailable, refusal_for_answer
 from quorate.console.pages.language import Localizer
 from quorate.console.pages.overview import truncate

@@ -10,8 +10,8 @@ from lxml import etree
 
 from quorate.console.actions.plan import predict
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.look import build_snapshot, parse_cib
 from quorate.console.reading.resources import explain_placement, resources
+from quorate.console.reading.snapshot import build_snapshot, parse_cib
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words

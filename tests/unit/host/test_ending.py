@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorate.host import clock, ending, realtime
+from quorate.host import clock, realtime, self_fencing
 from quorate.host.log import Log
 from tests import REPO_ROOT
 
@@ -29,7 +29,7 @@ def ended(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
 def test_a_command_that_fails_is_told_and_not_the_last_word(
     command: tuple[str, ...], then: list[bool], tmp_path: Path, ended: list[bool]
 ) -> None:
-    ending.end_node("reboot", command, Log("n1", "manager", str(tmp_path / "log")))
+    self_fencing.end_node("reboot", command, Log("n1", "manager", str(tmp_path / "log")))
     assert ended == then
     if command and then:
         assert command[0] in (tmp_path / "log").read_text()
@@ -42,10 +42,10 @@ def test_the_kernel_ends_the_node_at_once_and_no_disk_is_waited_for(
     """`o` lets each disk write first, and the services write on for as long. So may a log on such a disk."""
     trigger, gate = tmp_path / "trigger", threading.Event()
     monkeypatch.setattr(clock, "in_own_pid_namespace", lambda: False)
-    monkeypatch.setattr(ending, "SYSRQ", str(trigger))
+    monkeypatch.setattr(self_fencing, "SYSRQ", str(trigger))
     log = Log("n1", "manager", str(tmp_path / "log"))
     monkeypatch.setattr(log, "write", lambda *words: gate.wait())
-    ending.end_node(how, ("/bin/false",), log)
+    self_fencing.end_node(how, ("/bin/false",), log)
     assert trigger.read_text() == "b" and not gate.is_set()
     gate.set()
 
@@ -62,8 +62,8 @@ def test_a_command_that_hangs_is_left_behind(
     fork, begun, gate = os.fork, [], tmp_path / "gate"
     os.mkfifo(gate)
     monkeypatch.setattr(os, "fork", lambda: begun.append(fork()) or begun[-1])
-    monkeypatch.setattr(ending, "COMMAND_MS", 50)
-    ending.end_node("off", ("/bin/sh", "-c", f"read word < {gate}"), Log("n1", "manager", str(tmp_path / "log")))
+    monkeypatch.setattr(self_fencing, "COMMAND_MS", 50)
+    self_fencing.end_node("off", ("/bin/sh", "-c", f"read word < {gate}"), Log("n1", "manager", str(tmp_path / "log")))
     assert ended == [True]
     assert "has not ended within" in (tmp_path / "log").read_text()
     assert os.waitpid(begun[0], os.WNOHANG) == (0, 0)

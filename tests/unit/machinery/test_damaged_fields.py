@@ -10,7 +10,7 @@ import pytest
 from quorate.host.probes import ProbeError, interface
 from quorate.model.entries import Position
 from quorate.model.files import detector
-from quorate.model.files.mistakes import SettingsError
+from quorate.model.files.problems import SettingsError
 from quorate.model.state import files
 from quorate.tools.shell.language import lexer
 

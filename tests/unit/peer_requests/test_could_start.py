@@ -11,8 +11,8 @@ import pytest
 from quorate.analysis.drill import check as checking
 from quorate.analysis.drill.services import find_services
 from quorate.host.secrets import SecretStore
-from quorate.model.messages import courier
-from quorate.model.messages.courier import PeerAnswers
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import PeerAnswers
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.readiness import CouldStart, Look, Readiness, decode_readiness
 from quorate.peer_requests import readiness
@@ -114,7 +114,7 @@ def test_the_names_of_a_node_differ_by_nature_although_a_fence_device_has_them(
 
 
 def test_the_command_compares_the_nodes_that_can_answer(worker: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
-    def ask_peers(environ: object, work: courier.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
+    def ask_peers(environ: object, work: peer_requests.Work, nodes: tuple[str, ...], **_: Any) -> PeerAnswers:  # noqa: ANN401
         return PeerAnswers(node="n1", answers={name: worker.do(work) for name in nodes})
 
     monkeypatch.setattr(checking, "ask_peers", ask_peers)

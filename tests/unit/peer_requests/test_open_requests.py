@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.model.messages import courier
-from quorate.model.messages.courier import AnswerPiece, NodeAnswer
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import AnswerPiece, NodeAnswer
 from quorate.peer_requests.service import REQUESTS_MAX, OpenPeerRequests, split_answer
 
 
@@ -20,7 +20,7 @@ def test_a_long_answer_comes_in_pieces(desk: OpenPeerRequests) -> None:
     data = bytes(range(256)) * 1000
     assert desk.begin("k", ("n2",)) == ("n2",)
     pieces = split_answer("k", NodeAnswer(data=data))
-    assert len(pieces) == 6 and all(len(piece.data) <= courier.PIECE_BYTES for piece in pieces)
+    assert len(pieces) == 6 and all(len(piece.data) <= peer_requests.PIECE_BYTES for piece in pieces)
     for piece in pieces:
         assert not desk.is_complete("k")
         desk.on_piece("n2", piece)
@@ -42,8 +42,8 @@ def test_everybody_is_asked_and_who_is_not_there_is_named(desk: OpenPeerRequests
     assert desk.is_complete("k")
     assert desk.close("k") == {
         "n1": NodeAnswer(data=b"1"),
-        "n2": courier.refusal(courier.WENT_AWAY),
-        "n3": courier.refusal(courier.NOT_UP),
+        "n2": peer_requests.refusal(peer_requests.WENT_AWAY),
+        "n3": peer_requests.refusal(peer_requests.NOT_UP),
     }
 
 
@@ -61,8 +61,8 @@ def test_who_is_late_is_named_and_what_comes_afterwards_is_dropped(desk: OpenPee
 
 def test_an_answer_without_end_is_cut(desk: OpenPeerRequests) -> None:
     desk.begin("k", ("n1",))
-    for _ in range(courier.ANSWER_BYTES_MAX // courier.PIECE_BYTES + 1):
-        desk.on_piece("n1", AnswerPiece(id="k", is_last=False, data=bytes(courier.PIECE_BYTES)))
+    for _ in range(peer_requests.ANSWER_BYTES_MAX // peer_requests.PIECE_BYTES + 1):
+        desk.on_piece("n1", AnswerPiece(id="k", is_last=False, data=bytes(peer_requests.PIECE_BYTES)))
     assert desk.close("k")["n1"].problem == "its answer is too long"
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate.host import kept_settings
 from quorate.host.secrets import SecretStore
-from quorate.model.messages.courier import Fit
+from quorate.model.messages.peer_requests import Fit
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
 from quorate.peer_requests.work import Worker

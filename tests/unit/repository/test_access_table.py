@@ -11,14 +11,14 @@ from typing import Any, get_args, get_type_hints
 
 import pytest
 
+from quorate.console.api.endpoint import ROOT
 from quorate.console.api.routes import ROWS
-from quorate.console.api.row import ROOT
 from quorate.core.locks import PlainOperation
 from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
 from quorate.model.access.rules import Listener, Role, Share
 from quorate.model.engine import applications, control, group
-from quorate.model.messages import courier, protocol, remote, visits
+from quorate.model.messages import peer_requests, protocol, remote, visits
 from quorate.model.store import requests
 from tests import REPO_ROOT
 
@@ -87,7 +87,7 @@ def test_every_request_type_is_in_the_table() -> None:
         (table.STORE, store),
         (table.GATEWAY, set(re.findall(r'"(/v3/[a-z/]+|/version)"', sources()["store/etcd/application.py"]))),
         (table.ENGINE, names_of(group.EngineRequest, applications.GroupRequest, control.ControlRequest)),
-        (table.PEER_REQUESTS, names_of(courier.Work)),
+        (table.PEER_REQUESTS, names_of(peer_requests.Work)),
         (table.REMOTE_NODE, names_of(remote.ToRemote)),
         (table.CONSOLE, paths_in("console/") | api | {"/duty", "/answer"}),
         (table.METRICS, paths_in("console/metrics/")),

@@ -54,7 +54,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "model/cib/patchset.py",
                 "model/cib/update_marks.py",
                 "tools/pacemaker_commands/crm_verify.py",
-                "tools/history/book.py",
+                "tools/history/reader.py",
                 "tools/history/restore.py",
                 "tools/overview.py",
                 "tools/shell/configuration.py",
@@ -68,7 +68,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
         "base/kernel.py": "the way",
         "_build.py": "must find the installed package by its exact path",
         "host/web/access.py": "hashes the bytes of a token",
-        "model/harmless.py": "writes a command's arguments back as they came",
+        "model/escaping.py": "writes a command's arguments back as they came",
         "tools/store/guardian.py": "puts a path back into an environment",
         **dict.fromkeys(
             (

@@ -16,7 +16,7 @@ MODULE_NAME = re.compile(r"(?<![\w./-])quorate(?:\.\w+)+")
 CAMPAIGNS = "quorate.simulation.campaigns"
 ALLOWED = {
     ("model/python.py", "quorate.command"): "the one function that starts the command",
-    ("model/messages/courier.py", "quorate.courier"): "the name of a process group, not of a module",
+    ("model/messages/peer_requests.py", "quorate.courier"): "the name of a process group, not of a module",
     ("tools/confinement/problems.py", "quorate.host.engine.corosync"): "recognizes a process by its command line",
 }
 

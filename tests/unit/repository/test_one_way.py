@@ -89,7 +89,7 @@ JOBS = {
             "base/frames.py": "the way",
             "peer_requests/visitors/console_socket.py": "decides by `frames.read_length` whether to read on",
             "host/remote/link.py": "the greeting before the frames has a fixed length",
-            "tools/enrolment/talk.py": "the greeting before the frames has a fixed length",
+            "tools/enrolment/channel.py": "the greeting before the frames has a fixed length",
             "tools/server.py": "speaks to scripts/quorate-command, which imports nothing of quorate; a letter stands before each length",
         },
     ),

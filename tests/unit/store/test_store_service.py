@@ -10,8 +10,8 @@ import pytest
 from quorate import group
 from quorate.core.store.machine import Store
 from quorate.model.store import requests as rq
-from quorate.model.store.between import HaveUpTo
 from quorate.model.store.entries import Image
+from quorate.model.store.peer_messages import HaveUpTo
 from quorate.store import service as module
 from quorate.store.service import group_of
 

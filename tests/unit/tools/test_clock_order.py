@@ -10,9 +10,9 @@ from click.testing import CliRunner
 
 from quorate.cli import console as access
 from quorate.cli import token as token_command
-from quorate.host.manager.experience import FencingRecord
+from quorate.host.manager.statistics_files import FencingRecord
 from quorate.host.secrets import SecretStore
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests as courier
 from quorate.model.secrets import Secret
 from quorate.model.state import fencings
 from quorate.model.state.console import Closed, Token, book_of

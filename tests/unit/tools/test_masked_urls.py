@@ -13,7 +13,7 @@ from quorate.model.settings.agreed import Agreed
 from quorate.model.words import in_words
 from quorate.tools.apply.settings import next_settings
 from quorate.tools.failure import CommandFailed
-from quorate.tools.history import book
+from quorate.tools.history import reader
 from quorate.tools.history.incidents import entries as incident_entries
 from quorate.tools.masks import Masks, mask_command_line
 
@@ -60,7 +60,7 @@ def test_the_history_masks_a_command_that_an_earlier_release_recorded() -> None:
     change = entries.Change(
         request="r", origin="n1", client="crm", user="root", kind="patch", xml=b"", command=command.format("tiger")
     )
-    entry = book._change_entry(entries.encode_change(change), entries.Position(1, 1), 1)
+    entry = reader._change_entry(entries.encode_change(change), entries.Position(1, 1), 1)
     assert entry.command == command.format("******")
 
 

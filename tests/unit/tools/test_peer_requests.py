@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from quorate.model.messages import courier
-from quorate.model.messages.courier import NodeAnswer, PeerAnswers, refusal
+from quorate.model.messages import peer_requests as courier
+from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers, refusal
 from quorate.model.secrets import Secret
 from quorate.tools import peer_requests
 from quorate.tools.failure import CommandFailed, Exit

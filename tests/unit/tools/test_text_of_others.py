@@ -17,12 +17,12 @@ from lxml import etree
 
 from quorate.cli.arbiters import describe
 from quorate.cli.wrapper import carry_out
-from quorate.model.harmless import UNSEEN, escape_for_terminal, escape_lines, escape_xml, one_line
+from quorate.model.escaping import UNSEEN, escape_for_terminal, escape_lines, escape_xml, one_line
 from quorate.model.messages import protocol
 from quorate.model.words.reports import format_report
 from quorate.tools import pacemaker_commands
 from quorate.tools.history import text as history_text
-from quorate.tools.history.book import Entry
+from quorate.tools.history.reader import Entry
 from quorate.tools.invocation import Terminal, capturing_invocation
 from tests.unit.tools.monitor.monitor_helpers import history, lrm, state, two_nodes
 

@@ -12,7 +12,7 @@ import msgspec
 
 from quorate.core.readiness import find_problems, follow_up_questions
 from quorate.model.cib import Cib
-from quorate.model.messages.courier import PIECE_BYTES
+from quorate.model.messages.peer_requests import PIECE_BYTES
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.readiness import CouldStart, Readiness, decode_readiness
 from quorate.model.sentences import Sentence

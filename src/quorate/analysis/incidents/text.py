@@ -17,9 +17,9 @@ from quorate.core.fencing.watchdog_fencing import WATCHDOG
 from quorate.core.replication.refuted import RAN_ON
 from quorate.model.entries import ServiceEvent
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.tools.history.incidents.account import Incident, IncidentCause
+from quorate.tools.history.incidents.availability import Interruption
 from quorate.tools.history.incidents.entries import EntryKind, Fact, is_operator_request, primitive_name
-from quorate.tools.history.incidents.serving import Interruption
+from quorate.tools.history.incidents.grouping import Incident, IncidentCause
 
 AGENT_OUTPUT_LINES = 8
 COMMAND_CHARACTERS = 100

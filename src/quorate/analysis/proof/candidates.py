@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from quorate.core.doctor.bonds import device_dependencies
+from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.fencing import device_commands, is_single_target
 from quorate.core.doctor.services import top_of
 from quorate.model.arbiters import Arbiter
@@ -29,7 +29,7 @@ from quorate.tools.explain.trials import DRBD_FENCING_PREFIXES, is_shell_safe
 
 from .configured import machine_of, machines_by_device, meta
 from .inputs import Inputs
-from .places import hosts_of, network_of
+from .networks import hosts_of, network_of
 from .proof import Proof
 from .shifted_status import failures
 from .verdicts import FaultOutcome, Verdict

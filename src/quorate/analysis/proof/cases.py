@@ -37,7 +37,7 @@ from quorate.simulation.observers import Observer
 from quorate.simulation.services import primitive_id
 
 from .agents import FAILS, HANGS
-from .places import ELSEWHERE, NetworkSegment
+from .networks import ELSEWHERE, NetworkSegment
 from .proved_cluster import ProvedCluster
 
 Injector = Callable[[ProvedCluster], None]  # injects a fault into the cluster

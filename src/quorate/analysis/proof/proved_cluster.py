@@ -15,7 +15,7 @@ from lxml import etree
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.arbitration import disk_timing
-from quorate.core.doctor.bonds import device_dependencies
+from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.facts import planned_promises
 from quorate.core.quorum.conditions import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
@@ -45,7 +45,7 @@ from .configured import (
     monitor_ms,
     services,
 )
-from .places import hosts_of, network_of, network_segments
+from .networks import hosts_of, network_of, network_segments
 from .shifted_status import FAILURES
 from .times import Measured, Times
 from .watch import Guests, ServiceWatch

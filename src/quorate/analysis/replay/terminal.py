@@ -12,11 +12,11 @@ from collections.abc import Iterable
 
 import click
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.ids import SECOND
 from quorate.model.time import clamp_to_calendar
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.when import parse_time
+from quorate.tools.times import parse_time
 
 
 def print_lines(lines: Iterable[str]) -> None:

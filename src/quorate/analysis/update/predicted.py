@@ -14,7 +14,7 @@ from quorate.analysis.proof.configured import ServingMode, timeout_ms
 from quorate.analysis.proof.inputs import Inputs
 from quorate.analysis.proof.proof import form_cluster
 from quorate.analysis.proof.proved_cluster import FORM_NS, STEP_NS, ProvedCluster
-from quorate.core.update.telling import cause_of
+from quorate.core.update.status_text import cause_of
 from quorate.core.update.updater import Task, TaskResult, UpdateJob
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND, SECOND

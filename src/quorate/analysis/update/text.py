@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from quorate.core.update.telling import format_status
+from quorate.core.update.status_text import format_status
 from quorate.model.update import Options, Survey, Turn, UpdateRun, UpdateStep, format_window
 from quorate.model.words import in_words
 from quorate.model.words.english import listed, several

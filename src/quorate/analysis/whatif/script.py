@@ -19,8 +19,8 @@ from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.ids import MILLISECOND
 from quorate.simulation.services import primitive_id
-from quorate.tools.history.incidents.account import Incident
 from quorate.tools.history.incidents.entries import EntryKind, Fact
+from quorate.tools.history.incidents.grouping import Incident
 
 OCF_NOT_RUNNING = 7
 

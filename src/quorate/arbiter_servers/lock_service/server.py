@@ -21,7 +21,7 @@ from quorate.host.log import is_read_by_journal, timestamp
 from quorate.host.web.server import SHUTDOWN_SECONDS, Server, make_server
 from quorate.host.web.server import bind as bind
 from quorate.model.confinement import Need
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 
 from . import api
 from .config import ArbiterConfig, Listen

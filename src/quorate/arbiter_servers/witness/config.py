@@ -11,7 +11,7 @@ import msgspec
 from quorate.arbiter_servers.lock_service import config as lock_config
 from quorate.arbiter_servers.lock_service.config import HASH, NAME, Listen, Milliseconds, Rate, TokenClient
 from quorate.model.agents.programs import is_name
-from quorate.model.files import mistakes
+from quorate.model.files import problems
 from quorate.model.files import toml as toml_file
 
 CONFIG_FILE_DEFAULT = "/etc/quorate/witness.toml"
@@ -95,7 +95,7 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
     names: set[str] = set()
     hashes: set[str] = set()
     for number, cluster in enumerate(configuration.clusters):
-        cluster_path: mistakes.Path = ("clusters", number)
+        cluster_path: problems.Path = ("clusters", number)
         if not NAME.fullmatch(cluster.name):
             yield (*cluster_path, "name"), f"{cluster.name!r} is no name", "use the name in the cluster's quorate.toml"
         if cluster.name in names:
@@ -105,13 +105,13 @@ def _validate(configuration: WitnessConfig) -> Iterator[toml_file.Finding]:
 
 
 def _validate_nodes(
-    cluster: ServedCluster, cluster_path: mistakes.Path, hashes: set[str]
+    cluster: ServedCluster, cluster_path: problems.Path, hashes: set[str]
 ) -> Iterator[toml_file.Finding]:
     if not 2 <= len(cluster.nodes) <= NODES_MAX:
         yield (*cluster_path, "nodes"), f"{len(cluster.nodes)} nodes", f"list 2 to {NODES_MAX} under [[clusters.nodes]]"
     seen: set[str] = set()
     for number, node in enumerate(cluster.nodes):
-        node_path: mistakes.Path = (*cluster_path, "nodes", number)
+        node_path: problems.Path = (*cluster_path, "nodes", number)
         if not NAME.fullmatch(node.name):
             yield (*node_path, "name"), f"{node.name!r} is no name", "use the name in the cluster's quorate.toml"
         if node.name in seen:
@@ -134,7 +134,7 @@ def _validate_nodes(
             yield from _validate_power(power, (*node_path, "power", index))
 
 
-def _validate_power(power: Power, key_path: mistakes.Path) -> Iterator[toml_file.Finding]:
+def _validate_power(power: Power, key_path: problems.Path) -> Iterator[toml_file.Finding]:
     if not is_name("stonith", power.agent):
         yield (*key_path, "agent"), f"{power.agent!r} is no fence agent", "write its name, as fence_ipmilan"
     if power.action not in ("off", "reboot"):

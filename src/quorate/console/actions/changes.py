@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 from lxml import etree
 
+from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access.changes import attribute_limit_refusal
 from quorate.core.replication.stored import apply_stored_change
 from quorate.model.cib import Cib, CibError, parse_fragment
@@ -29,7 +30,6 @@ from quorate.tools.shell.obscured import refuse_masked_urls
 from quorate.tools.shell.obscured import restore_secrets as reveal_pairs
 
 from ..cluster import CommandRefused
-from ..reading.look import parse_cib
 from ..values import Change, Effects
 from .plan import PlanContext, add_sections, effects_of
 from .trial import change_of, difference_between

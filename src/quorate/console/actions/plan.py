@@ -15,6 +15,7 @@ from collections.abc import Collection, Mapping, Sequence
 import msgspec
 from lxml import etree
 
+from quorate.console.reading.snapshot import parse_cib
 from quorate.core.access import changes
 from quorate.core.access.visible import RESOURCES, hidden_names, mentions_any, resources_of
 from quorate.core.doctor import Facts, Finding, Running, Severity, examine
@@ -42,7 +43,6 @@ from quorate.tools.simulate.summary import SummaryLine, node_changes, resource_c
 from quorate.tools.simulate.timetable import Timetable
 
 from ..cluster import CommandRefused
-from ..reading.look import parse_cib
 from ..reading.status import digest
 from ..reading.texts import effect_text, mask_secrets, message_text, plain
 from ..values import Answer, ConfirmOff, ConsoleAction, Effects, Fence, Level, Maintenance, Move, Text

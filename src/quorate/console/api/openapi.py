@@ -13,11 +13,12 @@ from typing import Any
 
 import msgspec
 
+from quorate.console.live.actions import WAIT_SECONDS_MAX
+
 from ..cluster import Scope
-from ..live.acts import WAIT_SECONDS_MAX
 from ..web.page import Problem
-from .acts import body_fields
-from .row import ROOT, Endpoint
+from .actions import body_fields
+from .endpoint import ROOT, Endpoint
 
 Schema = dict[str, Any]
 _REFERENCE = "#/components/schemas/{name}"

@@ -20,7 +20,7 @@ from quorate.model.node_names import canonical_name
 from ..cluster import Cluster, Refused
 from ..reading.incidents import with_descendants
 from ..values import Arbiter, Fencing, Incident, Link, Node, Question, Resource, Status, TimeLine, Why
-from .row import ApiCall, ApiResult, Endpoint, Handler
+from .endpoint import ApiCall, ApiResult, Endpoint, Handler
 
 T = TypeVar("T")
 XML = "application/xml"

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import msgspec
 
+from .endpoint import Endpoint
 from .openapi import description
 from .routes import ROWS
-from .row import Endpoint
 
 BEGIN, END = "<!-- routes: written by `make docs` -->\n", "<!-- end of routes -->\n"
 SCOPES = ("read", "operate", "configure")

@@ -12,12 +12,12 @@ from starlette.routing import BaseRoute, Route
 
 from ..cluster import Cluster
 from ..reading.status import digest
-from . import acts, reads
+from . import actions, reads
+from .endpoint import ROOT, ApiCall, ApiResult, Endpoint, parse_etags
 from .openapi import description
 from .reads import events
-from .row import ROOT, ApiCall, ApiResult, Endpoint, parse_etags
 
-ROWS = (*reads.ROWS, *acts.ROWS)
+ROWS = (*reads.ROWS, *actions.ROWS)
 
 
 def routes(cluster: Cluster) -> list[BaseRoute]:

@@ -15,6 +15,7 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
+from quorate.console.reading.snapshot import ClusterSnapshot, build_snapshot
 from quorate.host import clock
 from quorate.model.cib import acl
 from quorate.model.messages import protocol
@@ -24,7 +25,6 @@ from quorate.model.words import error_message
 from quorate.model.zones import LocalTime
 
 from ..cluster import Principal, Refused, Scope
-from ..reading.look import ClusterSnapshot, build_snapshot
 from .connection import CLIENT, CONSOLE_USER, ManagerConnection, ManagerUnavailable, refusal_for_answer
 from .workers import FairQueue
 

@@ -12,7 +12,7 @@ import msgspec
 from quorate.model.patterns import lazy_pattern
 from quorate.model.untrusted import decode_json
 
-from .sheet import Family, Samples
+from .samples import Family, Samples
 
 _VOLUME = ("resource", "volume")
 _PEER = ("resource", "peer_node_id", "volume")

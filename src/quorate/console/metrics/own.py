@@ -18,7 +18,7 @@ from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.storage_sets import Cache, SetLocation, SetState, states
 from quorate.tools.overview import RIGHTS
 
-from .sheet import Family, Samples
+from .samples import Family, Samples
 
 SILENT = Verdict.SILENT.value
 FENCING_STATES = ("pending", "success", "failed")

@@ -23,7 +23,7 @@ from quorate.tools.monitor.status import (
 )
 
 from ..reading.status import shown_attributes
-from .sheet import Family, Samples
+from .samples import Family, Samples
 
 INFINITY = 1_000_000  # Pacemaker's infinite score.
 

@@ -12,7 +12,7 @@ from quorate.tools.monitor.status import ClusterStatus, build
 
 from . import drbd, own, pacemaker, quorum
 from .drbd import Drbd
-from .sheet import Family, Samples
+from .samples import Family, Samples
 
 
 class MetricFacts(msgspec.Struct, frozen=True, kw_only=True):

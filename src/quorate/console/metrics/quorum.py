@@ -9,7 +9,7 @@ from quorate.model.arbiters import Verdict
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.settings import SerialLink, Settings
 
-from .sheet import Family, Samples
+from .samples import Family, Samples
 
 QUORATE = Family(name="ha_cluster_corosync_quorate", text="Whether this node has quorum")
 RINGS = Family(

@@ -27,7 +27,7 @@ from quorate.model.zones import LocalTime
 from ..cluster import Cluster, Refused
 from .drbd import Drbd, drbd8_resources, parse_resources
 from .page import MetricFacts, format_durations, format_metrics
-from .sheet import CONTENT_TYPE
+from .samples import CONTENT_TYPE
 
 CACHE_NS = SECOND  # How long one page is served to all scrapers.
 # Prometheus usually waits ten seconds, and a hung manager must be reported within that time.

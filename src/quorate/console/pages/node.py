@@ -10,7 +10,7 @@ from quorate.model.sentences import say
 from ..cluster import Refused
 from ..values import ConfirmOff, ConsoleAction, Fence, Maintenance, Node, Resource, Standby
 from ..web.elements import Element, element
-from . import acts, paths
+from . import actions, paths
 from .document import PageView, back_link, button, document, row, section
 from .marks import format_node_state_since, icon
 from .overview import node_mark, service_row
@@ -113,7 +113,7 @@ def _links(view: PageView, node: Node) -> Element | None:
 def _actions_section(view: PageView, node: Node) -> Element | None:
     if not view.may_act:
         return None
-    i18n, inherited = view.i18n, acts.inherited_maintenance(view.status)
+    i18n, inherited = view.i18n, actions.inherited_maintenance(view.status)
     buttons = [
         button(i18n(code), paths.act(action), "danger" if isinstance(action, Fence) else "")
         for code, action in _available_actions(node)
@@ -121,8 +121,8 @@ def _actions_section(view: PageView, node: Node) -> Element | None:
     ]
     return section(
         i18n("pages.acts"),
-        acts.maintenance_note(view, inherited) if inherited else None,
-        element("p", buttons, acts.end_maintenance_button(view, inherited) if inherited else None, class_="choices"),
+        actions.maintenance_note(view, inherited) if inherited else None,
+        element("p", buttons, actions.end_maintenance_button(view, inherited) if inherited else None, class_="choices"),
         name="acts",
     )
 

@@ -27,7 +27,7 @@ from ..values import (
 )
 from ..web.elements import Child, Element, element
 from . import paths
-from .acts import end_maintenance_button, inherited_maintenance, maintenance_note
+from .actions import end_maintenance_button, inherited_maintenance, maintenance_note
 from .document import PageView, back_link, button, document, row, section
 from .language import Localizer
 from .marks import Mark, format_failure, format_resource_state, icon, notes

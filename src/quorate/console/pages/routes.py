@@ -19,7 +19,7 @@ from ..web.guard import FORM_TOKEN, form_token, read_form
 from ..web.page import language_of
 from ..web.page import refusal_response as plain_refusal
 from . import files, language, paths
-from .acts import COMMIT, DROP, change_page, confirmation_page, page_of, parse_action
+from .actions import COMMIT, DROP, change_page, confirmation_page, page_of, parse_action
 from .document import PageView, document, refusal_page
 from .incident import incident_page
 from .language import Localizer

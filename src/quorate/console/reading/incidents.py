@@ -17,14 +17,14 @@ from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import FenceRecord, Loss, OpenQuestion, StatusReply
 from quorate.model.sentences import say
 from quorate.model.state.fencings import MANUAL
-from quorate.tools.history.incidents import account
-from quorate.tools.history.incidents.account import is_problem
+from quorate.tools.history.incidents import grouping
+from quorate.tools.history.incidents.availability import Stay, stays
 from quorate.tools.history.incidents.entries import EntryKind, Fact, primitive_name
-from quorate.tools.history.incidents.remembered import facts
-from quorate.tools.history.incidents.serving import Stay, stays
+from quorate.tools.history.incidents.from_status import facts
+from quorate.tools.history.incidents.grouping import is_problem
 
 from ..values import Bar, Choice, Incident, Level, Mark, Question, Resource, Text, TimeLine
-from .look import ClusterSnapshot
+from .snapshot import ClusterSnapshot
 from .texts import cluster_text, mask_message
 
 REMEMBERED_S = 7 * 86_400
@@ -37,7 +37,7 @@ class IncidentRecord(msgspec.Struct, frozen=True, kw_only=True):
     """An incident under one of its ids, with the history behind it."""
 
     incident: Incident
-    history: account.Incident
+    history: grouping.Incident
     # The periods in which services ran on each node, including those before the incident.
     stays: Sequence[Stay]
 
@@ -55,7 +55,7 @@ def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -
     records: list[IncidentRecord] = []
     history_facts = facts(snapshot.reply, snapshot.ws)
     run_periods = stays(history_facts)
-    for history in reversed(account.incidents(history_facts)):
+    for history in reversed(grouping.incidents(history_facts)):
         if not any(map(is_problem, history.facts)) or (
             history.ends is not None and snapshot.now - history.ends // SECOND >= REMEMBERED_S
         ):
@@ -72,7 +72,7 @@ def incident_records(snapshot: ClusterSnapshot, resources: Sequence[Resource]) -
     return sorted(records, key=lambda record: (-record.incident.began_at, record.incident.id))[:SHOWN_MAX]
 
 
-def _incident(history: account.Incident, name: str, text: Text, node: str, resources: Iterable[str]) -> Incident:
+def _incident(history: grouping.Incident, name: str, text: Text, node: str, resources: Iterable[str]) -> Incident:
     ended_at = None if history.ends is None else history.ends // SECOND
     return Incident(
         id=name,
@@ -84,7 +84,7 @@ def _incident(history: account.Incident, name: str, text: Text, node: str, resou
     )
 
 
-def _node_incidents(snapshot: ClusterSnapshot, history: account.Incident) -> Iterator[Incident]:
+def _node_incidents(snapshot: ClusterSnapshot, history: grouping.Incident) -> Iterator[Incident]:
     """Yield an incident for each node that was lost or fenced."""
     requests = {fence.id: fence for fence in snapshot.reply.fences}
     boots = dict.fromkeys(
@@ -143,7 +143,7 @@ def _text_of_loss(name: str, loss: Loss | None) -> Text:
     return cluster_text("error", "incident-lost", node=name)
 
 
-def _multiple_active_incidents(history: account.Incident) -> Iterator[Incident]:
+def _multiple_active_incidents(history: grouping.Incident) -> Iterator[Incident]:
     """Yield an incident for each service that was found running on several nodes."""
     for fact in {
         primitive_name(fact.resource): fact for fact in history.facts if fact.kind is EntryKind.TWICE
@@ -154,7 +154,7 @@ def _multiple_active_incidents(history: account.Incident) -> Iterator[Incident]:
         yield msgspec.structs.replace(incident, nodes=fact.nodes)
 
 
-def _failure_incidents(history: account.Incident) -> Iterator[Incident]:
+def _failure_incidents(history: grouping.Incident) -> Iterator[Incident]:
     """Yield an incident for each resource failure, except on nodes that were lost or fenced in the same incident."""
     lost = {fact.node for fact in history.facts if fact.kind in (EntryKind.LOST, EntryKind.FENCING)}
     down = {outage.resource for outage in history.down}
@@ -165,7 +165,7 @@ def _failure_incidents(history: account.Incident) -> Iterator[Incident]:
         yield _incident(history, f"{name}-{node}", text, node, (name,))
 
 
-def _failures(history: account.Incident) -> Iterator[Fact]:
+def _failures(history: grouping.Incident) -> Iterator[Fact]:
     return (fact for fact in history.facts if fact.kind is EntryKind.FAILED)
 
 

@@ -1,7 +1,7 @@
 """Builds the console's values for resources: their states, locations and failures, and the explanation of their
 placement.
 
-The state of a resource comes from `quorate.core.doctor.condition`.
+The state of a resource comes from `quorate.core.doctor.resource_state`.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from quorate.core.scheduler.working_set import ResourceVariant
 from quorate.model.sentences import Sentence
 from quorate.tools.explain import causes, text, trials
 from quorate.tools.explain.command import is_held_up
+from quorate.tools.monitor.formatting import rc_text, result_message, status_text
 from quorate.tools.monitor.resources import bundle_parts, display_id, is_bundle_connection, shown_state
 from quorate.tools.monitor.status import ShownFailure as Failed
 from quorate.tools.monitor.status import failures
-from quorate.tools.monitor.words import rc_text, result_message, status_text
 
 from ..values import Failure, NodeReasons, Place, Reason, Resource, Text, Why
-from .look import ClusterSnapshot, parse_cib
+from .snapshot import ClusterSnapshot, parse_cib
 from .texts import cluster_text, explanation_text, manager_text, mask_message, mask_secrets
 
 _KINDS: dict[ResourceVariant, Literal["primitive", "group", "clone", "bundle"]] = {

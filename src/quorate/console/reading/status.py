@@ -34,8 +34,8 @@ from quorate.tools.monitor.status import attributes_of, sorted_nodes
 
 from ..values import Arbiter, Fencing, Level, Link, Node, Status, Text
 from .incidents import incident_records, questions
-from .look import ClusterSnapshot
 from .resources import resources
+from .snapshot import ClusterSnapshot
 from .texts import manager_text, mask_message, mask_secrets
 
 _encoder = msgspec.json.Encoder(order="deterministic")
@@ -106,7 +106,7 @@ def fencing(reply: StatusReply) -> tuple[Fencing, ...]:
     )
 
 
-# The verdict on the cluster's state (`quorate.core.doctor.standing`), converted to the console's texts.
+# The verdict on the cluster's state (`quorate.core.doctor.summary`), converted to the console's texts.
 
 
 # Verdicts whose reason is already given by the manager's own messages, which are shown too.

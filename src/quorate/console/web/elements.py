@@ -8,7 +8,7 @@ from typing import TypeAlias, Union
 
 from lxml import etree
 
-from quorate.model.harmless import UNSEEN
+from quorate.model.escaping import UNSEEN
 
 Element: TypeAlias = "etree._Element"
 Child: TypeAlias = Union[Element, str, None, Iterable["Child"]]

@@ -38,7 +38,7 @@ from quorate.model.messages import protocol
 from quorate.model.state import optional_parts
 from quorate.model.zones import UTC, LocalTime
 
-from .news import (
+from .content import (
     CANCELLED,
     REPORTS,
     AlertRule,
@@ -49,7 +49,7 @@ from .news import (
     resource_values,
     state_after,
 )
-from .news import TIMER as PLANNED_TIMER
+from .content import TIMER as PLANNED_TIMER
 from .questions import TIMER as ASK_TIMER
 from .questions import Questions
 from .queue import Queue

@@ -51,8 +51,8 @@ from quorate.model.arbiters import Arbiter, ArbiterAnswer, Nature, Operation, Qu
 from quorate.model.ids import MILLISECOND, SECOND
 
 from . import lost_node_waits as waits
+from .arbiter_state import POSITIVE, ArbiterState, LoggedVerdict, PendingQuestion, carry_over_states
 from .continuity import Continuity
-from .lines import POSITIVE, ArbiterState, LoggedVerdict, PendingQuestion, carry_over_states
 from .lost_node_waits import NEVER
 
 TIMER = "arbitration-next"

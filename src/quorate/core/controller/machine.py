@@ -37,7 +37,7 @@ from quorate.model import entries
 from quorate.model.cib import options_at, status
 from quorate.model.cib.copies import cleanup_updates, copies, detect_copies, recording_updates
 from quorate.model.cib.private import is_private_on
-from quorate.model.cib.start_rights import has_lower_requirement
+from quorate.model.cib.start_requirements import has_lower_requirement
 from quorate.model.cib.status_marks import ENDS_DOUBT
 from quorate.model.graph import Action, Graph
 from quorate.model.ids import MILLISECOND, SECOND

@@ -17,7 +17,7 @@ from quorate.model.cib import status
 from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import possibly_active
 from quorate.model.cib.remotes import CONNECTION, remote_names
-from quorate.model.cib.start_rights import START_REQUIRES
+from quorate.model.cib.start_requirements import START_REQUIRES
 from quorate.model.graph import Action
 from quorate.model.ids import MILLISECOND
 from quorate.model.sentences import Said, say

@@ -14,17 +14,18 @@ import msgspec
 
 from quorate.model.sentences import Sentence, say
 
-from . import bonds, fencing, live, outages, promises, quorum, services, storage, timing
-from .bonds import databases_with_local_data
-from .condition import TRANSITIONAL_STATES, State, failed_resource_ids, is_serving, state_of
+from . import dependencies as bonds
+from . import fencing, live, outages, promises, quorum, services, storage, timing
+from .cluster_states import NodeState, being_fenced, state_of_node, state_of_remote_node
 from .departure import cost_of_leaving, objection_to_reload, services_lost_by_standby
+from .dependencies import databases_with_local_data
 from .facts import Facts, MachineFacts, MachineProblem, NetworkInterface, Peer, Running, stance_of
 from .findings import Finding, Point, Rank, Severity, format_point, format_point_with_command
 from .live import disk_space_problem, run_directory_problem
 from .next_loss import MemoryShortage, memory_shortages, peak_memory_by_service
-from .seen import NodeState, being_fenced, state_of_node, state_of_remote_node
+from .resource_state import TRANSITIONAL_STATES, State, failed_resource_ids, is_serving, state_of
 from .services import unmonitored_ids
-from .standing import verdict
+from .summary import verdict
 
 __all__ = [
     "CODES",

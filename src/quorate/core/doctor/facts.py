@@ -16,7 +16,7 @@ from quorate.model.arbiters import Nature
 from quorate.model.cib import Cib, options_at
 from quorate.model.fencing.devices import Device, read_devices
 from quorate.model.messages import protocol
-from quorate.model.messages.courier import MachineProblem as MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem as MachineProblem
 from quorate.model.options import DEFAULTS, ClusterOptions
 from quorate.model.promises import COMPATIBLE, failover_ms, has_feeder
 from quorate.model.settings import Settings

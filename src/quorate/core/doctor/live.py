@@ -22,9 +22,9 @@ from quorate.model.state.history import LOST
 from quorate.model.state.run_directory import is_nearly_full
 from quorate.model.words import LANGUAGES, can_localize, in_words, problem_and_remedy
 
+from .cluster_states import being_fenced
 from .facts import Facts, MachineProblem, Running
 from .findings import Finding, Point, Severity, as_sentence, split_remedy
-from .seen import being_fenced
 
 CLOCK_MS_MAX = 2_000  # in addition to the error of the measurement
 FATAL = "cannot-run"

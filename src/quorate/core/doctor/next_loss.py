@@ -30,8 +30,8 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.state.usage import NodeUsage
 from quorate.model.values import INFINITY
 
-from .condition import enabled_members, parts_of
 from .departure import plain_name, set_transient_attribute
+from .resource_state import enabled_members, parts_of
 
 PinReason = Literal["failed", "banned", "unhealthy", "unready", "alone", "apart", "configured"]
 _FAILURES = (Cause.FAIL_COUNT, Cause.FAILURE, Cause.START_FAILURE)

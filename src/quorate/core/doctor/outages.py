@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from quorate.model.cib.copies import copies as copies_of
 from quorate.model.sentences import Said, Sentence, say
 
+from .cluster_states import NO_NODE_REASONS, being_fenced
 from .facts import Facts
 from .findings import Finding, Point, Rank, Severity, format_point
-from .seen import NO_NODE_REASONS, being_fenced
-from .standing import verdict
+from .summary import verdict
 
 # Finding codes, by the code of the verdict's point. The other points have their own findings: nodes, links, arbiters,
 # fencing, moves, and the manager's waits.

@@ -22,7 +22,7 @@ from quorate.model.promises import CLEAN_STOP, FAILOVER_TIME, GRANT_MS, failover
 from quorate.model.sentences import say
 from quorate.model.watchdog_driver import SOFTDOG, seconds
 
-from .bonds import is_database
+from .dependencies import is_database
 from .facts import Facts, Stance, planned_promises, timing_of
 from .fencing import WATCHDOG_LINES, nodes_with_only_bmcs
 from .findings import CONFIGURATION, Finding, Severity

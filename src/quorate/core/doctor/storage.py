@@ -17,7 +17,7 @@ from quorate.model.cib import Cib
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value, written_parameters
 from quorate.model.sentences import say
-from quorate.model.storage_looks import degraded_reason
+from quorate.model.storage_health import degraded_reason
 from quorate.model.storage_sets import ETHMONITOR, MOUNT, NFS_EXPORT, NFS_KEEPER, Port, Storage, Volume, storage_of
 from quorate.model.time import parse_interval_ms
 from quorate.model.values import is_true, parse_digits, score

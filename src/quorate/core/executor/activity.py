@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.events import Situation
-from quorate.model.cib import start_rights
+from quorate.model.cib import start_requirements
 from quorate.model.cib.status import RC_REFUSED
 from quorate.model.entries import AS_STARTED, ActionRequest, HistoryCleared
 
@@ -29,7 +29,7 @@ from .queue import Name
 # enough if the resource has been here since this node last had `take_over`, because no other node can be running it (a
 # restart in place under no-quorum-policy=freeze, or while a lost node is still to be fenced). A fence device is needed
 # to obtain `take_over` in the first place, so it requires less. So does a resource whose `requires` attribute says so
-# (`model/cib/start_rights`).
+# (`model/cib/start_requirements`).
 
 STARTING = frozenset({"start", "migrate_from"})
 ACTIVATING = STARTING | {"promote"}
@@ -70,15 +70,15 @@ class HeldResources:
 
     def refusal_reason(self, request: ActionRequest, name: tuple[str, str]) -> str:
         """Return the reason why the action may not begin now, or "" if it may."""
-        operation, requires = request.operation, request.meta.get(start_rights.START_REQUIRES)
+        operation, requires = request.operation, request.meta.get(start_requirements.START_REQUIRES)
         if operation not in ACTIVATING or self._may_take_over():
             return ""
         if self.situation is None:
             return "this node is in no cluster yet"
         rights = self.situation.rights
-        if requires == start_rights.NOTHING and self.situation.synced:
+        if requires == start_requirements.NOTHING and self.situation.synced:
             return ""
-        if requires == start_rights.QUORUM and (
+        if requires == start_requirements.QUORUM and (
             rights.fence or rights.quorate
         ):  # a remote node never has the right to fence
             return ""

@@ -39,7 +39,7 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.sentences import Sentence, say
 from quorate.model.words import in_words
 
-from . import devices, gaps, news, queue, results
+from . import devices, early_monitors, gaps, queue, results
 from .activity import ACTIVATING, DEACTIVATING, STARTING, Activity, probe_request, stop_request
 from .onset import Onsets
 from .queue import AgentJob, Name, RecurringMonitor, ResourceQueue
@@ -106,7 +106,7 @@ class Executor(ManagerPart):
         # None: the timer is for a delayed job at the head of the queue
         self._timers: dict[str, tuple[Name, RecurringMonitor | None]] = {}
         self._devices = devices.RegisteredDevices()
-        self._early_monitors = news.EarlyMonitors()
+        self._early_monitors = early_monitors.EarlyMonitors()
         self._onsets = Onsets()
         self._gaps = gaps.Gaps(node, self._effects, can_clear=not is_remote)
         self._seen_keys: OrderedDict[str, None] = OrderedDict()
@@ -403,16 +403,18 @@ class Executor(ManagerPart):
 
     def _on_service_event(self, event: ev.ServiceNews, now: int) -> None:
         """Run the monitors early for the services that the event says may have stopped."""
-        for resource_queue in [] if self.is_stopping else list(news.affected_queues(event, self._queues.values())):
+        for resource_queue in (
+            [] if self.is_stopping else list(early_monitors.affected_queues(event, self._queues.values()))
+        ):
             self._onsets.on_event(resource_queue.name, event, now)
-            monitor = news.find_monitor(resource_queue)
+            monitor = early_monitors.find_monitor(resource_queue)
             if monitor is None or (recovery := self._predict_recovery(monitor.request)) == "polled":
                 continue
             self._gaps.open(event, monitor, now)
             if self._gaps.can_monitor_early(monitor.request, recovery) and self._early_monitors.request_early_run(
                 event, resource_queue, monitor, now
             ):
-                self._schedule_monitor(resource_queue, monitor, news.next_run_time(monitor, now))
+                self._schedule_monitor(resource_queue, monitor, early_monitors.next_run_time(monitor, now))
 
     def _on_agent_slow(self, event: ev.AgentSlow, now: int) -> None:
         """Diagnose a slow action and report a new cause. Ignore a run that has finished or been cancelled meanwhile."""
@@ -692,7 +694,7 @@ class Executor(ManagerPart):
 
     def _schedule_next_run(self, resource_queue: ResourceQueue, monitor: RecurringMonitor, now: int) -> None:
         if resource_queue.recurring.get(monitor.slot) is monitor:
-            self._schedule_monitor(resource_queue, monitor, news.next_run_time(monitor, now))
+            self._schedule_monitor(resource_queue, monitor, early_monitors.next_run_time(monitor, now))
 
     def _submit_result(
         self,
@@ -737,7 +739,7 @@ class Executor(ManagerPart):
         is_held = is_early and self._gaps.update_hold(
             request, outcome, self._predict_recovery(request), event.is_recovering, now
         )
-        if not news.accept_result(monitor, is_bad, event.system_stops, is_held):
+        if not early_monitors.accept_result(monitor, is_bad, event.system_stops, is_held):
             return False
         if not is_bad and self._gaps.refutes_failure(request.resource, now):
             return False

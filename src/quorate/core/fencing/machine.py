@@ -46,11 +46,11 @@ from quorate.model.words import in_words
 from . import race
 from .due_requests import DueRequest, Need, action_satisfies, backoff_ns, manual_confirmation, need_of
 from .execution import CONTROLLER, JOB_TIMER, FenceExecution
+from .failover_report import FailoverReporter
 from .last_owners import LastOwners
 from .plan import FenceLevel, choose_executor, levels_for, may_self_fence, total_timeout_ms
 from .race import TIMER as LINKS_TIMER
 from .race import LateOrders, OwnLinks, busy_executors, late_order_deadline
-from .takeover import FailoverReporter
 from .wall import WallTime
 from .watchdog_fencing import relies_on_self_fencing, self_fence_waits
 

@@ -26,7 +26,7 @@ from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.conditions import stop_ms
 from quorate.core.quorum.rights import Electorate
 from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
-from quorate.core.remotes.rights import is_result_acceptable
+from quorate.core.remotes.permissions import is_result_acceptable
 from quorate.core.replication.guard import refusal_element
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
@@ -60,7 +60,7 @@ from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts, restore
 from .router import receivers
 from .settings import AgreedSettings
-from .signs import Signs
+from .signs_of_life import Signs
 from .situation import OptionDates, current_situation
 from .updating import Updating
 from .upkeep import Members, Safety, relies_on_fencing

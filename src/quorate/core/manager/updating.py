@@ -17,8 +17,8 @@ from quorate.core.controller import Controller
 from quorate.core.effects import Output
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.replication.guard import CLIENT
-from quorate.core.update import steps, telling, wishes
-from quorate.core.update.sight import UpdateFacts, collect_facts, updater_results
+from quorate.core.update import requests, status_text, steps
+from quorate.core.update.facts import UpdateFacts, collect_facts, updater_results
 from quorate.model import entries
 from quorate.model.cib.remotes import remote_nodes
 from quorate.model.cib.update_marks import property_set_xml, updates_in
@@ -84,7 +84,7 @@ class Updating(ManagerPart):
         updates = self.updates
         if updates is not None and updates.run is not None and (older_members := self._outdated_members()):
             return say("update.awaits-release", nodes=older_members)
-        return None if updates is None else telling.format_banner(updates)
+        return None if updates is None else status_text.format_banner(updates)
 
     def on_request(self, request: UpdateChange, user: str) -> entries.Change | Said:
         """Return the log entry for a user's update command, or the reason to refuse it.
@@ -104,7 +104,7 @@ class Updating(ManagerPart):
             return self._change(request.request, None)
         if updates is None or older_members:
             return say("update.too-old", nodes=older_members or (self._cluster.node,))
-        after = wishes.apply_request(updates, request, self._facts(is_idle=True), user)
+        after = requests.apply_request(updates, request, self._facts(is_idle=True), user)
         return self._change(request.request, after) if isinstance(after, Updates) else after
 
     def handle(self, event: ev.Routed, moment: ClusterMoment) -> Sequence[Output]:
@@ -246,4 +246,4 @@ class Updating(ManagerPart):
         severity, code = _REPORTS.get(run.step, ("notice", "update-step"))
         if run.step is UpdateStep.FETCHING:
             code = "update-begun"
-        return [fx.Report(severity=severity, code=code, fields={"text": in_words(telling.format_status(run))})]
+        return [fx.Report(severity=severity, code=code, fields={"text": in_words(status_text.format_status(run))})]

@@ -42,7 +42,7 @@ from quorate.model.words import in_words
 
 from .cluster import KnownCluster
 from .engine_restarts import EngineRestarts
-from .signs import Sign, Signs
+from .signs_of_life import Sign, Signs
 
 
 class Awaited(msgspec.Struct, frozen=True, kw_only=True):

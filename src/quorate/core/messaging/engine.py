@@ -24,7 +24,6 @@ from quorate.core.membership.links import FailureDetector, LinkChange, Peer, Pee
 from quorate.core.membership.neighbourhood import Neighbourhood
 from quorate.core.messaging import mtu_probes
 from quorate.core.messaging.changeover import Changeover
-from quorate.core.messaging.conversation import OrderedDelivery
 from quorate.core.messaging.interface import (
     CarrierChanged,
     Effect,
@@ -40,6 +39,7 @@ from quorate.core.messaging.interface import (
     StopRequested,
     TimerFired,
 )
+from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.core.messaging.renewals import HeartbeatRenewals
 from quorate.core.messaging.rounds import TOGETHER_NS, ViewChanges

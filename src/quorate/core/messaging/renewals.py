@@ -14,7 +14,7 @@ from quorate.model.engine import wire
 from quorate.model.ids import ViewId
 from quorate.model.promises import Renewals
 
-from .conversation import OrderedDelivery
+from .ordered_delivery import OrderedDelivery
 
 
 class HeartbeatRenewals:

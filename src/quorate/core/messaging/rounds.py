@@ -31,7 +31,7 @@ from quorate.core.membership.conclusion import conclude_round
 from quorate.core.membership.configuration import EngineConfiguration
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.neighbourhood import Neighbourhood
-from quorate.core.messaging.conversation import OrderedDelivery
+from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.outbox import Outbox
 from quorate.model.engine import wire
 from quorate.model.ids import SECOND, NodeId

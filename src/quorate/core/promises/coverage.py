@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
-from quorate.model.cib import Cib, start_rights
+from quorate.model.cib import Cib, start_requirements
 from quorate.model.entries import ActionRequest
 
 
@@ -14,7 +14,7 @@ def needs_quorum(meta: Mapping[str, str]) -> bool:
     """Return False for the start of a resource with `requires=nothing`. It may run anywhere at any time, so no node is
     reset because of it.
     """
-    return meta.get(start_rights.START_REQUIRES) != start_rights.NOTHING
+    return meta.get(start_requirements.START_REQUIRES) != start_requirements.NOTHING
 
 
 def covered_services(cib: Cib, starts: Iterable[ActionRequest]) -> Iterator[str]:
@@ -24,6 +24,6 @@ def covered_services(cib: Cib, starts: Iterable[ActionRequest]) -> Iterator[str]
     """
     for request in starts:
         if request.agent_class != "stonith" and (
-            needs_quorum(request.meta) or not start_rights.requires_nothing(cib, request.resource)
+            needs_quorum(request.meta) or not start_requirements.requires_nothing(cib, request.resource)
         ):
             yield request.resource

@@ -16,32 +16,23 @@ from quorate.core import attributes
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core import parts as core_parts
+from quorate.core.alerts import content as alerts_news
 from quorate.core.alerts import machine as alerts_machine
-from quorate.core.alerts import news as alerts_news
 from quorate.core.alerts import questions as alerts_questions
 from quorate.core.alerts import queue as alerts_queue
-from quorate.core.arbitration import continuity, lines
+from quorate.core.arbitration import arbiter_state, continuity
 from quorate.core.arbitration import machine as arbitration_machine
 from quorate.core.controller import absence, backoff, firing, scheduler_runs, transition
 from quorate.core.controller import machine as controller_machine
 from quorate.core.controller import requests as controller_requests
 from quorate.core.executor import activity, results
 from quorate.core.executor import devices as executor_devices
+from quorate.core.executor import early_monitors as executor_news
 from quorate.core.executor import gaps as executor_gaps
 from quorate.core.executor import machine as executor_machine
-from quorate.core.executor import news as executor_news
 from quorate.core.executor import onset as executor_onset
 from quorate.core.executor import queue as executor_queue
-from quorate.core.fencing import (
-    due_requests,
-    execution,
-    last_owners,
-    plan,
-    race,
-    takeover,
-    turns,
-    wall,
-)
+from quorate.core.fencing import due_requests, execution, failover_report, last_owners, plan, race, turns, wall
 from quorate.core.fencing import machine as fencing_machine
 from quorate.core.manager import (
     arbitration_inputs,
@@ -59,7 +50,7 @@ from quorate.core.manager import (
     own_promise,
     promise_records,
     restart_facts,
-    signs,
+    signs_of_life,
     situation,
     updating,
     upkeep,
@@ -67,7 +58,7 @@ from quorate.core.manager import (
     watchdog_waits,
 )
 from quorate.core.manager import machine as manager_machine
-from quorate.core.manager.clients import doubts, fence_requests, open_requests, queries, status_page, writes
+from quorate.core.manager.clients import fence_requests, liveness_checks, open_requests, queries, status_page, writes
 from quorate.core.manager.clients import questions as clients_questions
 from quorate.core.manager.clients import requests as clients_requests
 from quorate.core.manager.clients import waits as clients_waits
@@ -75,7 +66,7 @@ from quorate.core.manager.settings import clients, files, steps, switching
 from quorate.core.manager.settings import machine as settings_machine
 from quorate.core.promises import table as promise_table
 from quorate.core.quorum import conditions, rights
-from quorate.core.remotes import absent, hosts
+from quorate.core.remotes import hosts, offline
 from quorate.core.replication import commits, establish, notices, outbox, replica, saving, state
 from quorate.core.replication import machine as replication_machine
 from quorate.model import (
@@ -122,7 +113,7 @@ class StructFields:
 # Sorted by tag. The settings are here too, because the console's proof worker reads those of the last release.
 CLASSES: dict[str, type] = {
     "absence": absence.Absence,
-    "absent": absent.OfflineRemotePoller,
+    "absent": offline.OfflineRemotePoller,
     "absent-node-facts": restart_facts._Absent,
     "ack": entries.Ack,
     "acknowledgements": commits.Acknowledgements,
@@ -160,11 +151,11 @@ CLASSES: dict[str, type] = {
     "arbiter-answer": arbiters.ArbiterAnswer,
     "arbiter-answered": ev.ArbiterAnswered,
     "arbiter-grant": entries.ArbiterGrant,
-    "arbiter-line": lines.ArbiterState,
+    "arbiter-line": arbiter_state.ArbiterState,
     "arbiter-option-form": arbiters.Form,
     "arbiter-question": arbiters.Question,
     "arbiter-state": protocol.ArbiterState,
-    "arbiter-word": lines.LoggedVerdict,
+    "arbiter-word": arbiter_state.LoggedVerdict,
     "arbiters-query": protocol.ArbitersQuery,
     "arbitration": arbitration_machine.Arbitration,
     "arbitration-facts": arbitration_machine.ArbitrationFacts,
@@ -180,7 +171,7 @@ CLASSES: dict[str, type] = {
     "attributes": attributes.Attributes,
     "awaited": waiting_for.Awaited,
     "awaiting-metadata": results.AwaitingMetadata,
-    "away": absent.OfflineRemote,
+    "away": offline.OfflineRemote,
     "backoff": backoff.Backoff,
     "begin": remote.Begin,
     "block-device": agents_waits.BlockDevice,
@@ -212,7 +203,7 @@ CLASSES: dict[str, type] = {
     "diagnosis": group.Diagnosis,
     "disk-writes": saving.DiskWrites,
     "doubt": reading.Doubt,
-    "doubts": doubts.LivenessChecks,
+    "doubts": liveness_checks.LivenessChecks,
     "drained": ev.Drained,
     "due-request": due_requests.DueRequest,
     "early-check": executor_queue.EarlyCheck,
@@ -262,7 +253,7 @@ CLASSES: dict[str, type] = {
     "handled": ev.Handled,
     "hang-up": fx.HangUp,
     "heartbeat-refused": ev.HeartbeatRefused,
-    "held-request": doubts._HeldRequest,
+    "held-request": liveness_checks._HeldRequest,
     "hello": entries.Hello,
     "here": remote.Here,
     "history-cleared": entries.HistoryCleared,
@@ -342,7 +333,7 @@ CLASSES: dict[str, type] = {
     "part": entries.Part,
     "peer-lapsed": entries.PeerLapsed,
     "pending-event": executor_onset.PendingEvent,
-    "pending-question": lines.PendingQuestion,
+    "pending-question": arbiter_state.PendingQuestion,
     "planned": alerts_news.PlannedOutages,
     "poke": remote.Poke,
     "position": entries.Position,
@@ -429,7 +420,7 @@ CLASSES: dict[str, type] = {
     "shutdown": protocol.Shutdown,
     "shutdown-asked": entries.ShutdownAsked,
     "shutdown-done": entries.ShutdownDone,
-    "signs": signs.Signs,
+    "signs": signs_of_life.Signs,
     "situation": ev.Situation,
     "situation-changed": ev.SituationChanged,
     "slot": commits.Slot,
@@ -460,9 +451,9 @@ CLASSES: dict[str, type] = {
     "taken-ticket-order": writes._Withdrawal,
     "takeover-asked": protocol.TakeoverAsked,
     "takeover-question": alerts.TakeoverQuestion,
-    "takeover-story": takeover.FailoverTimeline,
+    "takeover-story": failover_report.FailoverTimeline,
     "takeover-word": entries.TakeoverWord,
-    "takeovers": takeover.FailoverReporter,
+    "takeovers": failover_report.FailoverReporter,
     "tell-feeder": fx.TellFeeder,
     "ticket-orders": writes.TicketCommands,
     "timer-fired": ev.TimerFired,

@@ -1,13 +1,13 @@
 """Remote nodes: machines that run services but are not cluster members, as with Pacemaker Remote.
 
-`hosts` is the cluster's end of a connection, and `node` is the remote machine's end. `absent` polls offline remote
-nodes. `rights` limits what a remote node may request.
+`hosts` is the cluster's end of a connection, and `node` is the remote machine's end. `offline` polls offline remote
+nodes. `permissions` limits what a remote node may request.
 """
 
 from __future__ import annotations
 
-from .absent import OfflineRemotePoller
 from .hosts import RemoteHosts
 from .node import RemoteNode
+from .offline import OfflineRemotePoller
 
 __all__ = ["OfflineRemotePoller", "RemoteHosts", "RemoteNode"]

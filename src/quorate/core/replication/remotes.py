@@ -76,7 +76,7 @@ def record_disconnect(state: ReplicatedState, result: ActionResult, *, keeps_shu
     """Record that a connection was stopped. Unless another node has the connection, the remote node is offline and its
     shutdown request is cleared.
 
-    With `keeps_shutdown_request`, the request stays until the remote node answers again (`core/remotes/absent`), so
+    With `keeps_shutdown_request`, the request stays until the remote node answers again (`core/remotes/offline`), so
     that no node makes futile attempts to connect. A guest node does not need this: if its connection fails, its virtual
     machine is restarted.
     """

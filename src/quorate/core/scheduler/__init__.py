@@ -17,7 +17,7 @@ from .working_set import WorkingSet
 from .working_set.reasons import Ledger
 
 if TYPE_CHECKING:
-    from .facts.under_way import OperationKey
+    from .facts.in_flight import OperationKey
     from .graph.futility import Bans
     from .pipeline import Schedule
     from .placement.doubts import Holds
@@ -55,7 +55,7 @@ def schedule(
 
     With `explained`, the cause of each score change is recorded in the working set's ledger.
     """
-    from .actions.under_way import lasting_activations
+    from .actions.in_flight import lasting_activations
     from .graph.futility import futile_placements
     from .pipeline import run
     from .placement.doubts import tightened_holds

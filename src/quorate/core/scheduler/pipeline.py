@@ -9,7 +9,7 @@ import msgspec
 
 from quorate.model.graph import Graph
 
-from .actions import under_way
+from .actions import in_flight
 from .actions.collectives import (
     bundle_flags,
     clone_flags,
@@ -106,13 +106,13 @@ def run(ws: WorkingSet) -> Schedule:
     mark_refused(ws)
     check_history(ws)
     assign_resources(ws)
-    under_way.take_back_in_flight(ws)
+    in_flight.take_back_in_flight(ws)
     schedule_actions(ws)
     order_connection_actions(ws)
     schedule_fencing_and_shutdowns(ws)
     apply_orderings(ws)
-    under_way.adopt_in_flight(ws)
-    graph = under_way.mark_adopted(ws, build_graph(ws))
+    in_flight.adopt_in_flight(ws)
+    graph = in_flight.mark_adopted(ws, build_graph(ws))
     return Schedule(
         graph=graph,
         scores=ws.score_lines or [],

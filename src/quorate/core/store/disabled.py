@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorate.model.store.between import ClaimReleased, ReleaseClaim, StoreHello
 from quorate.model.store.entries import REQUEST_BYTES_MAX, RULES, Image, ReplicaSet
+from quorate.model.store.peer_messages import ClaimReleased, ReleaseClaim, StoreHello
 from quorate.model.store.requests import Claim, Claimed, Refused, Release, Request, Unavailable
 from quorate.model.store.won import DISABLED
 

@@ -7,8 +7,8 @@ from typing import Union
 import msgspec
 
 from quorate.model.store import entries
-from quorate.model.store.between import Message
 from quorate.model.store.entries import Event
+from quorate.model.store.peer_messages import Message
 from quorate.model.store.requests import Reply
 
 
@@ -35,7 +35,7 @@ class Replace(msgspec.Struct, frozen=True):
 
 
 class SetMark(msgspec.Struct, frozen=True):
-    """Write the `UnbrokenMark` (see `crew`) to the run directory before executing the next effect. None deletes the
+    """Write the `UnbrokenMark` (see `replica_set`) to the run directory before executing the next effect. None deletes the
     mark.
     """
 

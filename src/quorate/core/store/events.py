@@ -6,7 +6,7 @@ from typing import Union
 
 import msgspec
 
-from quorate.model.store.between import Message, View
+from quorate.model.store.peer_messages import Message, View
 from quorate.model.store.requests import Request
 
 

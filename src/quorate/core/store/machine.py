@@ -23,9 +23,8 @@ import enum
 import msgspec
 
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store import between
+from quorate.model.store import peer_messages
 from quorate.model.store.backup import persistent_values
-from quorate.model.store.between import PIECE_BYTES, Have, HaveUpTo, ImagePiece, Proposed, StoreHello, Take
 from quorate.model.store.entries import (
     LEASES_MAX,
     RULES,
@@ -40,8 +39,10 @@ from quorate.model.store.entries import (
     encode,
 )
 from quorate.model.store.entries import encode as encode_image
+from quorate.model.store.peer_messages import PIECE_BYTES, Have, HaveUpTo, ImagePiece, Proposed, StoreHello, Take
 
-from . import claims, crew
+from . import claims
+from . import replica_set as crew
 from .clients import PendingChange, StoreClients
 from .effects import Changed, Effect, KeepValues, Note, Rejoin, Send, SetMark, StateReplaced
 from .events import (
@@ -115,7 +116,7 @@ class Store:
         self._manager_saw_peer_boot = False
         self._knows_commits = False  # The commit position is not stored on disk.
         self._seed = seed
-        self._view: between.View = ()
+        self._view: peer_messages.View = ()
         self._is_both = False  # The view contains both nodes.
         self._is_fork = False  # Both nodes have continued alone (split brain).
         self._hellos: dict[str, StoreHello] = {}
@@ -320,7 +321,7 @@ class Store:
     def _disk_pair(self) -> tuple[str, ...]:
         return crew.disk_pair(self._hellos[self.node], self._hellos[self.other])
 
-    def _on_message(self, message: between.Message, is_own: bool, now: int) -> None:
+    def _on_message(self, message: peer_messages.Message, is_own: bool, now: int) -> None:
         if (
             self.is_aside
             and message.view == self._view
@@ -328,7 +329,7 @@ class Store:
             and self.disk not in message.crew.disks
         ):
             self.is_released = True
-        if isinstance(message, between.ReleaseClaim) and message.view == self._view:
+        if isinstance(message, peer_messages.ReleaseClaim) and message.view == self._view:
             self._on_release(message, now)
         if message.view != self._view or self.mode not in (Mode.MEETING, Mode.BOTH):
             if is_own and isinstance(message, Proposed):
@@ -358,7 +359,7 @@ class Store:
             case HaveUpTo() if not is_own:
                 self._peer_saved = message.length
                 self._commit(min(self._peer_saved, self.log.saved))
-            case between.Aside() if not is_own:
+            case peer_messages.Aside() if not is_own:
                 self._on_peer_stepped_aside(now)
             case _:
                 pass
@@ -485,7 +486,7 @@ class Store:
         self.mode, self._lost_since = Mode.WAITS, now
         self._set_unbroken(self.is_unbroken)
 
-    def _on_release(self, message: between.ReleaseClaim, now: int) -> None:
+    def _on_release(self, message: peer_messages.ReleaseClaim, now: int) -> None:
         """Delete a claim for the other node, whose store is disabled. If that is not possible now, the holder will
         retry.
         """
@@ -510,7 +511,9 @@ class Store:
             if row is None or row.value != value:
                 del self._releases[name, holder]
                 node = claims.claim_reply(name, row, is_mine=False).node
-                self._effects.append(Send(between.ClaimReleased(view=self._view, name=name, holder=holder, node=node)))
+                self._effects.append(
+                    Send(peer_messages.ClaimReleased(view=self._view, name=name, holder=holder, node=node))
+                )
 
     def _may_step_aside(self) -> bool:
         """Return whether the other node would receive the message, and can have everything that this disk has."""
@@ -524,7 +527,7 @@ class Store:
         self._set_unbroken(False)
         if self._owes_hello:
             self._send_hello()
-        self._effects.append(Send(between.Aside(view=self._view)))
+        self._effects.append(Send(peer_messages.Aside(view=self._view)))
         self._note("warning", "aside", cause=reason)
 
     def _set_unbroken(self, is_unbroken: bool) -> None:

@@ -34,7 +34,7 @@ from quorate.model.update import (
     has_work,
 )
 
-from .sight import UpdateFacts
+from .facts import UpdateFacts
 
 ANSWER_TIMEOUT_S = 90  # An updater polls every few seconds.
 PLAN_TIMEOUT_S = 1800  # A plan that has not been confirmed by then is dropped.

@@ -37,7 +37,6 @@ from . import agents_log, bundle_keys
 from .agents_log import AgentsLog
 from .environment import shared_environment
 from .ledger import MARK, Ledger, Orphan
-from .looks import SampleTarget, SlowActions
 from .plans import (
     OCF_ERROR,
     OCF_NOT_CONFIGURED,
@@ -58,6 +57,7 @@ from .plans import (
 )
 from .process import Exit, RunningProcess, SpawnError, keep_descriptors_private, spawn_error
 from .residents import Residents
+from .sampling import SampleTarget, SlowActions
 from .settings import AgentSettings
 from .shutdown import Shutdown
 from .systemd import Systemd, has_systemd, unit_exists

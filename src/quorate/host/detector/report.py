@@ -8,7 +8,7 @@ import json
 from collections.abc import Sequence
 
 from quorate.core.detector import Judgement, Observation, PluginState, Truth, holders, worst
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.words import in_words
 
 STATE_LABELS = {

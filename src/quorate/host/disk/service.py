@@ -35,9 +35,9 @@ import msgspec
 from quorate.base import frames
 from quorate.core.arbitration import disk, disk_format, disk_timing
 from quorate.host import clock, keys, places, realtime, run_reserve, sockets
-from quorate.host.ending import COMMAND_MS, at_once, end_node
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
+from quorate.host.self_fencing import COMMAND_MS, at_once, end_node
 from quorate.host.sockets.admission import is_allowed
 from quorate.host.sockets.half_sent import Deadlines
 from quorate.host.spare import WAIT, wait_for_go

@@ -1,7 +1,7 @@
 """Collects signs of life from nodes that are not in the cluster, such as an echo reply or a refused heartbeat.
 
 While a node is offline, its addresses are pinged about every two seconds, and the engine's reports about its packets
-and links are recorded. The signs are published to all members as a node attribute (`core/manager/signs`). Nothing is
+and links are recorded. The signs are published to all members as a node attribute (`core/manager/signs_of_life`). Nothing is
 decided here.
 """
 
@@ -15,7 +15,7 @@ from ipaddress import ip_address
 
 from quorate.core import events
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs, kind_of
+from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs, kind_of
 from quorate.host import clock
 from quorate.host.probes import ProbeError, echo, only_icmp6
 from quorate.model.engine import group

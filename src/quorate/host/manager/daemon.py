@@ -37,11 +37,11 @@ from quorate.core.manager.settings.meeting import Meeting
 from quorate.host import clock, last_exit, places, realtime
 from quorate.host.alerts.service import AlertService
 from quorate.host.arbiters.arbiter_client import ArbiterClient, surroundings
-from quorate.host.ending import at_once, end_node
 from quorate.host.ipc import IpcServer
 from quorate.host.kept_settings import SUPERSEDED, load_agreed, load_engine_switch, matches_agreed, node_settings
 from quorate.host.log import Log
 from quorate.host.optional_parts import Guards
+from quorate.host.self_fencing import at_once, end_node
 from quorate.host.stamp import STAMP_EVERY_NS, BusyHeartbeat, StampWriter
 from quorate.host.stop_signals import STOPS, StopSignals
 from quorate.host.timers import Timers
@@ -60,15 +60,15 @@ from .absent_nodes import AbsentNodeWatch, Refusals
 from .disabled_parts import DisabledPartsReport
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
-from .experience import AgentTimes, FencingRecord
 from .feeder_client import FeederClient
-from .following import SettingsFollower
 from .inbox import Inbox, remote_requester
 from .link_watch import LinkFaultsReport, LinkWatch, NetworkProblems
 from .own_attributes import DiskGuardCheck, LeftRunningReport, LocalCheck, LostChangesCheck, UsageLook, WatchdogCheck
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
+from .settings_follower import SettingsFollower
+from .statistics_files import AgentTimes, FencingRecord
 from .storage import Storage, StorageError
 from .writer import History, StateStore, Writer
 

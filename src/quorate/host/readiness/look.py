@@ -22,7 +22,7 @@ from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.values import boolean
 
-from . import machine, network, packages, permissions, stage
+from . import machine, network, packages, permissions, sandboxed_tests
 from .paths import Contents, Reach, all_facts, facts, is_below, kind_of, parent_directory_facts, text_of
 
 _PROGRAMS_MAX = 20
@@ -105,7 +105,7 @@ def _service_report(request: Look, candidate: Candidate, contents: Contents, nod
         node_facts.packages, local_files, [*programs, *((candidate.program,) if candidate.program else ())]
     )
     libraries: list[str] = []
-    results = list(stage.library_facts(candidate, programs, libraries))
+    results = list(sandboxed_tests.library_facts(candidate, programs, libraries))
     texts = [*reach.texts.values()]
     owners = dict.fromkeys(fact.value for fact in collected if fact.kind == "owner")
     users = permissions.named_users(parameters, texts)
@@ -125,7 +125,7 @@ def _service_report(request: Look, candidate: Candidate, contents: Contents, nod
     if candidate.standard in ("systemd", "service"):
         collected += machine.unit(candidate.agent)
     elif request.with_agents and candidate.standard == "ocf" and candidate.program:
-        results += stage.facts(request, candidate, reach, (*programs, *libraries))
+        results += sandboxed_tests.facts(request, candidate, reach, (*programs, *libraries))
     collected += (result for result in results if isinstance(result, Fact))
     unseen += (result for result in results if not isinstance(result, Fact))
     collected += (

@@ -17,7 +17,7 @@ from typing import Any
 
 from quorate.base import kernel
 
-from . import places, sockets, tasks
+from . import files, sockets, tasks
 from .tasks import DESCRIPTOR, POLLS
 
 SAMPLE_COUNT = 8
@@ -65,7 +65,7 @@ class WaitSampler:
         self._operation: set[int] = set()
         self._service_pids: set[int] = set()
         self._linked: dict[int, None] = {}  # An ordered set of the processes that sampled processes wait for.
-        self._mounts: dict[int, list[places.Mount]] = {}
+        self._mounts: dict[int, list[files.Mount]] = {}
         self._count = 0
 
     def take_sample(self) -> None:
@@ -100,11 +100,11 @@ class WaitSampler:
         process.states += sample.state
         process.samples.append(sample)
         if sample.state == "D":
-            file, mount = places.awaited_file(pid, sample)
+            file, mount = files.awaited_file(pid, sample)
             process.files.append(
                 (
                     file,
-                    places.file_system_facts(file, mount, self._cached_mounts(pid)) if file.startswith("/") else None,
+                    files.file_system_facts(file, mount, self._cached_mounts(pid)) if file.startswith("/") else None,
                 )
             )
         elif (is_same or sample.call in _SLEEPS) and (
@@ -113,9 +113,9 @@ class WaitSampler:
             process.wait, process.wait_details = sample.wait, self._wait_details(pid, sample)
         return True
 
-    def _cached_mounts(self, pid: int) -> list[places.Mount]:
+    def _cached_mounts(self, pid: int) -> list[files.Mount]:
         if pid not in self._mounts:
-            self._mounts[pid] = places.mounts(pid)
+            self._mounts[pid] = files.mounts(pid)
         return self._mounts[pid]
 
     def _wait_details(self, pid: int, sample: tasks.ThreadSample) -> dict[str, Any]:
@@ -125,10 +125,10 @@ class WaitSampler:
         details: dict[str, Any] = {}
         if sample.call in _SLEEPS:
             details["sleeps_s"] = _sleep_duration_s(pid, sample)
-        elif places.is_lock_wait(sample):
+        elif files.is_lock_wait(sample):
             details |= {
                 "is_lock": True,
-                "holders": [[holder, tasks.name(holder)] for holder in places.lock_holders(pid, sample)],
+                "holders": [[holder, tasks.name(holder)] for holder in files.lock_holders(pid, sample)],
             }
         elif sample.call in ("wait4", "waitid"):
             child_pid = sample.arguments[0 if sample.call == "wait4" else 1] % (1 << 32)
@@ -139,10 +139,10 @@ class WaitSampler:
         elif pid not in self._service_pids or sample.call not in POLLS:
             details |= self._descriptor_details(pid, sample)
         if sample.call not in POLLS and "sockets" not in details and "ends" not in details:
-            file, mount = places.awaited_file(pid, sample)
+            file, mount = files.awaited_file(pid, sample)
             details |= {
                 "file": file,
-                "place": places.file_system_facts(file, mount, self._cached_mounts(pid))
+                "place": files.file_system_facts(file, mount, self._cached_mounts(pid))
                 if file.startswith("/")
                 else None,
             }
@@ -199,7 +199,7 @@ class WaitSampler:
             [listener] if listener and listener != pid and tasks.stat(listener) else []
         )
         if not owners and inodes:
-            owners = sockets.owners(inodes, places.all_processes(limit=2000))
+            owners = sockets.owners(inodes, files.all_processes(limit=2000))
         return self._follow(owners)
 
     def _follow(self, pids: list[int]) -> list[int]:
@@ -216,13 +216,13 @@ class WaitSampler:
         """Return the result of all samples. `before` holds the I/O counters of the block devices from before the first
         sample.
         """
-        after = places.completed_requests()
+        after = files.completed_requests()
         processes = [
             self._process_facts(process) for process in self._processes.values() if self._is_of_interest(process)
         ]
         numbers = {entry["place"]["device"] for entry in processes if entry.get("place")}
         devices = {
-            number: device for number in numbers if (device := places.device_facts(number, before, after)) is not None
+            number: device for number in numbers if (device := files.device_facts(number, before, after)) is not None
         }
         sleepers = [entry["pid"] for entry in processes if "sleeps_s" in entry or "-" in entry["states"]]
         return {
@@ -230,7 +230,7 @@ class WaitSampler:
             "window_ms": window_ms,
             "processes": processes,
             "devices": devices,
-            "full": places.full_file_systems([self._main_pid, *sleepers[:3], *sorted(self._service_pids)[:20]]),
+            "full": files.full_file_systems([self._main_pid, *sleepers[:3], *sorted(self._service_pids)[:20]]),
             "answered_ms": sockets.last_reply_age_ms(sorted(self._service_pids), sorted(self._operation)),
         }
 
@@ -313,7 +313,7 @@ def _is_frozen(pid: int) -> bool:
 
 
 def _cgroup2_mount_point() -> str:
-    return next((mount.point for mount in places.mounts(os.getpid()) if mount.type == "cgroup2"), "/sys/fs/cgroup")
+    return next((mount.point for mount in files.mounts(os.getpid()) if mount.type == "cgroup2"), "/sys/fs/cgroup")
 
 
 def _has_waiting_title(process: SampledProcess) -> bool:
@@ -340,7 +340,7 @@ def main(arguments: list[str]) -> None:
     sampler = WaitSampler(
         int(main_pid), cgroup, [int(field) for field in service.split()], has_holder=holder_flag == "kept"
     )
-    before, started_at = places.completed_requests(), tasks.now_s()
+    before, started_at = files.completed_requests(), tasks.now_s()
     pause = int(window) / 1000 / (SAMPLE_COUNT - 1)
     for number in range(SAMPLE_COUNT):
         time.sleep(max(0.0, started_at + number * pause - tasks.now_s()))

@@ -5,5 +5,5 @@ A volume export (a "front" in device, agent and command names) is the device bet
 
 `requests` defines what agents send. `system` accesses files and runs commands, and is replaced in tests; it uses
 `mapper` and `discovery`. `device`, `export` and `borrowing` each handle one part of the kernel. `operations` implements
-the steps of an export, `front` drives them, and `keeper` is the process itself.
+the steps of an export, `driver` drives them, and `keeper` is the process itself.
 """

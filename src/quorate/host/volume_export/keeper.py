@@ -43,7 +43,7 @@ from quorate.model.settings import (
     parser,  # noqa: F401
 )
 
-from .front import ConnectionMonitor, ExportDriver, KernelProbe
+from .driver import ConnectionMonitor, ExportDriver, KernelProbe
 from .operations import Kernel, Operations
 from .requests import (
     CLIENT_PORT,

@@ -28,9 +28,9 @@ from quorate.core.arbitration import disk_timing
 from quorate.core.promises.feeding import URGENT_CHECK_NS, Enforcer, Verdict
 from quorate.host import clock, places, realtime
 from quorate.host.disk.service import stamp_of
-from quorate.host.ending import at_once, end_node
 from quorate.host.kept_settings import node_settings
 from quorate.host.log import Log
+from quorate.host.self_fencing import at_once, end_node
 from quorate.host.shared_record import RecordReader, RecordWriter
 from quorate.host.spare import WAIT
 from quorate.host.stamp import StampReader, StampWriter, watchdog_stamp_of

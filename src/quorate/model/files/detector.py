@@ -15,7 +15,7 @@ import msgspec
 from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import say
 
-from . import mistakes
+from . import problems
 from . import toml as toml_file
 
 FILE_DEFAULT = "/etc/quorate/detect.toml"
@@ -109,7 +109,7 @@ def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield ("alarm",), say("detector.no-path", value=file.alarm[0]), say("detector.begin-without-shell")
     names: set[str] = set()
     for number, node in enumerate(file.nodes):
-        key_path: mistakes.Path = ("nodes", number)
+        key_path: problems.Path = ("nodes", number)
         if not NAME_PATTERN.fullmatch(node.name):
             yield (*key_path, "name"), say("detector.no-name", value=node.name), say("detector.use-letters")
         if node.name in names:
@@ -135,7 +135,7 @@ def _validate(file: DetectorFile) -> Iterator[toml_file.Finding]:
         yield (), say("detector.nothing"), say("detector.add-something")
 
 
-def _validate_node(node: WatchedNode, key_path: mistakes.Path) -> Iterator[toml_file.Finding]:
+def _validate_node(node: WatchedNode, key_path: problems.Path) -> Iterator[toml_file.Finding]:
     if not _is_address(node.address):
         yield (*key_path, "address"), say("detector.no-address", value=node.address), say("detector.write-address")
     for mac in node.macs:
@@ -143,7 +143,7 @@ def _validate_node(node: WatchedNode, key_path: mistakes.Path) -> Iterator[toml_
             yield (*key_path, "macs"), say("detector.no-mac", value=mac), say("detector.write-mac")
     services: set[str] = set()
     for number, service in enumerate(node.services):
-        item_path: mistakes.Path = (*key_path, "services", number)
+        item_path: problems.Path = (*key_path, "services", number)
         if service.name in services:
             yield (*item_path, "name"), say("detector.twice", name=service.name), say("detector.own-service-name")
         services.add(service.name)

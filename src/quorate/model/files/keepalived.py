@@ -21,7 +21,7 @@ from ipaddress import ip_interface
 
 import msgspec
 
-from quorate.model.harmless import invisible_names
+from quorate.model.escaping import invisible_names
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Sentence, say
 

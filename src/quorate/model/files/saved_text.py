@@ -10,7 +10,7 @@ from __future__ import annotations
 import codecs
 import re
 
-from quorate.model.harmless import visible
+from quorate.model.escaping import visible
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import say
 from quorate.model.words import SaidError

@@ -17,12 +17,12 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import inspect
 
-from quorate.model.files.mistakes import Mistake, SettingsError
+from quorate.model.files.problems import Mistake, SettingsError
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
 
 from . import saved_text
-from .mistakes import Path, key_text, line_of, lines_of
+from .problems import Path, key_text, line_of, lines_of
 
 FILE_BYTES_MAX = saved_text.CONFIGURATION_BYTES_MAX
 ERRORS_MAX = 100  # A file of the maximum size can have so many errors that listing them takes seconds.

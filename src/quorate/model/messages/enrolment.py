@@ -19,7 +19,7 @@ from typing import Final, Union
 import msgspec
 
 from quorate.model.decoding import decoded
-from quorate.model.files.mistakes import lines_of
+from quorate.model.files.problems import lines_of
 from quorate.model.sentences import say
 from quorate.model.settings import FILE_BYTES_MAX, SerialLink, Settings
 from quorate.model.words import SaidError

@@ -22,8 +22,8 @@ import msgspec
 
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.files import saved_text
-from quorate.model.files.mistakes import Mistake as Mistake
-from quorate.model.files.mistakes import SettingsError as SettingsError
+from quorate.model.files.problems import Mistake as Mistake
+from quorate.model.files.problems import SettingsError as SettingsError
 from quorate.model.node_names import NAME_PATTERN as NAME_PATTERN
 from quorate.model.sentences import Sentence, say, with_remedy
 from quorate.model.shared_settings import SharedSettings, non_default_values

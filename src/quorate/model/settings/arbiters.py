@@ -10,7 +10,7 @@ from abc import ABC, abstractmethod
 from typing import Any
 
 from quorate.model.arbiters import ARBITERS_MAX, NATURES, Arbiter, Nature, kinds_of, option_errors
-from quorate.model.files.mistakes import Path
+from quorate.model.files.problems import Path
 from quorate.model.sentences import Said, say
 
 

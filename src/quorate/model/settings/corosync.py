@@ -22,7 +22,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 import msgspec
 
-from quorate.model.harmless import invisible_names
+from quorate.model.escaping import invisible_names
 from quorate.model.sentences import Said, Sentence, say, with_remedy
 from quorate.model.settings import SerialLink, Settings, UdpLink
 from quorate.model.words import SaidError, in_words

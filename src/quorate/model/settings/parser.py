@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from quorate.model.files.mistakes import Mistake, Path, SettingsError, key_text, line_of, lines_of
+from quorate.model.files.problems import Mistake, Path, SettingsError, key_text, line_of, lines_of
 from quorate.model.files.toml import NotToml, values_of
 from quorate.model.node_names import NAME_PATTERN
 from quorate.model.sentences import Said, Sentence, say

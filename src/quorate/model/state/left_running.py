@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.sentences import Sentence, say
 from quorate.model.untrusted import decode_attribute
 

@@ -22,7 +22,7 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.sentences import Said, Sentence
 
 LANGUAGES = ("english", "chinese")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.sentences import Said
 from quorate.model.words import in_words
 from quorate.model.words.english.reports import SENTENCES

@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from quorate.model.files.mistakes import Path
+from quorate.model.files.problems import Path
 from quorate.model.files.toml import NotToml, TooDeep, values_of
 from quorate.model.sentences import Said, say
 from quorate.model.settings import OPTIONS, TABLES, Mistake, Settings, SettingsError, decode_file

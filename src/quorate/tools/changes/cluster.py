@@ -14,9 +14,9 @@ import click
 import msgspec
 
 from quorate.base.locations import config_path
-from quorate.model.messages import courier, protocol
+from quorate.model.messages import peer_requests, protocol
 from quorate.model.messages import settings as settings_protocol
-from quorate.model.messages.courier import Fit, Fitness, Follow
+from quorate.model.messages.peer_requests import Fit, Fitness, Follow
 from quorate.model.settings import Link, SerialLink, Settings
 from quorate.model.settings.agreed import Agreed
 from quorate.model.untrusted import decode_msgpack
@@ -32,7 +32,7 @@ CHANGE_TIMEOUT_SECONDS = 120.0
 RETURN_SECONDS = 15.0  # how long to wait for a manager or a peer RPC service to come back
 _POLL_SECONDS = 0.2
 _RETURNING = ("joining", "graced")
-_TRANSIENT_REASONS = (courier.NOT_UP.code, courier.WENT_AWAY.code)
+_TRANSIENT_REASONS = (peer_requests.NOT_UP.code, peer_requests.WENT_AWAY.code)
 _TRANSIENT_CODES = (
     Exit.DISCONNECT,
     Exit.PROTOCOL,
@@ -148,7 +148,7 @@ class ChangedCluster:
             time.sleep(_POLL_SECONDS)
 
 
-def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str, ...]) -> courier.PeerAnswers:
+def ask_all(environ: Mapping[str, str], request: Fit | Follow, nodes: tuple[str, ...]) -> peer_requests.PeerAnswers:
     """Send a request to `nodes`, which must all be online, and return their replies.
 
     The peer RPC services restart after each change of the settings, so the request is retried for a while if one is

@@ -23,7 +23,7 @@ import msgspec
 
 from quorate.base import locations
 from quorate.model.files import authkey
-from quorate.model.messages.courier import Fitness
+from quorate.model.messages.peer_requests import Fitness
 from quorate.model.sentences import say, unpack_remedy
 from quorate.model.settings import Link, MulticastLink, SerialLink, Settings, SettingsError, decode_file
 from quorate.model.settings.agreed import Agreed

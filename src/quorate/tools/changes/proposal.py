@@ -17,16 +17,16 @@ import click
 import msgspec
 
 from quorate.model.files.authkey import AuthKeyError
-from quorate.model.messages.courier import Fitness
+from quorate.model.messages.peer_requests import Fitness
 from quorate.model.settings import Settings, SettingsError
 from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.effect import describe_change, no_quorum_reason
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
+from quorate.tools.times import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
 
 from ..failure import CommandFailed, Exit
 from ..staging import config_option
-from ..when import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
 from .cluster import ChangedCluster, FitnessReports
 
 _P = ParamSpec("_P")

@@ -16,7 +16,7 @@ import msgspec
 from lxml import etree
 
 from quorate.model.cib import parse_fragment
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.posix import PatternError, compile_pattern
 
 from ..backends import Backend

@@ -16,12 +16,12 @@ from quorate.model.node_names import is_same_name
 from quorate.model.rules import RuleInput, evaluate_rule
 from quorate.model.time import add_duration, calendar_moment, parse_duration
 from quorate.model.values import format_score, is_true, parse_score
+from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
 from ..monitor.resources import display_id, nodes_of
 from ..monitor.status import located_resources, weights_of
-from ..monitor.words import format_iso_time
 
 
 class NodePreference(msgspec.Struct, frozen=True, kw_only=True):

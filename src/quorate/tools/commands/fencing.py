@@ -16,10 +16,10 @@ from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.fencing.devices import for_agent
 from quorate.model.messages import protocol
 from quorate.model.store import won
+from quorate.tools.monitor.formatting import newest_first
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit, NotFound
-from ..monitor.words import newest_first
 from . import agents
 
 AGENT_SECONDS = 20.0

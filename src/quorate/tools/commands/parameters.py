@@ -19,7 +19,7 @@ from quorate.core.scheduler.facts.activity import format_release_advice, holding
 from quorate.core.scheduler.working_set.parts import primitives_below
 from quorate.model.cib import parse_fragment
 from quorate.model.cib.nvpairs import pairs_in
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 
 from ..backends import Backend
 from ..failure import CommandFailed, Exit

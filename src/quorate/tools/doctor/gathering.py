@@ -18,7 +18,7 @@ from quorate import __version__
 from quorate.base.locations import LAST_EXIT_FILE
 from quorate.core.doctor import Facts, MachineFacts, Peer, Running, disk_space_problem, run_directory_problem
 from quorate.model.cib import Cib, CibError
-from quorate.model.messages import courier, protocol
+from quorate.model.messages import peer_requests, protocol
 from quorate.model.promises import has_feeder
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings, SettingsError
@@ -120,7 +120,7 @@ def _add_stored_facts(facts: Facts, unseen: list[str]) -> tuple[Facts, str]:
     ), f"quorate.toml, this machine and the stored configuration; {stopped}"
 
 
-def _disk_space_problems(settings: Settings) -> Iterator[courier.MachineProblem]:
+def _disk_space_problems(settings: Settings) -> Iterator[peer_requests.MachineProblem]:
     """Yield a problem if the state directory or the run directory is short of space."""
     state, run = _file_system_of(Path(settings.state_dir)), _file_system_of(Path(settings.run_dir))
     yield from filter(
@@ -139,7 +139,7 @@ def _file_system_of(directory: Path) -> os.statvfs_result:
     return os.statvfs(next((path for path in (directory, *directory.parents) if os.path.exists(path)), Path("/")))
 
 
-def _last_exit_problems(settings: Settings) -> Iterator[courier.MachineProblem]:
+def _last_exit_problems(settings: Settings) -> Iterator[peer_requests.MachineProblem]:
     """Yield why quorate is not running here, if its last start failed, it waits for a link, or it exited by itself."""
     try:
         reason = Path(settings.run_dir, LAST_EXIT_FILE).read_text(errors="replace")
@@ -147,12 +147,12 @@ def _last_exit_problems(settings: Settings) -> Iterator[courier.MachineProblem]:
         return
     if reason:
         message = with_remedy(say("doctor.last-exit", reason=reason), say("doctor.after-last-exit"))
-        yield courier.MachineProblem(
+        yield peer_requests.MachineProblem(
             fatal=False, place=settings.node, said=message, code="last-start", lines=("journalctl -u quorate",)
         )
 
 
-def _is_permission_problem(problem: courier.MachineProblem) -> bool:
+def _is_permission_problem(problem: peer_requests.MachineProblem) -> bool:
     """Return whether a problem only means that the caller lacks permissions.
 
     It then says nothing about the node. Monitoring, for example, usually does not run as root.
@@ -225,7 +225,7 @@ def _query_network_problems(settings: Settings, unseen: list[str]) -> tuple[prot
 
 def _query_peers(
     settings: Settings, status: protocol.StatusReply, environ: Mapping[str, str], unseen: list[str]
-) -> tuple[dict[str, Peer], list[courier.Examined]]:
+) -> tuple[dict[str, Peer], list[peer_requests.Examined]]:
     """Ask the other online nodes to examine themselves. Return the facts by node name, and the raw reports."""
     names = tuple(node.name for node in status.nodes if node.in_view and node.manager and node.name != status.node)
     if not names:
@@ -233,20 +233,20 @@ def _query_peers(
     start_time = time.time()
     try:
         outcome = ask_peers(
-            {**environ, "QUORATE_RUN": settings.run_dir}, courier.Examine(), names, seconds=PEERS_TIMEOUT_SECONDS
+            {**environ, "QUORATE_RUN": settings.run_dir}, peer_requests.Examine(), names, seconds=PEERS_TIMEOUT_SECONDS
         )
     except CommandFailed as failure:
         unseen.append(f"the other nodes: {failure.message}")
         return {}, []
     end_time = time.time()
     peers: dict[str, Peer] = {}
-    answers: list[courier.Examined] = []
+    answers: list[peer_requests.Examined] = []
     for name, answer in outcome.answers.items():
         if answer.problem:
             unseen.append(f"{name}: {answer.problem}")
             continue
         try:
-            report = courier.decode_examined(answer.data)
+            report = peer_requests.decode_examined(answer.data)
         except msgspec.MsgspecError:
             unseen.append(f"{name}: its answer is of another version")
             continue
@@ -268,7 +268,7 @@ def _query_peers(
     return peers, answers
 
 
-def examine_for_peer(config: Path) -> courier.Examined:
+def examine_for_peer(config: Path) -> peer_requests.Examined:
     """Examine this node, and return the report for a doctor that runs on another node."""
     start_time = time.time()
     digest, fencing_attempts, action_durations = "", None, {}
@@ -292,7 +292,7 @@ def examine_for_peer(config: Path) -> courier.Examined:
             problems += storage_files.problems()
     except SettingsError as error:  # the settings were edited after the node started
         problems = [
-            courier.MachineProblem(
+            peer_requests.MachineProblem(
                 place=say("flaws.in-file", file=setting_error.source, place=setting_error.key)
                 if setting_error.key
                 else setting_error.source,
@@ -301,7 +301,7 @@ def examine_for_peer(config: Path) -> courier.Examined:
             )
             for setting_error in error.mistakes
         ]
-    return courier.Examined(
+    return peer_requests.Examined(
         version=__version__,
         digest=digest,
         wall_ms=int(time.time() * 1000),

@@ -15,7 +15,7 @@ from quorate.base import kernel
 from quorate.checks.programs import NotChecked, run
 from quorate.core.doctor import NetworkInterface
 from quorate.model import watchdog_driver
-from quorate.model.messages.courier import MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, say, with_remedy
 from quorate.model.settings import Settings

@@ -23,8 +23,8 @@ from quorate.model.settings import SerialLink, Settings
 
 from ..failure import CommandFailed, Exit
 from ..node_files import running_status
+from .channel import TIMEOUT_SECONDS, EnrolmentChannel, TalkBroken
 from .keys import TransferKey, load_transfer_key
-from .talk import TIMEOUT_SECONDS, EnrolmentChannel, TalkBroken
 
 WRONG_CODES_MAX = 5
 CONNECTIONS_MAX = 8  # open at the same time

@@ -10,7 +10,7 @@ from lxml import etree
 
 from quorate.core.scheduler import schedule
 from quorate.core.scheduler.outcome import primitives
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages import protocol
 from quorate.model.zones import LocalTime
 

@@ -1,7 +1,7 @@
 """`quorate explain` without a resource name: the state of all resources, problems first.
 
 For a running cluster, the output begins with the most important points about the cluster as a whole
-(`core.doctor.standing`). Then each resource gets one line, with the cause if it does not run.
+(`core.doctor.summary`). Then each resource gets one line, with the cause if it does not run.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorate.core.scheduler.outcome import primitives
 from quorate.core.scheduler.pipeline import Schedule
 from quorate.core.scheduler.working_set import Resource, Role
 from quorate.model.cib import Cib
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages.protocol import StatusReply
 from quorate.model.state import left_running
 from quorate.model.words import in_words

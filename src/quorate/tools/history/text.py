@@ -14,8 +14,8 @@ from quorate.model.time import clamp_to_calendar
 from quorate.model.update import UpdateRun
 from quorate.model.words import in_words, message_or_fallback
 
-from .book import ITSELF, ConfigurationHistory, Entry, StoredFork, decompress_cib
 from .difference import difference
+from .reader import ITSELF, ConfigurationHistory, Entry, StoredFork, decompress_cib
 
 BRIEF_LINES = 6  # the most diff lines that the list shows for one entry
 

@@ -2,7 +2,7 @@
 tables.
 
 This module finds the directory below which the installation has its commands, pages and agents.
-`places` says what belongs where, and `cli/setup` puts it there and takes it away.
+`layout` says what belongs where, and `cli/setup` puts it there and takes it away.
 """
 
 from __future__ import annotations

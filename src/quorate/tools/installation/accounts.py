@@ -17,7 +17,7 @@ from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.state.console import USER as CONSOLE
 from quorate.model.store.requests import ETCD_USER as ETCD
 
-from .places import inside
+from .layout import inside
 
 GROUP, ADMINISTRATOR = "haclient", "hacluster"
 

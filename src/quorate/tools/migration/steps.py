@@ -30,15 +30,15 @@ from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section
 from quorate.model.state.files import GENERATION_NAME, JOURNAL_NAME, decode_generation, encode_generation
 from quorate.model.words import in_words
+from quorate.tools.installation.layout import has_systemd
 from quorate.tools.pacemaker_commands import execute
 
 from ..backends import open_backend
 from ..failure import CommandFailed, Exit
-from ..installation.places import has_systemd
 from ..invocation import Invocation
 from ..node_files import is_running, read_settings, write_atomically
 from ..setup.check import PORT_IN_USE, examine_machine
-from . import peer
+from . import old_cluster
 
 # The files of a migrated node: quorate.toml, the key, and the configuration with which its manager starts. The key is
 # derived from Corosync's, which all nodes share, so it need not be copied between them. Existing files are kept as
@@ -189,7 +189,7 @@ def own_settings(config: Path) -> Settings:
 
 def hold(undo: bool) -> list[str]:
     """Put Pacemaker into maintenance mode, or undo that. Run this once, on any node."""
-    cib = peer.running_cib()
+    cib = old_cluster.running_cib()
     if cib is None:
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker does not run on this node; run this on one where it does")
     is_held = options_at(cib, int(time.time())).maintenance_mode
@@ -198,10 +198,10 @@ def hold(undo: bool) -> list[str]:
             f"Pacemaker {'leaves' if is_held else 'does not leave'} the services alone already; nothing was changed."
         ]
     if undo:
-        peer.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "false")
+        old_cluster.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "false")
         return ["Pacemaker manages the services again."]
-    peer.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "true")
-    peer.run_pacemaker_command("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
+    old_cluster.run_pacemaker_command("crm_attribute", *_OPTION, "--update", "true")
+    old_cluster.run_pacemaker_command("crm_resource", "--wait", f"--timeout={WAIT_SECONDS}", seconds=WAIT_SECONDS + 60)
     return ["Pacemaker leaves the services alone (maintenance-mode=true). They run on, and nobody watches them."]
 
 
@@ -216,8 +216,8 @@ def switch(config: Path, undo: bool) -> list[str]:
         raise CommandFailed(Exit.EXISTS, "quorate runs on this node already; there is nothing to switch")
     if former_cib(settings) is None:
         raise CommandFailed(Exit.NOSUCH, "this node has no imported configuration; run `quorate import` first")
-    cib = peer.running_cib()
-    if cib is None and peer.is_running("pacemakerd"):
+    cib = old_cluster.running_cib()
+    if cib is None and old_cluster.is_running("pacemakerd"):
         raise CommandFailed(Exit.DISCONNECT, "Pacemaker runs here and cannot be asked (cibadmin --query); see its log")
     if cib is not None and not options_at(cib, int(time.time())).maintenance_mode:
         raise CommandFailed(
@@ -240,7 +240,7 @@ def _check_no_dlm() -> None:
     The DLM exits without Corosync, and without Pacemaker's fencer its locks block forever after the loss of a node.
     Raises CommandFailed.
     """
-    if peer.is_running("dlm_controld"):
+    if old_cluster.is_running("dlm_controld"):
         raise CommandFailed(
             Exit.UNSAFE,
             "the DLM runs here (dlm_controld), and it does not work with quorate; let Pacemaker stop it and all that needs it, and delete "
@@ -256,7 +256,7 @@ def _check_readiness(settings: Settings) -> None:
             raise CommandFailed(Exit.CONFIG, f"quorate could not start here: {message}")
     if has_systemd():
         try:
-            peer.run(["systemctl", "cat", "quorate"], WAIT_SECONDS)
+            old_cluster.run(["systemctl", "cat", "quorate"], WAIT_SECONDS)
         except CommandFailed:
             raise CommandFailed(
                 Exit.NOT_INSTALLED,
@@ -299,7 +299,7 @@ def _swap_units(to_stop: Sequence[str], to_start: Sequence[str]) -> list[str]:
     commands = [["systemctl", "disable", "--now", *to_stop], ["systemctl", "enable", "--now", *to_start]]
     for number, command in enumerate(commands):
         try:
-            peer.run(command, WAIT_SECONDS)
+            old_cluster.run(command, WAIT_SECONDS)
         except CommandFailed as failure:
             rest = "; then: ".join(" ".join(argv) for argv in commands[number:])
             raise CommandFailed(failure.code, f"{failure.message}; correct that, then: {rest}") from None

@@ -1,7 +1,7 @@
 """Builds the warning lines at the top of the cluster status: what is down, and what the loss of one more node would
 take down.
 
-The lines come from the points (summary findings) of `quorate.core.doctor.standing`. A point is left out if one of the
+The lines come from the points (summary findings) of `quorate.core.doctor.summary`. A point is left out if one of the
 manager's own warnings covers it in more detail.
 """
 

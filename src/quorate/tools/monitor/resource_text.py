@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, ResourceVariant, Role, WorkingSet
 from quorate.model.reports import exit_description
 
+from .formatting import Lines
 from .options import ShownParts
 from .resources import (
     all_managed,
@@ -30,7 +31,6 @@ from .resources import (
 )
 from .status import ClusterStatus, name_key
 from .storage_sets import SetLocation, SetState, states
-from .words import Lines
 
 Names = frozenset[str] | None  # None means no filter
 

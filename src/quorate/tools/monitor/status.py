@@ -24,10 +24,10 @@ from quorate.model.sentences import Said
 from quorate.model.values import parse_digits, parse_integer, parse_score
 from quorate.model.words import in_words
 
+from .formatting import newest_first
 from .headlines import first_lines, headlines
 from .options import ShownParts
 from .resources import bundle_parts, display_id, masked_code
-from .words import newest_first
 
 COUNTS_BY_OPERATION = [3, 0, 13]  # the first CRM feature set that counts failures per operation
 HIDDEN_ATTRIBUTES = ("fail-count-", "last-failure-", "shutdown", "terminate", "standby", "#")

@@ -14,7 +14,7 @@ import msgspec
 
 from quorate.core.scheduler import WorkingSet
 from quorate.core.scheduler.working_set import Node, Resource, Role
-from quorate.model.storage_looks import degraded_reason
+from quorate.model.storage_health import degraded_reason
 from quorate.model.storage_sets import Share, StorageSet, storage_of
 
 

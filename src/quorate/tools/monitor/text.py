@@ -4,12 +4,23 @@ from __future__ import annotations
 
 from quorate.core.scheduler.working_set import Node, WorkingSet
 from quorate.model.cib.failures import failed_resource
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages import protocol
 from quorate.model.promise_summary import summarize_promises
 from quorate.model.words import in_words
 
 from . import resource_text
+from .formatting import (
+    Lines,
+    format_ctime,
+    format_interval,
+    format_iso_time,
+    format_later_resolution,
+    newest_first,
+    plural,
+    rc_text,
+    status_text,
+)
 from .resource_text import ResourceText
 from .resources import display_id, format_primitive, is_bundle_connection
 from .status import (
@@ -30,17 +41,6 @@ from .status import (
     tickets,
 )
 from .summary import summarize
-from .words import (
-    Lines,
-    format_ctime,
-    format_interval,
-    format_iso_time,
-    format_later_resolution,
-    newest_first,
-    plural,
-    rc_text,
-    status_text,
-)
 
 BANNER_MARK = "!!"
 RECENT_FENCING_S = 24 * 3600  # how long a fencing caused by a failed resource is shown by default

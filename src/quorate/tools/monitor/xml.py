@@ -12,6 +12,7 @@ from quorate.core.scheduler.working_set import BundleReplica, Node, Resource, Re
 from quorate.model.cib.failures import failed_resource
 from quorate.model.messages import protocol
 
+from .formatting import format_ctime, format_iso_time, rc_text, status_text
 from .output_schema import FENCING, MAINTENANCE, REMOVED, has_feature
 from .resources import (
     display_id,
@@ -37,7 +38,6 @@ from .status import (
 )
 from .summary import summarize
 from .text import health_of
-from .words import format_ctime, format_iso_time, rc_text, status_text
 
 Element = etree._Element
 

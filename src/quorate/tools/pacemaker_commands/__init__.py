@@ -13,7 +13,7 @@ import importlib
 import os
 from types import ModuleType
 
-from quorate.model.harmless import format_invisible_warning
+from quorate.model.escaping import format_invisible_warning
 
 from ..failure import CommandFailed, Exit
 from ..invocation import COMMANDS, DAEMONS, Invocation

@@ -6,7 +6,7 @@ import os
 import signal
 import sys
 
-from quorate.model.harmless import set_output_encoding
+from quorate.model.escaping import set_output_encoding
 
 from ..invocation import from_process
 from . import execute

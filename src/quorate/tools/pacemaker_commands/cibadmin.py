@@ -15,7 +15,7 @@ from quorate.model.cib.document import attributes_of
 from quorate.model.cib.operations import xpath_elements
 from quorate.model.cib.patchset import for_any_version
 from quorate.model.cib.paths import is_quick
-from quorate.model.harmless import invisible_names
+from quorate.model.escaping import invisible_names
 
 from ..backends import Backend, groups_of, open_backend
 from ..commands import cib

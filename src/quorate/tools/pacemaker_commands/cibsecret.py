@@ -10,7 +10,7 @@ secret, and it is deleted from the nodes only after the CIB holds the plain valu
 from __future__ import annotations
 
 from quorate.model.files.saved_text import NotText, secret_in
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.secrets import ALTERED, MARK, Secret, validate_secret
 from quorate.model.untrusted import decode_msgpack
 from quorate.model.words import in_words
@@ -121,9 +121,9 @@ class _Session:
         CommandFailed(104).
         """
         node = _this_node(self.call)
-        answer = _ask(self.call, courier.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)).answers[
-            node
-        ]
+        answer = _ask(
+            self.call, peer_requests.ReadSecret(resource=self.resource, parameter=self.parameter), (node,)
+        ).answers[node]
         if answer.problem:
             raise CommandFailed(Exit.DIGEST if answer.reason == ALTERED else Exit.NOSUCH, answer.problem)
         return decode_msgpack(answer.data, str)
@@ -178,7 +178,7 @@ class _Session:
 
 def _sync(call: Invocation) -> int:
     node = _this_node(call)
-    answer = _ask(call, courier.AllSecrets(), (node,)).answers[node]
+    answer = _ask(call, peer_requests.AllSecrets(), (node,)).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.ERROR, answer.problem)
     local_secrets = decode_msgpack(answer.data, list[Secret])
@@ -188,7 +188,7 @@ def _sync(call: Invocation) -> int:
     return _replicate(call, resource_secrets)
 
 
-def _ask(call: Invocation, request: courier.Work, nodes: tuple[str, ...] | None) -> courier.PeerAnswers:
+def _ask(call: Invocation, request: peer_requests.Work, nodes: tuple[str, ...] | None) -> peer_requests.PeerAnswers:
     """Send a request to `nodes`. If no cluster is running, fail with the exit code that Pacemaker's cibsecret uses."""
     try:
         return ask_peers(call.environ, request, nodes)
@@ -200,7 +200,7 @@ def _ask(call: Invocation, request: courier.Work, nodes: tuple[str, ...] | None)
 
 def _this_node(call: Invocation) -> str:
     """Return the local node's name. A request to no nodes is enough, because the reply names the sender."""
-    return _ask(call, courier.AllSecrets(), ()).node
+    return _ask(call, peer_requests.AllSecrets(), ()).node
 
 
 def _replicate(call: Invocation, secrets: list[Secret]) -> int:
@@ -211,7 +211,7 @@ def _replicate(call: Invocation, secrets: list[Secret]) -> int:
         if outcome.problem:
             raise CommandFailed(Exit.ERROR, outcome.problem)
         for node, answer in outcome.answers.items():
-            if answer.reason == courier.NOT_UP.code:
+            if answer.reason == peer_requests.NOT_UP.code:
                 offline.add(node)
             elif answer.problem:
                 failed[node] = answer.problem

@@ -18,17 +18,17 @@ from collections.abc import Mapping, Sequence
 
 from quorate.base.locations import config_file
 from quorate.model.files import is_below
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.untrusted import decode_msgpack
+from quorate.tools.report import collection
+from quorate.tools.report.collection import MASKED_NAMES, masked_names, timeline
+from quorate.tools.times import parse_time
 
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
 from ..masks import MaskError
 from ..options import APPLICATION_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from ..peer_requests import ask_peers
-from ..report import material
-from ..report.material import MASKED_NAMES, masked_names, timeline
-from ..when import parse_time
 from . import execute
 
 # The files of a report: each node's data, all logs merged by time, an analysis of notable lines, and a guide to the
@@ -184,7 +184,7 @@ def main(call: Invocation, parsed: ParsedArgs) -> int:
     if since > until:
         raise CommandFailed(Exit.USAGE, "the end lies before the beginning")
     path = _destination(call, parsed, now)
-    request = courier.Collect(
+    request = peer_requests.Collect(
         since=since,
         until=until,
         masks=tuple(parsed.all("p")),
@@ -241,7 +241,7 @@ def _destination(call: Invocation, parsed: ParsedArgs, now: float) -> str:
 
 
 def _gather(
-    call: Invocation, parsed: ParsedArgs, request: courier.Collect
+    call: Invocation, parsed: ParsedArgs, request: peer_requests.Collect
 ) -> tuple[dict[str, dict[str, bytes]], dict[str, str], str]:
     """Collect the data of the selected nodes.
 
@@ -271,12 +271,14 @@ def _gather(
     return nodes, problems, outcome.node
 
 
-def _collect_locally(call: Invocation, request: courier.Collect) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
+def _collect_locally(
+    call: Invocation, request: peer_requests.Collect
+) -> tuple[dict[str, dict[str, bytes]], dict[str, str]]:
     try:
-        return {_own_name(call): material.collect(config_file(call.environ), request, execute)}, {}
+        return {_own_name(call): collection.collect(config_file(call.environ), request, execute)}, {}
     except MaskError as error:
         raise CommandFailed(Exit.USAGE, str(error)) from None
 
 
 def _own_name(call: Invocation) -> str:
-    return material.name_of(config_file(call.environ)) or platform.node()
+    return collection.name_of(config_file(call.environ)) or platform.node()

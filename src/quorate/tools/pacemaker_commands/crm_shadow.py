@@ -15,7 +15,7 @@ from typing import NoReturn
 from lxml import etree
 
 from quorate.model.cib import Cib, CibError, diff, parse_fragment
-from quorate.model.harmless import escape_xml, one_line
+from quorate.model.escaping import escape_xml, one_line
 
 from ..backends import Backend, open_backend, shadow_path
 from ..commands import cib as cib_commands

@@ -12,12 +12,12 @@ from quorate.core.scheduler import unpack
 from quorate.core.scheduler.working_set import Ticket
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
+from quorate.tools.monitor.formatting import format_ctime
 
 from ..backends import Backend, open_backend
 from ..failure import CommandFailed, Exit, NotFound, errno_text
 from ..invocation import Invocation
 from ..monitor.status import tickets as monitored_tickets
-from ..monitor.words import format_ctime
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt
 from .output import Output, serialize, with_output
 

@@ -10,8 +10,8 @@ from lxml import etree
 from quorate.core.scheduler import schedule
 from quorate.model.cib import Cib, CibError, validate
 from quorate.model.cib.acl import unsupported_xpaths
+from quorate.model.escaping import invisible_names, one_line
 from quorate.model.fencing.advice import fencing_findings
-from quorate.model.harmless import invisible_names, one_line
 from quorate.model.options.lookup import overruled_options, truncation_warnings
 from quorate.model.reports import Severity
 from quorate.model.words import in_words

@@ -6,11 +6,12 @@ from contextlib import closing
 
 from lxml import etree
 
+from quorate.tools.monitor.formatting import format_iso_time
+
 from ..backends import Backend, open_backend
 from ..commands import nodes, resources
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..monitor.words import format_iso_time
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import Output, run_with_output
 from .times import check_times

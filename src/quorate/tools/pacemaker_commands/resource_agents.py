@@ -13,13 +13,13 @@ from quorate.model.cib import operation_digest, restart_digest, secure_digest
 from quorate.model.cib.digests import META_PREFIX, META_TIMEOUT
 from quorate.model.secrets import names_a_secret
 from quorate.model.time import parse_interval_ms
+from quorate.tools.monitor.formatting import rc_text
 
 from ..commands import agent_actions, agents, resources
 from ..commands.agent_actions import AgentCall, AgentResult
 from ..failure import CommandFailed, Exit, NotFound, exit_description
 from ..invocation import Invocation
 from ..monitor.resources import nodes_of
-from ..monitor.words import rc_text
 from ..options import ParsedArgs
 from .output import Output
 from .times import option_ms

@@ -14,13 +14,13 @@ from quorate.model.options.lookup import misspelling_hint, truncation_warning
 from quorate.model.sentences import Said
 from quorate.model.values import parse_integer
 from quorate.model.words import in_words
+from quorate.tools.monitor.formatting import format_iso_time
 
 from ..backends import Backend, open_backend
 from ..commands import constraints, parameters, resources
 from ..commands.resources import ELEMENT, META, clear_history
 from ..failure import CommandFailed, Exit
 from ..invocation import Invocation
-from ..monitor.words import format_iso_time
 from .output import Output
 from .resource_request import Context
 

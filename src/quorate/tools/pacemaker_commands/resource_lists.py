@@ -13,6 +13,7 @@ from quorate.core.scheduler.working_set import Requires, Resource, ResourceVaria
 from quorate.core.scheduler.working_set.parts import replicas_of
 from quorate.model.cib import parse_fragment
 from quorate.model.values import is_true
+from quorate.tools.monitor.formatting import Lines, format_ctime, status_text
 
 from ..backends import Backend
 from ..commands import constraints, resources
@@ -31,7 +32,6 @@ from ..monitor.resources import (
     nodes_of,
 )
 from ..monitor.status import ClusterStatus
-from ..monitor.words import Lines, format_ctime, status_text
 from ..monitor.xml import add_resource_element, fill_resources
 from .output import Output, serialize
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from lxml import etree
 
 from quorate.model.messages import protocol
+from quorate.tools.monitor.formatting import format_iso_time, format_later_resolution, plural
 
 from ..backends import Backend, open_backend
 from ..commands import agents, fencing
 from ..failure import CommandFailed, Exit, errno_text
 from ..invocation import Invocation
-from ..monitor.words import format_iso_time, format_later_resolution, plural
 from ..monitor.xml import add_fence_element
 from ..options import APPLICATION_OPTIONS, OUTPUT_OPTIONS, OptionTable, ParsedArgs, opt, with_options
 from .output import Output, run_with_output

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from quorate.model.access.rules import Listener, Role, Rule, Share
 from quorate.model.access.table import LISTENERS, MANAGER
-from quorate.model.messages.rights import ROWS, format_grants
+from quorate.model.messages.permissions import ROWS, format_grants
 
 _HEAD = ("Request", "root, hacluster", "member of haclient, lists off", "reader", "limited operator", "other user")
 

@@ -22,7 +22,7 @@ from quorate.model import python, watchdog_driver
 from quorate.model.alerts.answers import USER as ANSWERS
 from quorate.model.arbiters import Nature
 from quorate.model.files import authkey
-from quorate.model.messages.courier import MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import Said, say, unpack_remedy, with_remedy
 from quorate.model.settings import BroadcastLink, Link, MulticastLink, SerialLink, Settings
 from quorate.model.state.console import USER as CONSOLE

@@ -15,7 +15,7 @@ from pathlib import Path
 import click
 
 from quorate.base import atomic_file, locations
-from quorate.model.messages.courier import MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf

@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
-from quorate.model.messages.courier import MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.sentences import say, with_remedy
 from quorate.model.values import is_true
 

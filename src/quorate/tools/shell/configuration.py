@@ -27,13 +27,13 @@ from ..invocation import Invocation
 from .agent_checks import Remark
 from .agents import AgentRegistry
 from .checks import check
+from .insertion import find_existing, insert, merge, name_mismatch_notes, replace
 from .language.kinds import Element, Object, ObjectKind, in_listing_order, objects
 from .language.parse import keyword_of, kind_for, parse
 from .language.render import is_xml, render
 from .language.render_sets import Rendering, style_for
 from .language.sets import Context
 from .obscured import refuse_masked_urls, restore_secrets
-from .putting import find_existing, insert, merge, name_mismatch_notes, replace
 from .structure import MERGED_KEYWORDS
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ The functions change a `<configuration>` element in place. They return notes for
 changed ("modified location:l from a to g", "hanging order:o deleted").
 
 As in crmsh, the constraints of a dissolved container pass to its first member, and constraints and the users of a
-template are deleted with the object that they refer to. Adding objects is done in `putting`.
+template are deleted with the object that they refer to. Adding objects is done in `insertion`.
 """
 
 from __future__ import annotations

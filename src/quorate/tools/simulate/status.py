@@ -10,10 +10,10 @@ from lxml import etree
 
 from quorate.core.scheduler.working_set import Resource, ResourceVariant, Role, WorkingSet
 from quorate.tools.monitor import xml as monitor_xml
+from quorate.tools.monitor.formatting import Lines
 from quorate.tools.monitor.options import ShownParts
 from quorate.tools.monitor.status import ClusterStatus
 from quorate.tools.monitor.text import _resource_writer, _write_attributes, _write_histories, _write_nodes
-from quorate.tools.monitor.words import Lines
 
 
 def _display_options(sections: set[str]) -> ShownParts:

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from quorate.tools.monitor.storage_sets import SetState
 
 from ..failure import Exit
+from .arguments import parse_device_path, refusal
 from .create import validate_with_agent
-from .wanted import parse_device_path, refusal
-from .works import Devices, Step
+from .steps import Devices, Step
 
 _GROWABLE_LEVELS = ("raid4", "raid5", "raid6")
 

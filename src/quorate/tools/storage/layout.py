@@ -19,7 +19,7 @@ from quorate.model.cib.nvpairs import find_pairs, resource_location, sanitize_id
 from quorate.model.storage_sets import Storage, strict_name
 
 from ..shell.configuration import StagedCib
-from .wanted import Export, SetRequest, Volume
+from .arguments import Export, SetRequest, Volume
 
 PORT_SCORE, STICKINESS, HOME_SCORE = 1000, 200, 100
 # Delay before a port counts as failed if its clients have another path. They switch paths first, and so do not wait for

@@ -28,11 +28,11 @@ from ..shell.configuration import StagedCib
 from ..shell.language.lexer import LanguageError
 from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
-from . import admission, layout, volumes
-from .ending import WAIT_MS, resources_stopped, with_dependents
+from . import access, layout, volumes
+from .arguments import parse_set_name, refusal
 from .layout import stage_parameter
-from .wanted import parse_set_name, refusal
-from .works import Devices
+from .removal import WAIT_MS, resources_stopped, with_dependents
+from .steps import Devices
 
 _IDLE_SYNC_ACTIONS = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
 
@@ -180,7 +180,7 @@ def _apply_rename(call: Invocation, session: Session, old: str, new: str) -> boo
         staged.refresh()
         for volume in storage_set.volumes if storage_set is not None else ():
             if (new_export := _new_id(volume.front, old, new)) != volume.front:
-                admission.copy_password(call, staged, volume.front, new_export)
+                access.copy_password(call, staged, volume.front, new_export)
         _revert_target_roles(staged, changes)
         _stage_rename(staged, old, new)
         staged.commit()

@@ -19,10 +19,10 @@ from ..failure import Exit
 from ..shell.configuration import StagedCib
 from ..shell.structure import group_add
 from . import layout
+from .arguments import SERIAL_BYTES, Volume, refusal
 from .create import free_fsid
 from .layout import stage_parameter
-from .wanted import SERIAL_BYTES, Volume, refusal
-from .works import Devices, Step
+from .steps import Devices, Step
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
 # The parameters that a new iSCSI export copies from an existing export of the same set.

@@ -25,7 +25,7 @@ from quorate.host.readiness import machine, paths
 from quorate.host.readiness.paths import PathOrigin, Reach
 from quorate.model.cib import Cib
 from quorate.model.cib.detour import detour
-from quorate.model.messages.courier import encode
+from quorate.model.messages.peer_requests import encode
 from quorate.model.messages.protocol import NodeFacts, StatusReply
 from quorate.model.readiness import Fact, PrimitiveReport, Readiness
 from quorate.model.rules import RuleInput, evaluate_rule

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.bonds import DeviceDependency, EarlyStart, device_dependencies, findings, started_early
+from quorate.core.doctor.dependencies import DeviceDependency, EarlyStart, device_dependencies, findings, started_early
 
 from .bonds_helpers import colocation, heartbeat, order
 from .clusters import POWER, facts, pair_cib, service, started

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorate.core.doctor.bonds import data_left_behind, databases_with_local_data
+from quorate.core.doctor.dependencies import data_left_behind, databases_with_local_data
 from quorate.core.doctor.services import all_primitives
 
 from .bonds_helpers import colocation, heartbeat, order

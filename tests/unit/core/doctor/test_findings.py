@@ -14,7 +14,7 @@ from quorate.core.doctor import (
     Peer,
     Running,
     Severity,
-    bonds,
+    dependencies,
     disk_space_problem,
     examine,
     live,
@@ -24,7 +24,7 @@ from quorate.core.doctor import (
     timing,
 )
 from quorate.model.cib import Cib
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.messages.protocol import LinkState, NodeFacts, Trouble, Waiting
 from quorate.model.sentences import say, with_remedy
 from quorate.model.settings import Settings
@@ -318,9 +318,9 @@ def test_every_finding_has_a_case() -> None:
     elsewhere = {
         *storage.CODES,
         *outages.CODES,
-        *bonds.CODES,
+        *dependencies.CODES,
         *outages.DRILL_CODES,
-        bonds.DATA_STAYS,
+        dependencies.DATA_STAYS,
     }  # they have own files
     elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
     elsewhere |= {"no-service-groups", *timing.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
@@ -468,8 +468,8 @@ def test_what_another_node_lacks_is_told_with_its_name() -> None:
     problem = MachineProblem(
         code="watchdog-missing", place="quorate.toml: watchdog", said=said, lines=("modprobe softdog",), fatal=False
     )
-    examined = courier.Examined(version="1", digest="", wall_ms=0, problems=(problem.for_any_release(),))
-    sent = courier.decode_examined(courier.encode(examined))
+    examined = peer_requests.Examined(version="1", digest="", wall_ms=0, problems=(problem.for_any_release(),))
+    sent = peer_requests.decode_examined(peer_requests.encode(examined))
     (found,) = diagnosed(facts(running=of_peer(problems=sent.problems))).findings
     assert (
         found.severity is U

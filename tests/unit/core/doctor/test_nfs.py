@@ -6,7 +6,7 @@ import ipaddress
 
 from quorate.core.doctor import Severity
 from quorate.model.cib import Cib
-from quorate.tools.storage.wanted import Export
+from quorate.tools.storage.arguments import Export
 from tests.unit.tools.storage.configuration import with_set
 
 from .clusters import POWER, WEB, diagnosed, facts, pair_cib, started

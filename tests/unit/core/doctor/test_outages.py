@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.core.doctor import Facts, Finding, MachineFacts, Rank, Running, Severity, examine, verdict
-from quorate.model.messages.courier import MachineProblem
+from quorate.model.messages.peer_requests import MachineProblem
 from quorate.model.messages.protocol import Waiting
 from quorate.model.sentences import say
 from quorate.model.state.fencings import FencingAttempts

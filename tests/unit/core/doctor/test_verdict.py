@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from quorate.console.reading.look import build_snapshot
+from quorate.console.reading.snapshot import build_snapshot
 from quorate.console.reading.status import status
 from quorate.core.doctor import Point, format_point, format_point_with_command, verdict
 from quorate.core.doctor.findings import make_point

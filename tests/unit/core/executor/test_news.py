@@ -6,7 +6,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.executor.news import MINUTE_MAX
+from quorate.core.executor.early_monitors import MINUTE_MAX
 from quorate.model.ids import MILLISECOND, SECOND
 from tests.rig import all_of, only
 

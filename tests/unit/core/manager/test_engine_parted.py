@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs
+from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.manager.clients.doubts import HOLD_NS
-from quorate.core.manager.signs import ATTRIBUTE, Sign, encode_signs
+from quorate.core.manager.clients.liveness_checks import HOLD_NS
+from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, encode_signs
 from quorate.core.quorum.conditions import Presence
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol

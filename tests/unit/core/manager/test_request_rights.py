@@ -11,7 +11,7 @@ import pytest
 from quorate.core import events as ev
 from quorate.host import ipc
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, RequestRights, Share, format_grants
+from quorate.model.messages.permissions import ROWS, RequestRights, Share, format_grants
 from quorate.tools.reference.access import page
 from tests import REPO_ROOT
 from tests.unit.host.sockets.ipc_helpers import House, inside

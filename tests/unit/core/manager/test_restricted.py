@@ -11,7 +11,7 @@ from quorate.core.replication.state import FenceState
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol
-from quorate.model.messages.rights import ROWS, RequestRights
+from quorate.model.messages.permissions import ROWS, RequestRights
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.manager.clients.doubts import HELD_MAX, HOLD_NS
-from quorate.core.manager.signs import ATTRIBUTE, KINDS, Sign, decode_signs, encode_signs, kind_of
+from quorate.core.manager.clients.liveness_checks import HELD_MAX, HOLD_NS
+from quorate.core.manager.signs_of_life import ATTRIBUTE, KINDS, Sign, decode_signs, encode_signs, kind_of
 from quorate.core.manager.waiting_for import REPORT_AFTER_NS, TIMER
 from quorate.core.quorum.conditions import Presence
 from quorate.model.arbiters import Verdict

@@ -8,7 +8,7 @@ import msgspec
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.alerts.news import REPORTS
+from quorate.core.alerts.content import REPORTS
 from quorate.core.doctor import format_point_with_command, verdict
 from quorate.core.manager.updating import TIMER
 from quorate.model import entries

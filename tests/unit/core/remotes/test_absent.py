@@ -9,7 +9,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.parts import ClusterMoment
 from quorate.core.remotes import OfflineRemotePoller
-from quorate.core.remotes.absent import DC_POLL_NS, NON_DC_POLL_NS, PAUSE_NS_MIN, TIMER, offline_remotes
+from quorate.core.remotes.offline import DC_POLL_NS, NON_DC_POLL_NS, PAUSE_NS_MIN, TIMER, offline_remotes
 from quorate.core.replication.state import ReplicatedState
 from quorate.model import entries
 from quorate.model.cib import Cib

@@ -9,9 +9,9 @@ from quorate.core.store import events as ev
 from quorate.core.store.machine import Mode, Store
 from quorate.model.ids import SECOND
 from quorate.model.store import requests as rq
-from quorate.model.store.between import Aside, Have, ImagePiece, Proposed, StoreHello, Take
 from quorate.model.store.entries import Image, KeyValue, Lease, ReplicaSet, UnbrokenMark
 from quorate.model.store.entries import encode as encode_image
+from quorate.model.store.peer_messages import Aside, Have, ImagePiece, Proposed, StoreHello, Take
 from quorate.model.store.won import Won
 from quorate.store.facts import won_here
 

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from quorate.core.replication.guard import CLIENT, apply_guarded, hide_internal_sets
 from quorate.core.scheduler import schedule
-from quorate.core.update import steps, wishes
-from quorate.core.update.sight import UpdateFacts
-from quorate.core.update.telling import format_status
+from quorate.core.update import requests, steps
+from quorate.core.update.facts import UpdateFacts
+from quorate.core.update.status_text import format_status
 from quorate.core.update.updater import ClusterUpdateState, Task, TaskResult, UpdateJob, Updater
 from quorate.model.cib import Cib, Operation
 from quorate.model.cib.update_marks import property_set_xml, updates_in
@@ -63,7 +63,7 @@ def told(outcome: Any, boot_id: str = "b", key: str = "r/7", **more: Any) -> dic
 
 def wished(run: UpdateRun | None, verb: Any, **seen: Any) -> Any:
     wish = UpdateChange(serial=1, request="x", verb=verb, turns=(Turn(node="n9"),) if run is None else ())
-    return wishes.apply_request(Updates(run=run), wish, replace(WELL, **seen), "root")
+    return requests.apply_request(Updates(run=run), wish, replace(WELL, **seen), "root")
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.core.slowness import diagnose_wait
-from quorate.host.agents.looks import SampleTarget, SlowActions
+from quorate.host.agents.sampling import SampleTarget, SlowActions
 from quorate.model.words import in_words
 from tests.waiting import growing
 

@@ -4,7 +4,7 @@ import asyncio
 
 from quorate.core import effects, events
 from quorate.host import kept_settings, places
-from quorate.host.manager import following
+from quorate.host.manager import settings_follower
 from quorate.host.wanted_engine import NAME
 from quorate.model.settings.agreed import Agreed
 from quorate.model.settings.changes import options_set
@@ -15,7 +15,7 @@ TEXT = 'cluster = "web"\nnode = "n1"\nstate_dir = "{0}"\nrun_dir = "{0}/run"\n[[
 
 def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    monkeypatch.setattr(following, "POLL_SECONDS", 0.005)
+    monkeypatch.setattr(settings_follower, "POLL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
     chosen = places.load_settings(config)
@@ -25,7 +25,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
 
     async def live() -> None:
         worked: asyncio.Queue[int] = asyncio.Queue()
-        made = following.SettingsFollower(
+        made = settings_follower.SettingsFollower(
             str(config), places.places(chosen), lambda by: worked.put_nowait(by.token_ms), told.append, lambda *_: None
         )
         async with asyncio.timeout(PATIENCE_SECONDS):
@@ -45,7 +45,7 @@ def test_only_what_a_person_has_written_is_a_proposal(tmp_path, monkeypatch):
 
 def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
     monkeypatch.delenv("QUORATE_RUN", raising=False)
-    monkeypatch.setattr(following, "POLL_SECONDS", 0.005)
+    monkeypatch.setattr(settings_follower, "POLL_SECONDS", 0.005)
     config = tmp_path / "quorate.toml"
     config.write_text(TEXT.format(tmp_path))
     chosen = places.load_settings(config)
@@ -54,7 +54,7 @@ def test_a_file_edited_before_the_start_is_put_right(tmp_path, monkeypatch):
     told: list[events.Outer] = []
 
     async def live() -> None:
-        made = following.SettingsFollower(
+        made = settings_follower.SettingsFollower(
             str(config), places.places(chosen), lambda by: None, told.append, lambda *_: None
         )
         config.write_text(TEXT.format(tmp_path))
@@ -76,7 +76,7 @@ def test_an_engine_is_changed_when_the_disk_has_what_a_next_start_must_know(tmp_
     between, problems = ("heartbeat", "corosync"), []
 
     async def switch(engine: str, open_: tuple[str, ...]) -> None:
-        made = following.SettingsFollower(
+        made = settings_follower.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told)
         )
         made.switch_engine(effects.SwitchEngine(engine=engine, at=1, between=open_))
@@ -109,7 +109,7 @@ def test_a_change_of_the_engine_stays_open_while_the_disk_lacks_what_was_agreed(
     between, problems = ("heartbeat", "corosync"), []
 
     async def agree() -> None:
-        made = following.SettingsFollower(
+        made = settings_follower.SettingsFollower(
             str(config), where, lambda by: None, lambda event: None, lambda *told: problems.append(told[1])
         )
         made.switch_engine(effects.SwitchEngine(engine="corosync", at=1, between=between))

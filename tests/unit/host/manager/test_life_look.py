@@ -7,7 +7,7 @@ from collections.abc import Collection
 
 from quorate.core import events as ev
 from quorate.core.manager.engine_restarts import REFUSED
-from quorate.core.manager.signs import ATTRIBUTE, Sign, decode_signs
+from quorate.core.manager.signs_of_life import ATTRIBUTE, Sign, decode_signs
 from quorate.host.manager.absent_nodes import PACKETS_NS, REPUBLISH_NS, STEADY_NS, AbsentNodeWatch
 from quorate.model.engine import group
 from quorate.model.ids import NodeId, ViewId

@@ -1,6 +1,6 @@
 """The search for the lines of keys, on lines that would keep a backtracking pattern busy for hours."""
 
-from quorate.model.files.mistakes import lines_of
+from quorate.model.files.problems import lines_of
 
 
 def test_long_runs_of_spaces_and_of_dots_are_passed():

@@ -17,8 +17,8 @@ from quorate.arbiter_servers.lock_service import etcd_store
 from quorate.arbiter_servers.witness.config import Power
 from quorate.arbiter_servers.witness.power import parameters
 from quorate.host.arbiters.lock import read_token
+from quorate.model.escaping import invisible_names, visible
 from quorate.model.files.saved_text import secret_in, text_of
-from quorate.model.harmless import invisible_names, visible
 from tests import REPO_ROOT
 
 

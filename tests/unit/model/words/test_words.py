@@ -20,9 +20,9 @@ from quorate.model.words.reports import format_report
 
 SOURCE = Path(quorate.__path__[0])
 PARTS = {
-    "advice": ("model/settings/__init__.py", "core/doctor/bonds.py", "core/doctor/bonds.py"),
+    "advice": ("model/settings/__init__.py", "core/doctor/dependencies.py", "core/doctor/dependencies.py"),
     "agents": ("model/agents",),
-    "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/doubts.py"),
+    "answers": ("model/alerts", "host/alerts/alert_links.py", "core/manager/clients/liveness_checks.py"),
     "changes": ("model/settings",),
     "conf": ("model/settings/corosync.py", "model/settings/corosync_change.py"),
     "configuration": ("model/cib", "model/secrets.py"),
@@ -40,7 +40,7 @@ PARTS = {
         "host/alerts/answering.py",
     ),
     "enrolment": ("model/messages/enrolment.py",),
-    "errands": ("peer_requests", "model/messages/courier.py"),
+    "errands": ("peer_requests", "model/messages/peer_requests.py"),
     "flaws": ("model/reports.py", "model/sentences.py", "model/cib", "model/settings", "core/arbitration"),
     "history": ("model/state/history.py",),
     "keys": (

@@ -11,7 +11,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, Operation, apply
 from quorate.model.messages import protocol
-from quorate.model.messages.courier import Fitness
+from quorate.model.messages.peer_requests import Fitness
 from quorate.model.messages.settings import NodeSettings, SettingsChange, SettingsQuery, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed

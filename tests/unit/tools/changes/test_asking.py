@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from quorate.cli.init import format_initial_config
-from quorate.model.messages import courier
-from quorate.model.messages.courier import Follow
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import Follow
 from quorate.model.sentences import Sentence
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
@@ -29,14 +29,16 @@ SETTINGS = Settings.parse(
     "quorate.toml",
 )
 WORK = Follow(agreed=Agreed.from_settings(SETTINGS))
-HERE = courier.NodeAnswer(data=b"x")
+HERE = peer_requests.NodeAnswer(data=b"x")
 
 
-def asked(monkeypatch: pytest.MonkeyPatch, *said: courier.PeerAnswers | CommandFailed) -> courier.PeerAnswers:
+def asked(
+    monkeypatch: pytest.MonkeyPatch, *said: peer_requests.PeerAnswers | CommandFailed
+) -> peer_requests.PeerAnswers:
     """Each of `said` is one answer; all are needed."""
     answers = list(said)
 
-    def ask_peers(*_: object, **__: object) -> courier.PeerAnswers:
+    def ask_peers(*_: object, **__: object) -> peer_requests.PeerAnswers:
         answer = answers.pop(0)
         if isinstance(answer, CommandFailed):
             raise answer
@@ -49,19 +51,19 @@ def asked(monkeypatch: pytest.MonkeyPatch, *said: courier.PeerAnswers | CommandF
     return outcome
 
 
-@pytest.mark.parametrize("why", [courier.NOT_UP, courier.WENT_AWAY])
+@pytest.mark.parametrize("why", [peer_requests.NOT_UP, peer_requests.WENT_AWAY])
 def test_a_node_whose_courier_is_away_is_asked_again(monkeypatch: pytest.MonkeyPatch, why: Sentence) -> None:
-    away = courier.PeerAnswers(answers={"n1": HERE, "n2": courier.refusal(why)})
-    both = courier.PeerAnswers(answers={"n1": HERE, "n2": HERE})
+    away = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": peer_requests.refusal(why)})
+    both = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, away, away, both) == both
 
 
 def test_so_is_this_node_and_what_is_no_passing_trouble_ends_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    both = courier.PeerAnswers(answers={"n1": HERE, "n2": HERE})
+    both = peer_requests.PeerAnswers(answers={"n1": HERE, "n2": HERE})
     assert asked(monkeypatch, CommandFailed(Exit.DISCONNECT, "no courier"), both) == both
     with pytest.raises(CommandFailed, match="be root"):
         asked(monkeypatch, CommandFailed(Exit.INSUFFICIENT_PRIV, "be root"))
-    refused = courier.PeerAnswers(answers={"n1": courier.NodeAnswer(problem="its disk is full")})
+    refused = peer_requests.PeerAnswers(answers={"n1": peer_requests.NodeAnswer(problem="its disk is full")})
     assert asked(monkeypatch, refused) == refused
 
 

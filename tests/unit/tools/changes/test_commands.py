@@ -12,8 +12,8 @@ from click.testing import CliRunner, Result
 from quorate.cli import leave as leave_command
 from quorate.cli import main as command
 from quorate.cli.init import format_initial_config
-from quorate.model.messages import courier, protocol
-from quorate.model.messages.courier import Fitness, SeeOut
+from quorate.model.messages import peer_requests, protocol
+from quorate.model.messages.peer_requests import Fitness, SeeOut
 from quorate.model.messages.settings import NodeSettings, SettingsReply
 from quorate.model.settings import Settings
 from quorate.model.settings.agreed import Agreed
@@ -310,6 +310,6 @@ def test_another_node_is_seen_out(cluster, monkeypatch):
 
 
 def test_what_the_other_node_has_against_it_is_told(cluster, monkeypatch):
-    answer = courier.NodeAnswer(data=courier.encode("the cluster has no quorum"))
-    monkeypatch.setattr(leave_command, "ask_peers", lambda *_, **__: courier.PeerAnswers(answers={"n2": answer}))
+    answer = peer_requests.NodeAnswer(data=peer_requests.encode("the cluster has no quorum"))
+    monkeypatch.setattr(leave_command, "ask_peers", lambda *_, **__: peer_requests.PeerAnswers(answers={"n2": answer}))
     assert refused("leave --forget --yes").endswith("error: n2: the cluster has no quorum\n") and cluster.path.exists()

@@ -33,7 +33,7 @@ from quorate.model.sentences import say
 from quorate.model.settings import Settings
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.words import SaidError
-from quorate.tools.enrolment import invite, keys, talk
+from quorate.tools.enrolment import channel, invite, keys
 from quorate.tools.failure import CommandFailed, Exit
 from tests.ports import free_port
 
@@ -375,7 +375,7 @@ def test_what_is_no_conversation_ends_and_gives_nothing(tmp_path: Path) -> None:
 
         async def visits() -> None:
             assert await knock(both.port, b"GET / HTTP/1.1\r\n" + bytes(40)) == b""
-            hello = handshake.Initiator(talk.LANGUAGE, handshake.Secret(enrolment.read_code(CODES["n2"]))).hello
+            hello = handshake.Initiator(channel.LANGUAGE, handshake.Secret(enrolment.read_code(CODES["n2"]))).hello
             answer = await knock(both.port, hello + struct.pack(">I", enrolment.REQUEST_BYTES_MAX + 1))
             assert len(answer) == len(hello)  # the greeting, and then the end
             await both.fetch("n2")
@@ -464,7 +464,7 @@ def test_a_recorded_invitation_stays_closed_when_its_code_is_known_later(tmp_pat
     assert (tmp_path / "new/authkey").exists() and len(inviter) > 500
     assert authkey.render(KEYS).encode() not in opened_with(code, joiner, inviter)
     # and nothing is left to open it with: the same code greets with another key each time
-    again = handshake.Initiator(talk.LANGUAGE, handshake.Secret(code))
+    again = handshake.Initiator(channel.LANGUAGE, handshake.Secret(code))
     with pytest.raises(handshake.AuthenticationError):
         again.finish(inviter[: handshake.HELLO_BYTES])
 

@@ -17,7 +17,7 @@ from quorate.host.manager.writer import History
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.settings import ConfiguredNode as Member
 from quorate.model.settings import Quorum
 from quorate.model.settings.agreed import Agreed
@@ -26,10 +26,10 @@ from quorate.model.state.history import FORKS, LossNote, encode_note
 from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.history import restore
-from quorate.tools.history.book import OFFLINE_NOTE, OLDEST_NOTE, UNREADABLE_NOTE, ConfigurationHistory, _change_entry
 from quorate.tools.history.difference import difference
+from quorate.tools.history.reader import OFFLINE_NOTE, OLDEST_NOTE, UNREADABLE_NOTE, ConfigurationHistory, _change_entry
 from quorate.tools.history.text import format_heading
-from quorate.tools.report import material
+from quorate.tools.report import collection
 from tests import build
 
 NOON = 1_795_262_400  # 2026-11-21 12:00:00 UTC
@@ -153,8 +153,8 @@ def test_secrets_are_masked(node: Node) -> None:
 def test_a_report_has_the_changes_of_its_time(node: Node) -> None:
     for name in ("a", "b", "c"):
         node.change(dummy(name, community="hush"))
-    asked = courier.Collect(since=NOON + 7200, until=NOON + 8000, parts=("changes",))
-    text = material.collect(os.environ["QUORATE_CONFIG"], asked, pacemaker_commands.execute)["changes.txt"].decode()
+    asked = peer_requests.Collect(since=NOON + 7200, until=NOON + 8000, parts=("changes",))
+    text = collection.collect(os.environ["QUORATE_CONFIG"], asked, pacemaker_commands.execute)["changes.txt"].decode()
     assert "+ primitive b" in text and "primitive a" not in text and "primitive c" not in text and "hush" not in text
 
 

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 from quorate.cli.init import init
-from quorate.tools.installation import places
+from quorate.tools.installation import layout
 
 UNIT = "quorate.service"
 BY_SYSTEMD, BY_HAND = "systemctl enable --now quorate", "quorate run"
@@ -20,9 +20,9 @@ BY_SYSTEMD, BY_HAND = "systemctl enable --now quorate", "quorate run"
 def test_init_says_how_the_node_is_started_here(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, systemd: bool, unit: bool, expected: str
 ) -> None:
-    monkeypatch.setattr(places, "has_systemd", lambda: systemd)
-    monkeypatch.setattr(places, "UNITS", tmp_path)
-    monkeypatch.setattr(places, "UNITS_OF_PACKAGES", ())
+    monkeypatch.setattr(layout, "has_systemd", lambda: systemd)
+    monkeypatch.setattr(layout, "UNITS", tmp_path)
+    monkeypatch.setattr(layout, "UNITS_OF_PACKAGES", ())
     if unit:
         (tmp_path / UNIT).touch()
     nodes = ["--cluster", "web", "--node", "n1=127.0.0.1", "--node", "n2=127.0.0.2", "--this", "n1"]

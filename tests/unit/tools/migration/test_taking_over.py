@@ -19,7 +19,7 @@ from quorate.model.migration.members import Member
 from quorate.model.settings import Settings
 from quorate.tools.doctor.stored import read_configuration
 from quorate.tools.failure import CommandFailed
-from quorate.tools.migration import peer, steps
+from quorate.tools.migration import old_cluster, steps
 from tests.unit.core.doctor.departure_helpers import running
 
 CONF = """# Größe in latin-1
@@ -52,7 +52,7 @@ MEMBERS = tuple(Member(name=f"n{n}", id=n, former_id=str(n), votes=1, addresses=
 @pytest.fixture(autouse=True)
 def nothing_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever this machine has installed."""
-    monkeypatch.setattr(peer, "is_running", lambda program: False)
+    monkeypatch.setattr(old_cluster, "is_running", lambda program: False)
 
 
 class Place:
@@ -199,14 +199,14 @@ def test_a_file_that_is_too_long_is_called_so(place: Place) -> None:
 def test_pacemaker_that_manages_its_services_is_not_ended(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     assert place.run().return_value == 0
     cib = Cib.parse((place.directory / "cib.xml").read_bytes()[3:])
-    monkeypatch.setattr(peer, "running_cib", lambda: cib)
+    monkeypatch.setattr(old_cluster, "running_cib", lambda: cib)
     done = place.run("switch")
     assert done.return_value == 107 and "run `quorate import hold` first" in done.output
 
 
 def test_nothing_is_ended_under_a_running_dlm(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     assert place.run().return_value == 0
-    monkeypatch.setattr(peer, "is_running", lambda program: program == "dlm_controld")
+    monkeypatch.setattr(old_cluster, "is_running", lambda program: program == "dlm_controld")
     done = place.run("switch")
     assert done.return_value == 107 and "the DLM runs here" in done.output
 
@@ -253,7 +253,7 @@ def test_systemd_exchanges_the_units_and_a_failure_names_what_is_left(
 
     monkeypatch.setattr(steps, "examine_machine", lambda settings: iter(()))
     monkeypatch.setattr(steps, "has_systemd", lambda: True)
-    monkeypatch.setattr(peer, "run", run)
+    monkeypatch.setattr(old_cluster, "run", run)
     assert place.run("switch").return_value == 0
     commands = ["systemctl disable --now pacemaker corosync", "systemctl enable --now quorate"]
     assert done == ["systemctl cat quorate", *commands]

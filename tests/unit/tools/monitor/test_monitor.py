@@ -14,7 +14,7 @@ from quorate.model.cib import parse_fragment
 from quorate.model.messages import protocol
 from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
-from quorate.tools.monitor import html, output_schema, text, words, xml
+from quorate.tools.monitor import formatting, html, output_schema, text, xml
 from quorate.tools.monitor.options import ShownParts, apply_section_option
 from quorate.tools.monitor.status import build, name_key
 from quorate.tools.pacemaker_commands import crm_mon
@@ -190,7 +190,7 @@ def test_html_is_escaped() -> None:
     [(0, "0s"), (33, "33ms"), (10_000, "10s"), (15_001, "15.001s"), (90_000, "1m30s"), (3_600_000, "1h")],
 )
 def test_intervals_are_shown_in_their_units(value: int, shown: str) -> None:
-    assert words.format_interval(value) == shown
+    assert formatting.format_interval(value) == shown
 
 
 def test_names_with_numbers_sort_as_numbers() -> None:
@@ -293,7 +293,7 @@ def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
             "!! FENCING IS SWITCHED OFF\n!! no arbiter\n\nCluster Summary:\n  * Stack: heartbeat (Pacemaker is running)\n"
         )
         assert (
-            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at {words.format_iso_time(NOW + 2)}"
+            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at {formatting.format_iso_time(NOW + 2)}"
             " (a later attempt from node1 succeeded)\n" in out
         )
         assert "Pending Fencing Actions:\n  * reboot of node2 for controller@node1 pending\n" in out
@@ -360,7 +360,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
         manager.fences = (off, waits, fence(3, "failed"))
         out = run(tmp_path, "-1")
         assert (
-            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {words.format_iso_time(began + 5)}: {cause}\n"
+            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {formatting.format_iso_time(began + 5)}: {cause}\n"
             in out
         )
         assert (
@@ -368,7 +368,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
             and "(no power)" in out
             and "lost" not in out
         )
-        assert f"completed='{words.format_iso_time(began + 5)}', cause='{cause}'" in run(
+        assert f"completed='{formatting.format_iso_time(began + 5)}', cause='{cause}'" in run(
             tmp_path, "-1", "--show-detail"
         )
         events = etree.fromstring(run(tmp_path, "--output-as=xml").encode()).iter("fence_event")

@@ -9,8 +9,8 @@ from pathlib import Path
 from lxml import etree
 
 from quorate.host.secrets import SecretError, SecretStore
-from quorate.model.messages import courier
-from quorate.model.messages.courier import NodeAnswer, PeerAnswers
+from quorate.model.messages import peer_requests
+from quorate.model.messages.peer_requests import NodeAnswer, PeerAnswers
 from quorate.tools import pacemaker_commands
 from quorate.tools.failure import CommandFailed
 from quorate.tools.invocation import capturing_invocation
@@ -32,27 +32,27 @@ class Nodes:
         self.seen: list[str | None] = []
 
     def errand(
-        self, _: Mapping[str, str], work: courier.Work, nodes: tuple[str, ...] | None, **__: object
+        self, _: Mapping[str, str], work: peer_requests.Work, nodes: tuple[str, ...] | None, **__: object
     ) -> PeerAnswers:
         if "n1" in self.down:
             raise CommandFailed(102, "The cluster is not running on this node")
         answers = {}
         for name in self.stores if nodes is None else nodes:
             if name in self.down:
-                answers[name] = courier.refusal(courier.NOT_UP)
+                answers[name] = peer_requests.refusal(peer_requests.NOT_UP)
                 continue
             try:
                 match work:
-                    case courier.KeepSecrets():
+                    case peer_requests.KeepSecrets():
                         self.seen.append(self.parameter("key"))
                         answer: object = self.stores[name].merge(work.secrets)
-                    case courier.ReadSecret():
+                    case peer_requests.ReadSecret():
                         answer = self.stores[name].get(work.resource, work.parameter)
                     case _:
                         answer = self.stores[name].all()
-                answers[name] = NodeAnswer(data=courier.encode(answer))
+                answers[name] = NodeAnswer(data=peer_requests.encode(answer))
             except SecretError as error:
-                answers[name] = courier.refusal(error.said)
+                answers[name] = peer_requests.refusal(error.said)
         return PeerAnswers(node="n1", answers=answers)
 
     def parameter(self, name: str) -> str | None:

@@ -14,7 +14,7 @@ from lxml import etree
 
 from quorate.model.cib.digests import parameters_digest, secure_digest
 from quorate.model.cib.grammar import ELEMENTS
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.options import CLUSTER, FENCING, RESOURCE
 from quorate.model.secrets import names_a_secret
 from quorate.model.words.english.reports import SENTENCES
@@ -22,7 +22,7 @@ from quorate.tools import pacemaker_commands
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.masks import MaskError, Masks
 from quorate.tools.pacemaker_commands import crm_report
-from quorate.tools.report import material
+from quorate.tools.report import collection
 from tests.build import history, live_cib, primitive
 from tests.unit.core.scheduler.schedule_helpers import actions
 
@@ -36,7 +36,7 @@ LOG = (
     "  a line that belongs to it\n"
     "2026-11-21T12:00:00.000Z n1 manager notice stopping: after\n"
 )
-NOON = int(material.line_timestamp("2026-11-21T12:00:00Z") or 0)
+NOON = int(collection.line_timestamp("2026-11-21T12:00:00Z") or 0)
 
 
 def test_secrets_are_hidden_by_their_names() -> None:
@@ -155,8 +155,8 @@ def node(place: Path) -> str:
 
 
 def test_what_a_node_collects(tmp_path: Path) -> None:
-    asked = courier.Collect(since=NOON - 5400, until=NOON - 1800)
-    found = material.collect(node(tmp_path), asked, pacemaker_commands.execute)
+    asked = peer_requests.Collect(since=NOON - 5400, until=NOON - 1800)
+    found = collection.collect(node(tmp_path), asked, pacemaker_commands.execute)
     assert found["log.txt"].decode().splitlines() == [
         "2026-11-21T11:00:00.500Z n1 manager error agent-failed: passwd=****** rejected, login=me",
         "  a line that belongs to it",
@@ -172,19 +172,21 @@ def test_an_input_that_cannot_be_unpacked_is_named(tmp_path: Path) -> None:
     path = tmp_path / "state" / "pengine" / "pe-input-1.bz2"
     path.write_bytes(b"BZh9 no more")
     os.utime(path, (NOON - 3600, NOON - 3600))
-    found = material.collect(
-        config, courier.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)), pacemaker_commands.execute
+    found = collection.collect(
+        config,
+        peer_requests.Collect(since=NOON - 5400, until=NOON - 1800, parts=("pengine",)),
+        pacemaker_commands.execute,
     )
     assert list(found) == ["pengine/pe-input-1.bz2.DAMAGED"]
 
 
 def test_only_what_is_asked_for_is_collected(tmp_path: Path) -> None:
-    asked = courier.Collect(since=0, until=NOON, parts=("log.txt",), logs=("/nonexistent",))
-    assert list(material.collect(node(tmp_path), asked, pacemaker_commands.execute)) == ["log.txt"]
+    asked = peer_requests.Collect(since=0, until=NOON, parts=("log.txt",), logs=("/nonexistent",))
+    assert list(collection.collect(node(tmp_path), asked, pacemaker_commands.execute)) == ["log.txt"]
 
 
 def test_the_logs_of_all_nodes_are_merged_by_time() -> None:
-    lines = material.timeline(
+    lines = collection.timeline(
         {
             "n2": "2026-11-21T11:00:00.200Z n2 a\n2026-11-21T11:00:01+01:00 n2 an hour earlier\n",
             "n1": "2026-11-21T11:00:00.100Z n1 b\nits second line\n2026-11-21T11:00:00.200Z n1 c\n",
@@ -259,8 +261,10 @@ def test_without_a_cluster_it_is_what_this_node_has(tmp_path: Path) -> None:
 def test_what_a_node_sends_lies_in_the_report(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str) -> None:
     node(tmp_path)
     sent = {"n1": {"cib.xml": b"<a/>", "pengine/pe-input-1.bz2": b"x"}, "n2": {name: b"evil", "cib.xml": b"<a/>"}}
-    answers = {each: courier.NodeAnswer(data=msgspec.msgpack.encode(parts)) for each, parts in sent.items()}
-    monkeypatch.setattr(crm_report, "ask_peers", lambda *given, **more: courier.PeerAnswers(node="n1", answers=answers))
+    answers = {each: peer_requests.NodeAnswer(data=msgspec.msgpack.encode(parts)) for each, parts in sent.items()}
+    monkeypatch.setattr(
+        crm_report, "ask_peers", lambda *given, **more: peer_requests.PeerAnswers(node="n1", answers=answers)
+    )
     code, _, err = report(tmp_path, "-f", "2h", "-d", "--dest", "tree")
     assert code == 0 and f"n2 is missing: it sent {name!r}, which would not lie in the report" in err
     assert (tmp_path / "tree/n1/pengine/pe-input-1.bz2").is_file() and not list(tmp_path.rglob("evil"))

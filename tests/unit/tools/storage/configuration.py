@@ -7,11 +7,11 @@ from ipaddress import IPv4Interface, IPv6Interface
 
 from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
+from quorate.tools.shell.insertion import insert
 from quorate.tools.shell.language.parse import kind_for, parse
 from quorate.tools.shell.language.sets import Context
-from quorate.tools.shell.putting import insert
 from quorate.tools.storage import layout
-from quorate.tools.storage.wanted import Export, SetRequest, Volume
+from quorate.tools.storage.arguments import Export, SetRequest, Volume
 
 
 def _agent(spec: str) -> tuple[str, str | None, str]:

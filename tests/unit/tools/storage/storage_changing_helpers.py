@@ -12,8 +12,8 @@ from quorate.model.cib import Cib
 from quorate.model.storage_sets import storage_of
 from quorate.tools.backends import live
 from quorate.tools.failure import CommandFailed, Exit
-from quorate.tools.storage import works
-from quorate.tools.storage.works import Devices
+from quorate.tools.storage import steps
+from quorate.tools.storage.steps import Devices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call
 from tests.unit.tools.storage.living import LivingManager
@@ -95,7 +95,7 @@ def sited(manager: LivingManager, prepared: Path, place: Path, patch: pytest.Mon
     patch.setattr(live.LiveBackend, "local_node", lambda backend: found.here)
     patch.setattr(storage_changes, "Devices", lambda: Devices(str(machine.root)))
     patch.setattr("quorate.tools.storage.disks.validate_with_agent", lambda *given: None)
-    patch.setattr(works, "execute", found.execute)
+    patch.setattr(steps, "execute", found.execute)
     return found
 
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.secrets import Secret
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import Exit
-from quorate.tools.storage import admission
+from quorate.tools.storage import access
 from tests.unit.tools.storage.controllers import A, Controllers, call
 from tests.unit.tools.storage.storage_changing_helpers import NAMES, Site, prepared, site, sited  # noqa: F401
 
@@ -39,12 +39,12 @@ def test_a_password_is_on_the_nodes_before_the_configuration_says_so(
 ) -> None:
     kept: list[Secret] = []
 
-    def keep(environ: object, secret: Secret) -> courier.PeerAnswers:
+    def keep(environ: object, secret: Secret) -> peer_requests.PeerAnswers:
         assert given(site, "front-md11", "password") is None
         kept.append(secret)
-        return courier.PeerAnswers(node=A, answers={A: courier.NodeAnswer()})
+        return peer_requests.PeerAnswers(node=A, answers={A: peer_requests.NodeAnswer()})
 
-    monkeypatch.setattr(admission, "keep_secret", keep)
+    monkeypatch.setattr(access, "keep_secret", keep)
     monkeypatch.setattr("quorate.tools.invocation._read_stdin", lambda: b"twelve-signs\n")
     done = call("password", "md11", "web", "--yes")
     assert (done.return_value, done.stderr) == (0, "")

@@ -11,9 +11,9 @@ from lxml import etree
 
 from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
+from quorate.tools.storage.arguments import Export, SetRequest, Volume
 from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_set
-from quorate.tools.storage.wanted import Export, SetRequest, Volume
-from quorate.tools.storage.works import Devices
+from quorate.tools.storage.steps import Devices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, DISKS, A, B, Controllers, call, in_order
 from tests.unit.tools.storage.machine import Machine

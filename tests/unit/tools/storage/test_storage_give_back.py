@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorate.console.metrics import own as metrics
-from quorate.console.metrics.sheet import Samples
+from quorate.console.metrics.samples import Samples
 from quorate.core.scheduler import unpack
 from quorate.model.cib import Cib
 from quorate.model.cib.status import set_attribute
@@ -19,9 +19,9 @@ from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.invocation import capturing_invocation
 from quorate.tools.pacemaker_commands import execute
 from quorate.tools.simulate.execution import FailedAction
+from quorate.tools.storage.arguments import Export, SetRequest, Volume
 from quorate.tools.storage.create import create
-from quorate.tools.storage.wanted import Export, SetRequest, Volume
-from quorate.tools.storage.works import Devices
+from quorate.tools.storage.steps import Devices
 from tests.unit.tools.storage.agents import install, stand_in
 from tests.unit.tools.storage.controllers import BARE, DISKS, NOW, A, B, Controllers, call
 from tests.unit.tools.storage.living import LivingManager

@@ -18,13 +18,13 @@ import msgspec
 
 from quorate.core.arbitration.lost_node_waits import NEVER
 from quorate.core.arbitration.machine import Arbitration, LostNode
+from quorate.core.manager.signs_of_life import Signs
 from quorate.model.ids import SECOND
 from quorate.model.messages.protocol import OpenQuestion
 from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 from ..cluster import KnownCluster
-from ..signs import Signs
 from ..waiting_for import CONFIRM_COMMAND, WaitingFor, lacks_votes
 
 KEPT_MAX = 256  # the number of conversions that `WallTimes` caches

@@ -26,8 +26,10 @@ from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
+from quorate.core.manager.arbiter_status import arbiters_report
+from quorate.core.manager.signs_of_life import Signs
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.remotes import rights
+from quorate.core.remotes import permissions
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model import entries
 from quorate.model.alerts import OWN_KINDS
@@ -41,17 +43,15 @@ from quorate.model.state.optional_parts import format_parts
 from quorate.model.time import INTERVAL_MS_MAX
 from quorate.model.words import in_words
 
-from ..arbiters_told import arbiters_report
 from ..cluster import KnownCluster
 from ..link_facts import LinkFacts
 from ..settings import AgreedSettings
-from ..signs import Signs
 from ..updating import Updating
 from ..waiting_for import WaitingFor
 from . import restricted
 from .answers import RC_DISCONNECTED, RC_ERROR, RC_NO_SUCH, RC_PERMISSION, RC_TIMEOUT, RC_UNSAFE, RC_USAGE, reply
-from .doubts import LivenessChecks
 from .fence_requests import FenceRequests
+from .liveness_checks import LivenessChecks
 from .open_requests import TIMER, LoggedRequests, OpenRequests
 from .queries import Queries
 from .status_page import StatusPage
@@ -198,14 +198,14 @@ class Requests(ManagerPart):
             return request
         replica = self._cluster.replica
         is_known = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
-        return rights.confine_request(
+        return permissions.confine_request(
             remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known
         )
 
     def _on_request(self, event: ev.Asked, now: int) -> list[Output]:
         """Validate and authorize a request, then execute it, unless it is held because its target shows signs of life."""
         request = event.request
-        if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
+        if event.remote and permissions.is_trusted(self._cluster.state.cib, event.remote):
             event = msgspec.structs.replace(event, remote="")
         for name in request.__struct_fields__:
             text = getattr(request, name)
@@ -217,7 +217,7 @@ class Requests(ManagerPart):
         request = self._confine(event.remote, self._normalize(request))
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (
-            refused := rights.refusal_reason(
+            refused := permissions.refusal_reason(
                 self._cluster.state.cib, event.remote, request, self._attributes.pending_characters
             )
         ):

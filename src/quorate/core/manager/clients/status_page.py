@@ -15,6 +15,8 @@ from quorate.core.arbitration.machine import Arbitration
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing.watchdog_fencing import may_be_armed
+from quorate.core.manager import arbiter_status
+from quorate.core.manager.signs_of_life import Signs
 from quorate.core.quorum.conditions import Presence, settled_by
 from quorate.core.quorum.rights import ArbiterAnswers, Electorate, QuorumFacts, is_quorate
 from quorate.core.replication.guard import hide_internal_sets
@@ -37,12 +39,10 @@ from quorate.model.state.run_directory import RUN_DIRECTORY_FULL
 from quorate.model.store import won
 from quorate.model.words import in_words
 
-from .. import arbiters_told
 from ..cluster import KnownCluster
 from ..link_facts import LinkFacts
 from ..losses import Losses
 from ..settings import AgreedSettings
-from ..signs import Signs
 from ..updating import Updating
 from ..upkeep import Safety
 from ..waiting_for import Awaited, WaitingFor
@@ -209,7 +209,7 @@ class StatusPage:
             key_epoch=self._link_facts.keys.newest if self._link_facts.keys is not None else 0,
             keys_behind=self._keys_behind(),
             waiting=tuple(wait.for_client for wait in waiting),
-            arbiters=tuple(arbiters_told.states(self._arbitration, self._arbitration.postponed_nodes(now), now)),
+            arbiters=tuple(arbiter_status.states(self._arbitration, self._arbitration.postponed_nodes(now), now)),
             questions=tuple(
                 open_questions(cluster, self._arbitration, self._waiting_for, self._signs, self._wall_times, now)
             ),
@@ -339,7 +339,7 @@ class StatusPage:
             yield undefended
         if options.stonith_enabled:
             yield from untrusted_device_banners(cluster.state)
-        yield from arbiters_told.banners(self._arbitration)
+        yield from arbiter_status.banners(self._arbitration)
         yield from promise_banners(cluster)
         yield from self._settings.banners()
         yield from store_banners(cluster.state.cib, situation.online)

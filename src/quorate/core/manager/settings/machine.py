@@ -21,6 +21,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration.machine import Arbitration
 from quorate.core.effects import Output
 from quorate.core.executor import Executor
+from quorate.core.manager.signs_of_life import Signs
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.model import entries
 from quorate.model.engine import group
@@ -30,7 +31,6 @@ from quorate.model.settings.agreed import Agreed, agreed_settings, differences
 from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
 from ..promise_records import PromiseRecords
-from ..signs import Signs
 from ..waiting_for import format_with_commas
 from .clients import SettingsRequests
 from .files import SettingsFiles

@@ -31,6 +31,7 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.core.executor import Executor
+from quorate.core.manager.signs_of_life import Signs
 from quorate.core.quorum.conditions import all_stops_ms
 from quorate.model import entries
 from quorate.model.engine import group
@@ -41,7 +42,6 @@ from quorate.model.words import in_words
 
 from ..cluster import KnownCluster
 from ..engine_restarts import EngineRestarts
-from ..signs import Signs
 
 # The search for the other nodes on both engines.
 #

@@ -12,7 +12,7 @@ from ..constraints.new_actions import new_action
 from ..working_set import Action, Node, Resource, Role, WorkingSet
 from ..working_set.actions import find_action, notify_key, order
 from ..working_set.terms import FIRST_IMPLIES_THEN, OPTIONAL, ORDERED, PSEUDO, RUNNABLE
-from . import under_way
+from . import in_flight
 
 
 class Notifier(msgspec.Struct, eq=False):
@@ -126,7 +126,7 @@ def create_notifications(ws: WorkingSet, clone: Resource) -> None:
         return
     for notifier in (info.start_notifier, info.stop_notifier, info.promote_notifier, info.demote_notifier):
         if notifier is not None:
-            if under_way.has_begun(ws, clone, notifier.task):
+            if in_flight.has_begun(ws, clone, notifier.task):
                 notifier.pre = None
             _collect_entries(ws, clone, True, notifier)
             _set_notify_keys(ws, clone, notifier)

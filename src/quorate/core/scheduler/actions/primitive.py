@@ -24,7 +24,7 @@ from ..working_set.terms import (
     THEN_IMPLIES_FIRST,
     UNMIGRATABLE_THEN_BLOCKS,
 )
-from . import fencing, recurring, under_way
+from . import fencing, in_flight, recurring
 from .parameter_changes import schedule_cleanup
 
 U, S, A, N, P = Role.UNKNOWN, Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
@@ -99,7 +99,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
             rsc.stop_unexpected = True
     else:
         rsc.stop_unexpected = False
-    need_stop |= under_way.is_ending(ws, rsc, "stop")
+    need_stop |= in_flight.is_ending(ws, rsc, "stop")
     if rsc.start_pending:
         # On the assigned node: a start that is in flight elsewhere is not waited for.
         start_action(ws, rsc, rsc.assigned, True).flags |= ALWAYS_IN_GRAPH
@@ -115,7 +115,7 @@ def create_primitive_actions(ws: WorkingSet, rsc: Resource) -> None:
     elif rsc.role > Role.STARTED and current is not None and rsc.assigned is not None:
         if not start_action(ws, rsc, rsc.assigned, True).optional:
             need_stop = True
-        need_promote = rsc.next_role is Role.PROMOTED and under_way.is_ending(ws, rsc, "demote")
+        need_promote = rsc.next_role is Role.PROMOTED and in_flight.is_ending(ws, rsc, "demote")
     _restart(ws, rsc, current, need_stop, need_promote)
     role = rsc.role
     while role is not rsc.next_role:

@@ -4,7 +4,7 @@ allow them.
 
 from __future__ import annotations
 
-from quorate.model.cib import start_rights
+from quorate.model.cib import start_requirements
 from quorate.model.sentences import say
 
 from ..facts.fencing import can_fence, fence_node
@@ -72,7 +72,7 @@ def relaxed_start_requirement(ws: WorkingSet, rsc: Resource, task: str) -> str:
     configured = rsc.meta.get("requires", "").lower() if task in ("start", "promote", "migrate_from") else ""
     return (
         configured
-        if configured in (start_rights.QUORUM, start_rights.NOTHING)
+        if configured in (start_requirements.QUORUM, start_requirements.NOTHING)
         and not rsc.is_remote_connection
         and is_quorate_cib(ws)
         else ""

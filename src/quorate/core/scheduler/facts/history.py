@@ -18,7 +18,7 @@ from quorate.model.cib import status_marks
 from quorate.model.cib.holdings import FIRST, NEVER_BEGUN
 
 from ..working_set import Node, OnFail, Operation, Resource, ResourceVariant, Role, WorkingSet
-from . import resource_options, under_way, unseen
+from . import in_flight, resource_options, unseen
 from .activity import (
     apply_history,
     ban,
@@ -169,7 +169,7 @@ def _unpack_resource_history(
         return None
     if lock_time > 0:
         apply_shutdown_lock(ws, rsc, node, lock_time)
-    if operations and all(is_probe(op) and op.status == PENDING and under_way.is_ours(op) for op in operations):
+    if operations and all(is_probe(op) and op.status == PENDING and in_flight.is_ours(op) for op in operations):
         ws.extra.setdefault("doubted", set()).add((node.index, identifier))
         if rsc.removed:
             mark_sought(ws, rsc, node)
@@ -254,7 +254,7 @@ class _HistoryReader:
     def read(self, op: Operation) -> None:
         """Update the resource's role and the required recovery from one entry."""
         ws, rsc, node = self.ws, self.rsc, self.node
-        if op.status == PENDING and under_way.is_ours(op):
+        if op.status == PENDING and in_flight.is_ours(op):
             self._on_in_flight(op)
             return
         if (
@@ -329,7 +329,7 @@ class _HistoryReader:
 
     def _on_in_flight(self, op: Operation) -> None:
         """Handle a pending operation that quorate itself has requested."""
-        if under_way.record_pending(self.ws, self.rsc, self.node, op):
+        if in_flight.record_pending(self.ws, self.rsc, self.node, op):
             self.on_fail = OnFail.IGNORE
             set_next_role(self.rsc, Role.UNKNOWN, "clear past failures")
         self._stop_on_migration_target(op)

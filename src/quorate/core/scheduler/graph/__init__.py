@@ -9,14 +9,14 @@ from __future__ import annotations
 import msgspec
 
 from quorate.core.scheduler.actions import remote
+from quorate.core.scheduler.actions.in_flight import is_awaited
 from quorate.model import graph as model
 from quorate.model.cib import bundles
-from quorate.model.cib.start_rights import START_REQUIRES
+from quorate.model.cib.start_requirements import START_REQUIRES
 from quorate.model.sentences import say
 
 from ..actions.collectives import action_flags
 from ..actions.notifications import create_notifications
-from ..actions.under_way import is_awaited
 from ..actions.unseen import stop_or_reprobe_unseen
 from ..constraints.new_actions import relaxed_start_requirement
 from ..facts.failcounts import strip_instance

@@ -29,12 +29,12 @@ from . import (
     bundle_scenarios,
     defences,
     drill_scenarios,
+    external_writer_scenarios,
     fencing_scenarios,
     late_scenarios,
     reload_scenarios,
     remote_scenarios,
     scenarios,
-    strangers,
     update_scenarios,
 )
 from .run import Day, DayOutcome, Playbook, Shell
@@ -45,12 +45,17 @@ FAULT_SCENARIOS = {
     if Campaign.DAILY in row.drawn_by
 }
 # Scenarios that are drawn only when they are requested by name.
-NAMED = update_scenarios.SCENARIOS | bundle_scenarios.SCENARIOS | fencing_scenarios.SCENARIOS | strangers.NAMED
+NAMED = (
+    update_scenarios.SCENARIOS
+    | bundle_scenarios.SCENARIOS
+    | fencing_scenarios.SCENARIOS
+    | external_writer_scenarios.NAMED
+)
 SCENARIOS = (
     scenarios.ACTS
     | defences.SCENARIOS
     | backup_scenarios.SCENARIOS
-    | strangers.WRITER_SCENARIOS
+    | external_writer_scenarios.WRITER_SCENARIOS
     | late_scenarios.SCENARIOS
     | drill_scenarios.SCENARIOS
     | NAMED
@@ -63,10 +68,10 @@ def _restore(day: Day) -> None:
     remote_scenarios.restore(day)
     defences.restore_protection(day)
     defences.remove_sbd_device(day)
-    strangers.lift_ban(day)
+    external_writer_scenarios.lift_ban(day)
 
 
-NON_DISRUPTIVE = scenarios.HARMLESS | backup_scenarios.NON_DISRUPTIVE | strangers.NON_DISRUPTIVE
+NON_DISRUPTIVE = scenarios.HARMLESS | backup_scenarios.NON_DISRUPTIVE | external_writer_scenarios.NON_DISRUPTIVE
 PLAYBOOK = Playbook(
     scenarios=SCENARIOS,
     non_disruptive=NON_DISRUPTIVE,

@@ -14,10 +14,10 @@ from quorate.model.cib.detour import detour
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
 
+from .external_writer_scenarios import _movable_resources
 from .run import Day
 from .scenarios import ACTS as OTHERS
 from .scenarios import DailyScenario, lose_power
-from .strangers import _movable_resources
 
 AWAY_S, BACK_S = (20, 60), 90
 LATE_S = 45  # Time for the cluster to check the wall clock, and for the move itself.

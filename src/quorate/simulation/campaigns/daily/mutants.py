@@ -30,11 +30,12 @@ from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
 from quorate.core.replication import apply as log
 from quorate.core.replication import establish, guard, saving, unseen
 from quorate.core.scheduler import graph, pipeline
-from quorate.core.scheduler.actions import fencing, probe_orders, under_way
+from quorate.core.scheduler.actions import fencing, in_flight, probe_orders
 from quorate.core.scheduler.constraints import locations
 from quorate.core.scheduler.placement import doubts
 from quorate.core.scheduler.working_set import WorkingSet
-from quorate.core.update import sight, steps, updater
+from quorate.core.update import facts as sight
+from quorate.core.update import steps, updater
 from quorate.model.cib import private, status
 from quorate.model.cib.detour import detour
 from quorate.model.cib.remotes import remote_names
@@ -317,7 +318,7 @@ def requires_ignored() -> list[Any]:
 @bug("a promotion that is under way counts as done for who computes anew", "turmoil-while-promoting", "database")
 def promotion_is_done() -> list[Any]:
     """Treat a promotion in flight as complete when a new transition is computed."""
-    return [mock.patch.object(under_way, "lasting_activations", lambda ws: frozenset())]
+    return [mock.patch.object(in_flight, "lasting_activations", lambda ws: frozenset())]
 
 
 @bug("what follows a promotion is told without saying who was promoted", "turmoil-while-promoting", "database")

@@ -40,7 +40,7 @@ from .checkers import (
     StopChecker,
     TransitionLoopChecker,
 )
-from .untold import UnexplainedOutageChecker
+from .unexplained_outage import UnexplainedOutageChecker
 
 FORM_NS = 120 * SECOND  # A slow service may start twice, because it is moved when other nodes join.
 IDLE_TIMEOUT_NS = 30 * SECOND

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Literal
 
-from quorate.core.update.telling import cause_of
+from quorate.core.update.status_text import cause_of
 from quorate.core.update.updater import Task
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages import protocol
@@ -22,9 +22,9 @@ from quorate.simulation.ground_truth import DISK_DELAY_NS
 from quorate.simulation.updaters import SimulatedUpdater, updates_of
 
 from . import scenarios
+from .external_writer_scenarios import _movable_resources
 from .run import ANSWER_NS, Day
 from .scenarios import DailyScenario
-from .strangers import _movable_resources
 from .update_checks import Patching
 
 POLL_NS = 100 * MILLISECOND

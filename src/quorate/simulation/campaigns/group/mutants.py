@@ -17,9 +17,9 @@ from quorate.core.membership import conclusion, neighbourhood
 from quorate.core.membership.links import FailureDetector
 from quorate.core.membership.steadiness import Steadiness
 from quorate.core.messaging.changeover import Changeover
-from quorate.core.messaging.conversation import OrderedDelivery
 from quorate.core.messaging.mtu_probes import MtuProbes
 from quorate.core.messaging.order import OrderLog, Sequencer, SubmissionQueue
+from quorate.core.messaging.ordered_delivery import OrderedDelivery
 from quorate.core.messaging.replay import Gatekeeper
 from quorate.core.messaging.rounds import ViewChanges
 from quorate.model.engine import wire

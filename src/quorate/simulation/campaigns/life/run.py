@@ -23,7 +23,7 @@ from quorate.model.settings.agreed import Agreed, agreed_settings
 from quorate.simulation import idle
 from quorate.simulation.campaigns.daily.checkers import FencingChecker, OwnerChecker, StopChecker
 from quorate.simulation.campaigns.daily.configuration import remote_site
-from quorate.simulation.campaigns.daily.untold import UnexplainedOutageChecker
+from quorate.simulation.campaigns.daily.unexplained_outage import UnexplainedOutageChecker
 from quorate.simulation.faults.nodes import KillEngine, KillManager, PowerCut, StopProcess
 from quorate.simulation.faults.surroundings import DeviceTrouble, Partition, SlowLine
 from quorate.simulation.standstill import Standstill

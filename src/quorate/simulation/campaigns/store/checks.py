@@ -31,7 +31,7 @@ from quorate.model.ids import SECOND
 from quorate.model.store.entries import Event
 from quorate.simulation.world import Violation
 
-from .parts import Node, Pair
+from .interfaces import Node, Pair
 
 LEASE_NS = 12 * SECOND  # a restarted process counts the whole TTL again, and another one may have been paused
 

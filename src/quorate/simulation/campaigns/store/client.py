@@ -17,7 +17,7 @@ from quorate.model.store import requests as rq
 from quorate.model.store.entries import Compare, Put, Refill, Transaction
 from quorate.simulation.world import Violation
 
-from .parts import Node, Pair
+from .interfaces import Node, Pair
 
 NAMES = ("backup", "report", "sync")
 TTL_MS = 6000

@@ -12,10 +12,10 @@ import random
 
 from quorate.core.store.events import MessageDelivered, NotSent, ViewStarted
 from quorate.model.ids import MILLISECOND, SECOND
-from quorate.model.store.between import Message, Proposed, decode, encode
+from quorate.model.store.peer_messages import Message, Proposed, decode, encode
 from quorate.simulation.world import World
 
-from .parts import Node
+from .interfaces import Node
 
 TOKEN_NS = SECOND
 

@@ -14,7 +14,7 @@ from quorate.core.store.events import ManagerReport
 from quorate.model.ids import MILLISECOND, SECOND
 from quorate.simulation.world import World
 
-from .parts import Node, Pair
+from .interfaces import Node, Pair
 
 NOTICED_NS = 1500 * MILLISECOND
 

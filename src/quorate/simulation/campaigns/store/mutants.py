@@ -16,7 +16,8 @@ from unittest import mock
 
 import msgspec
 
-from quorate.core.store import crew, leases
+from quorate.core.store import leases
+from quorate.core.store import replica_set as crew
 from quorate.core.store.disabled import DisabledStore
 from quorate.core.store.effects import Changed, SetMark, StateReplaced
 from quorate.core.store.events import ManagerReport, StoreLeaves
@@ -25,8 +26,8 @@ from quorate.core.store.log import StoreLog
 from quorate.core.store.machine import Mode, Store
 from quorate.core.store.table import KeyTable
 from quorate.model.ids import SECOND
-from quorate.model.store.between import Have, Message
 from quorate.model.store.entries import Event, Image, Refill, ReplicaSet, UnbrokenMark, encode
+from quorate.model.store.peer_messages import Have, Message
 from quorate.model.store.requests import Claim, Refused, Release
 from quorate.simulation.campaigns.runner import Bug, register
 

@@ -23,8 +23,8 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.store.entries import Image, Record, ReplicaSet, UnbrokenMark, replay_journal
 from quorate.simulation.world import World
 
-from . import parts
-from .parts import Pair
+from . import interfaces
+from .interfaces import Pair
 
 # The disk that the store writes to. A write in flight is either kept whole or lost, and all later writes are lost with
 # it.
@@ -146,7 +146,7 @@ class Node:
         self._fault: tuple[str, ReplicaSet] | None = None  # the crash record in the run directory
 
     @property
-    def peer(self) -> parts.Node:
+    def peer(self) -> interfaces.Node:
         first, second = self._pair.nodes
         return second if self is first else first
 

@@ -1,6 +1,6 @@
 """Converts entries of the cluster's replicated log to facts, the events from which incidents are built.
 
-A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `remembered`).
+A fact is the same whether its entry was recorded or was rebuilt from the cluster's status (see `from_status`).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from quorate.model.options import CLUSTER
 from quorate.model.sentences import Said, say
 from quorate.model.state.fencings import LAPSE
 from quorate.model.words import message_or_fallback
-from quorate.tools.monitor.words import RC_TEXT, result_message
+from quorate.tools.monitor.formatting import RC_TEXT, result_message
 
 # What the configuration says should run, and what does run, in as much detail as incidents need.
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
 
-from quorate.model.harmless import invisible_names, visible
+from quorate.model.escaping import invisible_names, visible
 from quorate.model.patterns import lazy_pattern
 
 LINE_CHARS_MAX = 1 << 20

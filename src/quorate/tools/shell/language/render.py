@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 
 from lxml import etree
 
-from quorate.model.harmless import escape_xml, one_line
+from quorate.model.escaping import escape_xml, one_line
 
 from . import render_sets
 from .kinds import RESOURCE_TAGS, Element, Object, members

@@ -19,12 +19,12 @@ from quorate.model.messages import protocol
 from quorate.model.node_names import canonical_name
 from quorate.model.settings import SettingsError
 from quorate.model.words import in_words
+from quorate.tools.installation.layout import UNIT, has_systemd
 
 from ... import overview
 from ...doctor.gathering import gather
 from ...doctor.text import format_verdict
 from ...failure import CommandFailed, Exit
-from ...installation.places import UNIT, has_systemd
 from ...node_files import LEAVE_TIMEOUT_S, has_exited, is_running, read_settings, wait_for_nodes_to_leave
 from ...setup.check import faulty_arbiters
 from .. import completions

@@ -18,6 +18,7 @@ from lxml import etree
 
 from quorate.model.cib import Cib, CibError, parse_fragment
 from quorate.model.patterns import lazy_pattern
+from quorate.tools.shell.insertion import find_existing, insert, merge, objects_with_id, replace
 
 from ...failure import CommandFailed, Exit
 from .. import advice, completions, failover_time
@@ -25,7 +26,6 @@ from ..language.kinds import BY_KEYWORD, CONTAINERS, RESOURCE_TAGS, Element, Obj
 from ..language.lexer import LanguageError, check_length, lines_of, normalize_typography, split
 from ..language.parse import keyword_of, kind_for, parse, parse_xml
 from ..language.resources import bare_id
-from ..putting import find_existing, insert, merge, objects_with_id, replace
 from ..session import Session, decode_text
 from ..structure import MERGED_KEYWORDS, detach, did_you_mean, erase, section
 from . import Command

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from quorate.analysis.incidents import text
-from quorate.tools.history.incidents.account import incidents
 from quorate.tools.history.incidents.entries import Fact
+from quorate.tools.history.incidents.grouping import incidents
 
 
 def account(*facts: Fact) -> list[str]:

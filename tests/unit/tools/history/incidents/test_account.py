@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from quorate.analysis.incidents.text import format_account
 from quorate.model.ids import SECOND
-from quorate.tools.history.incidents.account import QUIET_NS, Incident, IncidentCause, incidents, select_incident
 from quorate.tools.history.incidents.entries import EntryKind, Fact
+from quorate.tools.history.incidents.grouping import QUIET_NS, Incident, IncidentCause, incidents, select_incident
 
 from .told import begun, dies, done, fact, runs, typed
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from quorate.console.reading.incidents import incident_records, timeline
-from quorate.console.reading.look import build_snapshot
+from quorate.console.reading.snapshot import build_snapshot
 from quorate.core.controller.requests import internal_cleanup
 from quorate.core.doctor import Running, Severity, examine
 from quorate.model import entries

@@ -26,9 +26,9 @@ from quorate.model.messages.protocol import FenceRecord, NodeFacts, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.values import INFINITY
 
-from .condition import State, failed_resource_ids, is_disabled, lacks_promoted, parts_of, state_of
 from .findings import Point, make_point
 from .next_loss import Unfenceable, constrained_working_set, unfenceable
+from .resource_state import State, failed_resource_ids, is_disabled, lacks_promoted, parts_of, state_of
 
 NodeState = Literal["online", "joining", "absent", "fencing", "off"]
 _STATES: dict[str, NodeState] = {

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.model.cib import Cib, CibError
-from quorate.model.harmless import visible
+from quorate.model.escaping import visible
 from quorate.model.migration import CannotImport
 from quorate.model.settings import corosync as corosync_conf
 from quorate.model.settings.corosync import Section

@@ -14,7 +14,7 @@ import click
 
 from quorate.model.cib.nvpairs import written_parameters
 from quorate.model.files.saved_text import NotText, secret_in
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.secrets import MARK, SUPERSEDED, Secret
 from quorate.model.untrusted import decode_msgpack
@@ -28,8 +28,8 @@ from ..peer_requests import ask_peers, keep_secret
 from ..shell.configuration import StagedCib
 from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
+from .arguments import refusal
 from .layout import stage_parameter
-from .wanted import refusal
 
 _INITIATOR = lazy_pattern(r"(iqn|eui|naa)\.[a-z0-9.:-]{1,219}")
 _USER = lazy_pattern(r"[!-~]{1,255}")
@@ -183,10 +183,10 @@ def copy_password(call: Invocation, staged: StagedCib, source_export: str, targe
     source = staged.cib.find_id(source_export)
     if source is None or written_parameters(source).get("password") != MARK:
         return
-    node = ask_peers(call.environ, courier.AllSecrets(), ()).node
-    answer = ask_peers(call.environ, courier.ReadSecret(resource=source_export, parameter="password"), (node,)).answers[
-        node
-    ]
+    node = ask_peers(call.environ, peer_requests.AllSecrets(), ()).node
+    answer = ask_peers(
+        call.environ, peer_requests.ReadSecret(resource=source_export, parameter="password"), (node,)
+    ).answers[node]
     if answer.problem:
         raise CommandFailed(Exit.NOSUCH, f"{answer.problem}; set it anew: quorate storage password NAME")
     value = decode_msgpack(answer.data, str)

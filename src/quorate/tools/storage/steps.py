@@ -20,7 +20,7 @@ from ..backends import Backend
 from ..commands import resources
 from ..failure import CommandFailed, Exit
 from ..staging import ask_confirmation, echo
-from .wanted import refusal
+from .arguments import refusal
 
 OUTPUT_CHARS_MAX = 500  # how much of a failed command's output is quoted
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -17,8 +17,8 @@ without it.
 
 from __future__ import annotations
 
-from quorate.model.store.between import StoreHello
 from quorate.model.store.entries import ReplicaSet
+from quorate.model.store.peer_messages import StoreHello
 
 
 def can_continue_alone(disk: str, replica_set: ReplicaSet, *, is_unbroken: bool) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Sequence
 
-from quorate.model.harmless import one_line
+from quorate.model.escaping import one_line
 from quorate.model.messages import protocol
 from quorate.model.sentences import Sentence, say
 from quorate.model.state.fencings import MANUAL

@@ -22,10 +22,7 @@ from quorate.model.messages.protocol import LinkState, StatusReply
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import problem_and_remedy
 
-from .condition import TRANSITIONAL_STATES, culprit, is_disabled, is_serving, lacks_promoted
-from .findings import Level, Point, Rank, make_point
-from .next_loss import PinnedService, barred_by_failures, find_pinned, memory_shortages
-from .seen import (
+from .cluster_states import (
     NO_NODE_REASONS,
     ClusterStates,
     incident_start,
@@ -36,6 +33,9 @@ from .seen import (
     untried_nodes,
     why_down,
 )
+from .findings import Level, Point, Rank, make_point
+from .next_loss import PinnedService, barred_by_failures, find_pinned, memory_shortages
+from .resource_state import TRANSITIONAL_STATES, culprit, is_disabled, is_serving, lacks_promoted
 
 _IF_OVER = say("cluster.if-over")  # introduces a command that undoes an operator's setting
 _ASSERTING_COMMANDS = (

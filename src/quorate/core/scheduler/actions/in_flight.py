@@ -1,4 +1,4 @@
-"""Fits the operations that are already in flight (`facts/under_way`) into a new transition.
+"""Fits the operations that are already in flight (`facts/in_flight`) into a new transition.
 
 An in-flight operation is "adopted" when an action of the new graph is marked as being that operation; the controller
 then waits for it instead of requesting it again. A start or promotion first counts as done. If the resource stays in
@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from quorate.core.scheduler.facts.in_flight import UNDOES, OperationKey, PendingOperation, pending_operations
+
 from ..constraints.new_actions import demote_action
-from ..facts.under_way import UNDOES, OperationKey, PendingOperation, pending_operations
 from ..working_set import Action, Node, Resource, ResourceVariant, Role, WorkingSet
 from ..working_set.actions import find_actions, op_key, order
 from ..working_set.terms import DONE_TASK, OPTIONAL, ORDERED, PSEUDO, RUNNABLE

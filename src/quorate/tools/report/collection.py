@@ -25,7 +25,7 @@ from quorate import __version__
 from quorate.model import python
 from quorate.model.files.saved_text import text_of
 from quorate.model.files.toml import values_of
-from quorate.model.messages import courier
+from quorate.model.messages import peer_requests
 from quorate.model.patterns import lazy_pattern
 from quorate.model.state.history import DIRECTORY as HISTORY
 from quorate.model.untrusted import decode_msgpack
@@ -57,7 +57,7 @@ _PROGRAMS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def collect(config: str, request: courier.Collect, execute: Execute) -> dict[str, bytes]:
+def collect(config: str, request: peer_requests.Collect, execute: Execute) -> dict[str, bytes]:
     """Return the requested parts of the report as file name -> masked content.
 
     `config` is the path of the node's quorate.toml. Raises masks.MaskError.
@@ -108,11 +108,11 @@ def name_of(config: str) -> str:
     return _Node(config).name
 
 
-def _is_requested(name: str, request: courier.Collect) -> bool:
+def _is_requested(name: str, request: peer_requests.Collect) -> bool:
     return not request.parts or name.startswith(request.parts)
 
 
-def _collect_text_parts(node: _Node, request: courier.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
+def _collect_text_parts(node: _Node, request: peer_requests.Collect, execute: Execute) -> Iterator[tuple[str, str]]:
     """Yield the name and text of each requested part, except scheduler inputs and recordings. The caller must mask the
     text.
     """
@@ -153,9 +153,10 @@ def _query_cib(node: _Node, execute: Execute) -> str:
     return f"<!-- {err.getvalue().strip().replace('--', '- -')} -->\n<cib/>"
 
 
-def _format_changes(node: _Node, request: courier.Collect) -> str:
+def _format_changes(node: _Node, request: peer_requests.Collect) -> str:
     """Return the configuration changes in the requested period, with their authors."""
-    from ..history import book, text
+    from quorate.tools.history import reader as book
+    from quorate.tools.history import text
 
     try:
         lines = text.format_period(book.ConfigurationHistory(Path(node.state) / HISTORY), request.since, request.until)
@@ -195,7 +196,7 @@ def _format_system_info(node: _Node) -> str:
     )
 
 
-def _collect_scheduler_inputs(node: _Node, request: courier.Collect, masks: Masks) -> Iterator[tuple[str, bytes]]:
+def _collect_scheduler_inputs(node: _Node, request: peer_requests.Collect, masks: Masks) -> Iterator[tuple[str, bytes]]:
     """Yield the masked scheduler inputs of the requested period, newest first, until the size limit is reached."""
     directory = os.path.join(node.state, "pengine")
     try:
@@ -223,7 +224,7 @@ def _collect_scheduler_inputs(node: _Node, request: courier.Collect, masks: Mask
         yield "pengine/" + entry.name.removesuffix(".bz2") + ".bz2", packed
 
 
-def _collect_recordings(node: _Node, request: courier.Collect, masks: Masks) -> dict[str, bytes]:
+def _collect_recordings(node: _Node, request: peer_requests.Collect, masks: Masks) -> dict[str, bytes]:
     """Collect the recordings in a child process, because masking them can take long and this process has other requests
     to serve.
     """

@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from quorate.console.reading.snapshot import parse_cib
 from quorate.host import clock
 from quorate.model.messages import protocol
 from quorate.model.node_names import is_same_name
@@ -39,7 +40,6 @@ from ..actions.trial import command_of
 from ..cluster import ANSWERS_BY_LINK, Principal, Refused
 from ..proving.task import Task
 from ..reading.incidents import incident_of
-from ..reading.look import parse_cib
 from ..reading.status import digest
 from ..reading.texts import effect_text
 from ..values import Answer, Change, ConsoleAction, Done, Effects, Proof

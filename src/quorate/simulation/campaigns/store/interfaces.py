@@ -13,8 +13,8 @@ from typing import Protocol
 from quorate.core.store import effects as fx
 from quorate.core.store import events as ev
 from quorate.core.store.machine import Store
-from quorate.model.store.between import Message
 from quorate.model.store.entries import Event
+from quorate.model.store.peer_messages import Message
 from quorate.simulation.world import World
 
 

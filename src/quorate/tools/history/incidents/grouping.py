@@ -18,8 +18,9 @@ import msgspec
 
 from quorate.model.cib.failures import is_requested
 from quorate.model.ids import SECOND
+from quorate.tools.monitor.formatting import RC_TEXT
 
-from ...monitor.words import RC_TEXT
+from .availability import Gap, Interruption, Serving, sort_interruptions
 from .entries import (
     RC_NOT_RUNNING,
     RC_RUNNING,
@@ -29,7 +30,6 @@ from .entries import (
     is_operator_request,
     primitive_name,
 )
-from .serving import Gap, Interruption, Serving, sort_interruptions
 
 SAME_COMMAND_NS = 3 * SECOND  # changes this close together count as one command
 PROBLEM_KINDS = frozenset(

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 import msgspec
 
 from quorate.core import events as ev
+from quorate.core.manager.signs_of_life import Signs
 from quorate.core.quorum.conditions import settled_by
 from quorate.model.ids import SECOND
 from quorate.model.messages import protocol
@@ -22,7 +23,6 @@ from quorate.model.sentences import Sentence, say
 
 from ..cluster import KnownCluster
 from ..settings import AgreedSettings
-from ..signs import Signs
 
 # How long a request is held: two probes by `host/manager/absent_nodes`, plus the time for their results to pass through
 # the replicated log.

@@ -23,8 +23,8 @@ from quorate.model.ids import MILLISECOND, SECOND
 from quorate.model.messages.protocol import FenceRecord, Loss, StatusReply
 from quorate.model.state.fencings import MANUAL
 
-from .account import LOSS_RESOLVED_KINDS
 from .entries import STATE_CHANGING_OPERATIONS, EntryKind, Fact, Placement, facts_of, summarize_configuration
+from .grouping import LOSS_RESOLVED_KINDS
 
 FAILOVER_WINDOW_NS = 120 * SECOND  # a start on another node this soon after a node's loss is part of the failover
 _OPERATIONS_ON_RUNNING = frozenset({"stop", "demote", "monitor"})

@@ -15,11 +15,11 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from quorate.console.live.actions import WAIT_SECONDS_MAX
 from quorate.model.decoding import decoded
 from quorate.model.time import parse_interval_ms
 
 from ..cluster import Refused
-from ..live.acts import WAIT_SECONDS_MAX
 from ..values import (
     Answer,
     Change,
@@ -36,7 +36,7 @@ from ..values import (
     Run,
     Standby,
 )
-from .row import ApiCall, ApiResult, Endpoint, Handler, parse_etags
+from .endpoint import ApiCall, ApiResult, Endpoint, Handler, parse_etags
 
 KEY_CHARACTERS_MAX = 200
 DISCONNECT_POLL_SECONDS = 1.0  # How often to check whether the client is still connected.

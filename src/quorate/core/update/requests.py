@@ -8,7 +8,7 @@ from quorate.model.messages.update import UpdateChange
 from quorate.model.sentences import Said, say
 from quorate.model.update import PAUSED_STEPS, Turn, UpdateRun, Updates, UpdateStep
 
-from .sight import UpdateFacts
+from .facts import UpdateFacts
 from .steps import cluster_problem, enter_step, with_run
 
 _OUT_OF_SERVICE_STEPS = (
