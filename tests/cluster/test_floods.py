@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import signal
 from collections.abc import Iterator
@@ -149,8 +150,9 @@ def test_a_large_document_of_a_reader_holds_up_nobody_else(live: Live) -> None:
             assert live.status("-H", root, "-d", '{"on":true}', f"{CONSOLE}/api/v1/maintenance?dry_run=true") == "200"
             assert live.status("-H", root, f"{CONSOLE}/api/v1/status") == "200"
     finally:
-        if live.lab.pids("n1", "large.xml"):  # else all were refused already
-            live.lab.signal("n1", signal.SIGKILL, "large.xml")
+        for pid in live.lab.pids("n1", "large.xml"):
+            with contextlib.suppress(ProcessLookupError):  # Its request was refused meanwhile.
+                os.kill(pid, signal.SIGKILL)
         for each in staging:
             each.wait()
     live.stack.until(

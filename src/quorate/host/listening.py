@@ -74,8 +74,9 @@ def is_divided(sock: socket.socket) -> bool:
     words = struct.unpack("@4I" if is_ipv6 else "@I", socket.inet_pton(sock.family, address))
     local_address = f"{''.join(f'{word:08X}' for word in words)}:{port:04X}"
     with open("/proc/self/net/udp6" if is_ipv6 else "/proc/self/net/udp", errors="replace") as table:
-        entries = [line.split()[1:4:2] for line in table]
-    return entries.count([local_address, _UNCONNECTED]) > 1
+        rows = [line.split() for line in table]
+    # The kernel lists a socket twice if another one is bound while the table is being read, so count inodes.
+    return len({row[9] for row in rows if row[1:4:2] == [local_address, _UNCONNECTED]}) > 1
 
 
 def write_socket_id(run: Path) -> None:
