@@ -59,7 +59,7 @@ def _format_set(state: SetState, width: int) -> list[str]:
     details += [f"! {state.worry}"] if state.worry else []
     if state.whereabouts is SetLocation.AWAY:
         details.append(f"give it back: quorate storage give-back {state.storage_set.name}")
-    return [f"{state.storage_set.name:<{width}}  {state.sentence}", *(f"{indent}{line}" for line in details)]
+    return [f"{state.storage_set.name:<{width}}  {state.location_text}", *(f"{indent}{line}" for line in details)]
 
 
 def _format_share(share: Share, state: SetState) -> str:

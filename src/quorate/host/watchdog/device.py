@@ -82,7 +82,7 @@ class KernelWatchdog:
 
     def __init__(self, path: Path, timeout_ms: int, driver: watchdog_driver.DriverLimits) -> None:
         if problem := watchdog_driver.timeout_problem(driver, timeout_ms):
-            raise WatchdogError(f"{path}{driver.shown}: {in_words(problem)}")
+            raise WatchdogError(f"{path}{driver.identity_suffix}: {in_words(problem)}")
         self.stays = in_words(watchdog_driver.nowayout_problem(driver, timeout_ms))
         try:
             self._descriptor = os.open(path, os.O_WRONLY | os.O_CLOEXEC)

@@ -117,11 +117,9 @@ def newest_failures(parts: Iterable[Resource], node: int | None) -> list[Because
     ]
     failures = sorted(failures, key=lambda pair: pair[0].last_change or 0)[-1:]
     causes = [failure_cause(part, operation) for operation, part in failures]
-    return (
-        causes
-        if node is not None
-        else [with_detail(cause, say("reasons.for-all", what=cause.said)) for cause in causes]
-    )  # type: ignore[arg-type]
+    if node is not None:
+        return causes
+    return [with_detail(cause, say("reasons.for-all", what=cause.said)) for cause in causes]  # type: ignore[arg-type]
 
 
 def failures_of(rsc: Resource) -> list[Because]:

@@ -44,7 +44,7 @@ def find_problems(ws: WorkingSet, state: SetState) -> list[str]:
             ]
         case SetLocation.STOPPED | SetLocation.UNKNOWN | SetLocation.TWICE:
             return [
-                f"{name} cannot be given back: it {'is ' if state.whereabouts is SetLocation.UNKNOWN else ''}{state.sentence}"
+                f"{name} cannot be given back: it {'is ' if state.whereabouts is SetLocation.UNKNOWN else ''}{state.location_text}"
             ]
         case _:
             pass
@@ -275,4 +275,4 @@ def _format_failure(ws: WorkingSet, name: str, home: str) -> str:
     detail = f": {reasons[-1]}" if reasons else f"; see why: quorate explain {state.storage_set.resource}"
     if state.whereabouts is SetLocation.HOME:
         return f"{name} is on {home} again, but its volumes are not served from there yet{detail}"
-    return f"{name} could not be given back to {home} and is {state.sentence}{detail}"
+    return f"{name} could not be given back to {home} and is {state.location_text}{detail}"

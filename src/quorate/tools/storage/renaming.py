@@ -78,7 +78,7 @@ def _check_can_rename(state: SetState, new: str, devices: Devices) -> None:
         raise refusal(f"{name} exports nothing by iSCSI or NFS, and only such sets can be renamed", Exit.CONFIG)
     if state.whereabouts is SetLocation.AWAY:
         raise refusal(
-            f"{name} {state.sentence}: it would go home now. Do that first: quorate storage give-back {name}",
+            f"{name} {state.location_text}: it would go home now. Do that first: quorate storage give-back {name}",
             Exit.UNSAFE,
         )
     if devices.missing_disk_count(name) or devices.md_attribute(name, "sync_action") not in _IDLE_SYNC_ACTIONS:

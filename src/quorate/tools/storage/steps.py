@@ -123,7 +123,7 @@ def require_local_set(backend: Backend, name: str, now: int) -> SetState:
         )
     state = find_set_state(backend, name, now)
     if state.whereabouts not in (SetLocation.HOME, SetLocation.AWAY, SetLocation.HOMELESS) or state.task:
-        raise refusal(f"{state.storage_set.name} {state.sentence}, and must run for this", Exit.UNSAFE)
+        raise refusal(f"{state.storage_set.name} {state.location_text}, and must run for this", Exit.UNSAFE)
     if state.node != (local_node := backend.local_node()):
         raise refusal(
             f"{state.storage_set.name} is on {state.node}, and this is {local_node}: type the command there",
