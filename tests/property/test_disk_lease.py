@@ -330,9 +330,12 @@ def unchallenged(self: disk_lease.Lease, me: Record, look: disk_lease.Look, ques
 
 
 BUGS = {
-    "a claim does not look for a ballot": ("_claimed", unchallenged),
-    "a ballot does not look for a higher one": ("_outbid", lambda self, me, look: False),
-    "a ballot does not look for a newer claim": ("_stand", lambda self, me, look, own: STAND(self, me, look, own=True)),
+    "a claim does not look for a ballot": ("_on_claim_written", unchallenged),
+    "a ballot does not look for a higher one": ("_is_outbid", lambda self, me, look: False),
+    "a ballot does not look for a newer claim": (
+        "_start_ballot",
+        lambda self, me, look, is_holder: STAND(self, me, look, is_holder=True),
+    ),
 }
 STAND = disk_lease.Lease._start_ballot
 

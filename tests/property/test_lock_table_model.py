@@ -211,7 +211,9 @@ def _gives_tokens_again(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
         table,
         "grant_lease",
-        lambda *given, anew: msgspec.structs.replace(whole(*given, new_token=anew), token=given[0].token or 1),
+        lambda *given, new_token: msgspec.structs.replace(
+            whole(*given, new_token=new_token), token=given[0].token or 1
+        ),
     )
 
 
@@ -234,8 +236,8 @@ def _shortens_leases(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
         table,
         "grant_lease",
-        lambda *given, anew: msgspec.structs.replace(
-            whole(*given, new_token=anew), expires_at=given[2].now + given[1].ttl_ms * MS, lease_ms=given[1].ttl_ms
+        lambda *given, new_token: msgspec.structs.replace(
+            whole(*given, new_token=new_token), expires_at=given[2].now + given[1].ttl_ms * MS, lease_ms=given[1].ttl_ms
         ),
     )
 

@@ -79,7 +79,7 @@ class CorosyncNode:
 
         self.world.after(SOCKET_DELAY_NS, arrive)
 
-    def manager_gone(self, cause: str) -> None:
+    def on_manager_gone(self, cause: str) -> None:
         self.computer.receive(lambda: self.handle(interface.ManagerGone(cause=cause)))
 
     def on_group_event(self, event: interface.Event, client: int) -> None:

@@ -38,14 +38,14 @@ def _puts_off_the_next(monitor: RecurringMonitor, now: int) -> int:
 _counts, _next_at = early_monitors.accept_result, early_monitors.next_run_time
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
-    "event-is-the-judge": (Executor, "_heard", _event_is_the_judge),
-    "supervisor-not-awaited": (early_monitors, "AGAIN_NS", ()),
-    "storm-of-monitors": (early_monitors, "EVERY_NS", 0),
+    "event-is-the-judge": (Executor, "_on_service_event", _event_is_the_judge),
+    "supervisor-not-awaited": (early_monitors, "SUPERVISED_PAUSES_NS", ()),
+    "storm-of-monitors": (early_monitors, "MIN_INTERVAL_NS", 0),
     "no-limit-a-minute": (early_monitors, "MINUTE_NS", SECOND),
-    "start-does-not-settle": (early_monitors, "SETTLES_NS", 0),
-    "shutdown-is-a-failure": (early_monitors, "counts", _counts_at_shutdown),
-    "event-puts-off-the-next": (early_monitors, "next_at", _puts_off_the_next),
-    "events-begin-nothing": (Executor, "_heard", lambda self, event, now: None),
+    "start-does-not-settle": (early_monitors, "SETTLE_TIME_NS", 0),
+    "shutdown-is-a-failure": (early_monitors, "accept_result", _counts_at_shutdown),
+    "event-puts-off-the-next": (early_monitors, "next_run_time", _puts_off_the_next),
+    "events-begin-nothing": (Executor, "_on_service_event", lambda self, event, now: None),
 }
 
 

@@ -67,9 +67,9 @@ def _lose_in_silence(self: Outgoing) -> list[int]:
 
 PLANTED: dict[str, tuple[Any, str, Callable[..., Any]]] = {
     "no-freeze": (CorosyncGroup, "_freeze", _no_freeze),
-    "always-together": (machine, "_came_along", _always_together),
+    "always-together": (machine, "_is_transitional", _always_together),
     "number-from-nothing": (CorosyncGroup, "_next_id", _number_from_nothing),
-    "queued-is-delivered": (Outgoing, "lose_begun", _lose_in_silence),
+    "queued-is-delivered": (Outgoing, "abandon_in_flight", _lose_in_silence),
 }
 
 

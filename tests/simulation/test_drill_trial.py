@@ -126,12 +126,25 @@ class KilledError(BaseException):
     [
         *(
             (False, step, is_after)
-            for step, is_after in (("_begin", False), ("_there", False), ("_wait", False), ("_settled", False))
+            for step, is_after in (
+                ("_commit_constraint", False),
+                ("_fail_over", False),
+                ("_wait_for_node", False),
+                ("_verify_service", False),
+            )
         ),
-        *((False, step, is_after) for step, is_after in (("_back", False), ("_measured", True), ("_back", True))),
+        *(
+            (False, step, is_after)
+            for step, is_after in (("_move_back", False), ("_measure_step", True), ("_move_back", True))
+        ),
         *(
             (True, step, is_after)
-            for step, is_after in (("_way", False), ("_there", False), ("_wait", False), ("_back", False))
+            for step, is_after in (
+                ("_constraint", False),
+                ("_fail_over", False),
+                ("_wait_for_node", False),
+                ("_move_back", False),
+            )
         ),
     ],
 )

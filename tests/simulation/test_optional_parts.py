@@ -25,7 +25,7 @@ ALERT = (
 )
 ENTRIES = [
     ("updates", Updating, "handle"), ("updates", Updating, "banner"), ("usage", StatusPage, "_usage"), ("events", Onsets, "on_event"),
-    ("alerts", Alerts, "handle"), ("alerts", Alerts, "report"), ("alerts", Alerts, "result"),
+    ("alerts", Alerts, "handle"), ("alerts", Alerts, "on_report"), ("alerts", Alerts, "on_result"),
 ]  # fmt: skip
 
 
