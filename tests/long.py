@@ -36,6 +36,7 @@ LONG = {
     "cluster/test_nemesis.py": ".",
     "cluster/test_operations.py": r"works_as_it_stands\[(?!Add a node|Two nodes and an arbiter)",
     "cluster/test_order.py": "who_joins",
+    "cluster/test_own_build.py": ".",
     "cluster/test_pages_documented.py": "history|prove|replay",
     "cluster/test_people.py": "test_s9|test_s10_s12",
     "cluster/test_power_devices.py": f"cables_are_out|both_shoot|device_that_fails|{AGAIN}",
