@@ -274,7 +274,7 @@ class PickleReader:
             self._stack.append(_Class(self._tagged_class(tag)))
         elif cls is _REBUILD or cls is StructFields:
             owner, fields = arguments
-            self._stack.append(self._build_struct(owner.made, fields))
+            self._stack.append(self._build_struct(owner.target, fields))
         elif cls in self._factories:
             self._stack.append(self._factories[cls](*arguments))
             self._has_retired |= self._stack[-1] is LEFT_OUT

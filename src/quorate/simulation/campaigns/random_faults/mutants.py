@@ -157,7 +157,7 @@ def commit_without_acks() -> list[Any]:
 @mutant("one acknowledgement commits", kinds="partition")
 def one_ack_commits() -> list[Any]:
     def may_commit(self: Any, slot: Any) -> bool:
-        return bool(self._commits.having(slot, self._synced))
+        return bool(self._commits.acknowledged_by(slot, self._synced))
 
     return [mock.patch.object(log.Replication, "_may_commit", may_commit)]
 

@@ -50,9 +50,9 @@ def grant_kept_over_view() -> list[Any]:
     original = Arbitration.on_view_changed
 
     def view_changed(self: Any, now: int) -> Any:
-        grants = {name: line.heard for name, line in self._lines.items()}
+        grants = {name: line.heard for name, line in self._states.items()}
         effects = original(self, now)
-        for name, line in self._lines.items():
+        for name, line in self._states.items():
             line.heard = grants[name]
         self._recount(now)
         return effects

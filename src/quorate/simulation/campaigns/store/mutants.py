@@ -237,7 +237,7 @@ def hung_process_wakes_unbroken() -> list[Any]:
 
 @bug("after an error of fsync it counts as done", "disk-error power-both")
 def retries_fsync() -> list[Any]:
-    return [mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._saved(event.number, now))]
+    return [mock.patch.object(Store, "_on_save_failed", lambda self, event, now: self._on_saved(event.number, now))]
 
 
 @bug("a change counts as soon as it arrives", "power cable hang")
@@ -253,7 +253,7 @@ def reads_uncommitted() -> list[Any]:
 
 @bug("a lease ends although it was renewed", "flap")
 def ends_renewed_lease() -> list[Any]:
-    return [mock.patch.object(Leases, "renew", lambda self, number: self.counted.get(number))]
+    return [mock.patch.object(Leases, "renew", lambda self, number: self.tracked.get(number))]
 
 
 @bug("leases are counted by a clock that somebody sets", "flap")
