@@ -94,7 +94,7 @@ def test_what_a_disk_may_say(
 
 def test_what_is_no_scsi_disk(storage: Storage, scsi: ModuleType, tmp_path: Path) -> None:
     (tmp_path / "vda").touch()
-    with pytest.raises(scsi.TrialError, match="is no SCSI disk"), scsi.Disk(str(tmp_path / "vda")) as disk:
+    with pytest.raises(scsi.Unfit, match="is no SCSI disk"), scsi.Disk(str(tmp_path / "vda")) as disk:
         disk.holder()
     with pytest.raises(scsi.Silent, match="cannot be opened"):
         scsi.Disk(str(tmp_path / "vdb"))

@@ -299,7 +299,7 @@ def test_the_page_is_made_once_for_all_who_ask_at_the_same_time() -> None:
 def test_a_page_is_made_anew_only_for_news(monkeypatch: pytest.MonkeyPatch) -> None:
     module = sys.modules["quorate.console.metrics.routes"]
     made: list[object] = []
-    monkeypatch.setattr(module, "text", lambda facts: made.append(facts) or page.format_metrics(facts))
+    monkeypatch.setattr(module, "format_metrics", lambda facts: made.append(facts) or page.format_metrics(facts))
     monkeypatch.setattr(module, "KEPT_NS", 0)
     monkeypatch.setattr(clock, "wall", lambda: clusters.NOW)
     cluster = FakeCluster()

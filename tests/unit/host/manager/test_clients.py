@@ -215,7 +215,7 @@ def test_an_error_in_the_scheduler_is_an_answer(tmp_path: Path) -> None:
 
 DEAD_END = """
 import os, socket, sys, time, msgspec
-from quorate import frames
+from quorate.base import frames
 from quorate.host.scheduler import worker
 listener = socket.socket(socket.AF_UNIX); listener.bind(sys.argv[1]); listener.listen()
 print("ready", flush=True)

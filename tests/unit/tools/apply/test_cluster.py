@@ -45,7 +45,7 @@ class Manager(FakeManager):
     def changes(self) -> list[str]:
         return [type(each).__name__ for each in self.asked if isinstance(each, SettingsChange | protocol.CibChange)]
 
-    def answers(self, agreed: Agreed) -> FitnessReports:
+    def query_fitness(self, agreed: Agreed) -> FitnessReports:
         now = time.time() * 1000
         return FitnessReports(
             by_node={"node2": Fitness(objections=self.objections, wall_ms=int(now))},
@@ -87,7 +87,7 @@ def manager(desk: Desk, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytes
     desk.config.parent.mkdir()
     desk.config.write_text('node = "node1"\n' + SETTINGS)
     with Manager(run) as made:
-        monkeypatch.setattr(ChangedCluster, "query_fitness", lambda _, agreed: made.answers(agreed))
+        monkeypatch.setattr(ChangedCluster, "query_fitness", lambda _, agreed: made.query_fitness(agreed))
         yield made
 
 

@@ -56,7 +56,7 @@ class Standing:
         self.did: list[str] = []
 
     @property
-    def here(self) -> tuple[str, ...]:
+    def online_nodes(self) -> tuple[str, ...]:
         return tuple(self.up)
 
     def status(self) -> protocol.StatusReply:
@@ -75,7 +75,7 @@ class Standing:
         )
         return protocol.StatusReply(serial=0, cib=CIB, nodes=nodes)
 
-    def answers(self, agreed: Agreed) -> FitnessReports:
+    def query_fitness(self, agreed: Agreed) -> FitnessReports:
         now = time.time() * 1000
         own = Fitness(keys=("k",), file=self.agreed.bare, wall_ms=int(now))
         found = {name: self.says.get(name, own) for name in self.up if name not in self.silent}
@@ -89,7 +89,7 @@ class Standing:
         nodes = tuple(NodeSettings(node=node.name, is_here=node.name in self.up) for node in agreed.nodes)
         return SettingsReply(serial=0, agreed=self.agreed, nodes=nodes)
 
-    def check_gone(self, name: str, force: bool) -> None:
+    def check_replaceable(self, name: str, force: bool) -> None:
         if name in self.alive and not force:
             raise CommandFailed(Exit.UNSAFE, f"{name} is alive")
 

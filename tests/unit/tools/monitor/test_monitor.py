@@ -293,7 +293,8 @@ def test_banners_stand_on_top_and_fencing_at_the_end(tmp_path: Path) -> None:
             "!! FENCING IS SWITCHED OFF\n!! no arbiter\n\nCluster Summary:\n  * Stack: heartbeat (Pacemaker is running)\n"
         )
         assert (
-            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at {formatting.format_iso_time(NOW + 2)}"
+            f"Failed Fencing Actions:\n  * reboot of node2 by node1 for controller@node1 failed (no power) at "
+            f"{formatting.format_iso_time(NOW + 2)}"
             " (a later attempt from node1 succeeded)\n" in out
         )
         assert "Pending Fencing Actions:\n  * reboot of node2 for controller@node1 pending\n" in out
@@ -360,7 +361,8 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
         manager.fences = (off, waits, fence(3, "failed"))
         out = run(tmp_path, "-1")
         assert (
-            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at {formatting.format_iso_time(began + 5)}: {cause}\n"
+            f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at "
+            f"{formatting.format_iso_time(began + 5)}: {cause}\n"
             in out
         )
         assert (
