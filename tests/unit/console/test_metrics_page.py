@@ -300,7 +300,7 @@ def test_a_page_is_made_anew_only_for_news(monkeypatch: pytest.MonkeyPatch) -> N
     module = sys.modules["quorate.console.metrics.routes"]
     made: list[object] = []
     monkeypatch.setattr(module, "format_metrics", lambda facts: made.append(facts) or page.format_metrics(facts))
-    monkeypatch.setattr(module, "KEPT_NS", 0)
+    monkeypatch.setattr(module, "CACHE_NS", 0)
     monkeypatch.setattr(clock, "wall", lambda: clusters.NOW)
     cluster = FakeCluster()
     served = routes(cluster, clusters.demo_settings())  # type: ignore[arg-type]
@@ -339,7 +339,7 @@ def test_only_reading_is_possible() -> None:
 
 def test_drbd_is_asked_where_it_is_installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     module = sys.modules["quorate.console.metrics.routes"]
-    monkeypatch.setattr(module, "PROGRAM_PLACES", str(tmp_path))
+    monkeypatch.setattr(module, "PROGRAM_PATH", str(tmp_path))
     assert asyncio.run(module.read_drbd()) is None
     program = tmp_path / "drbdsetup"
     program.write_text(f"#!/bin/sh\n[ \"$*\" = 'status --json' ] && cat <<'END'\n{clusters.DRBD.decode()}\nEND\n")

@@ -16,7 +16,7 @@ from quorate.model.words import LANGUAGES, table
 SOURCES = (Path(quorate.console.__path__[0]), Path(quorate.core.doctor.__path__[0]))
 FUNCTIONS = {"told": "cluster", "effect": "effects"}  # which part of the words they take
 ANY = "**"
-SPEAKERS = {"told": ("told", "remark"), "effect": ("effect",)}  # the doctor's function has another name
+SPEAKERS = {"told": ("cluster_text", "make_point"), "effect": ("effect_text",)}  # the doctor has its own function
 
 
 def said(function: str) -> Iterator[tuple[str, set[str]]]:

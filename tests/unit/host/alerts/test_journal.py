@@ -56,7 +56,7 @@ def test_after_a_boot_the_state_directory_has_it_all(disks: Disks):
     first.close()
     disks.boot()
     records = disks.open().load()
-    assert [type(record).__name__ for record in records] == ["Whole", "LastTold"]
+    assert [type(record).__name__ for record in records] == ["JournalSnapshot", "LastReported"]
 
 
 @pytest.mark.parametrize("cut", [1, 5, 9, 20])
@@ -136,7 +136,7 @@ def test_a_new_manager_reads_the_file_that_reaches_further(disks: Disks, behind:
     first.close()
     path.write_bytes(old)
     second = disks.open()
-    assert [type(record).__name__ for record in second.load()] == ["Whole"]
+    assert [type(record).__name__ for record in second.load()] == ["JournalSnapshot"]
     second.store(told(1), False)
     second.close()
     assert disks.open().load()[-1] == told(1)
