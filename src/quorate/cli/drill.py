@@ -313,7 +313,10 @@ def _format_plan(plan: DrillPlan) -> Iterator[str]:
         yield f"Until then {name} has one node less to run on."
     else:
         yield f"{name} will move from {home} to {target}, and back."
-    yield f"Predicted: no answer for {text.format_seconds(plan.there_ms)} on the way there, {text.format_seconds(plan.back_ms)} on the way back."
+    yield (
+        f"Predicted: no answer for {text.format_seconds(plan.there_ms)} on the way there, "
+        f"{text.format_seconds(plan.back_ms)} on the way back."
+    )
     yield f"After {plan.limit_s} s it goes back to {home} by itself. Ctrl-C and `crm resource clear {name}` end the drill."
 
 

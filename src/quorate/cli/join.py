@@ -95,7 +95,8 @@ def check_clock(offer: enrolment.Configuration, wall_ms: int) -> None:
     if skew_ms > CLOCK_SKEW_MS_MAX:
         raise CommandFailed(
             Exit.CONFIG,
-            f"this machine's clock is {format_duration(skew_ms)} {'behind' if offer.wall_ms > wall_ms else 'ahead of'} the cluster's; set it "
+            f"this machine's clock is {format_duration(skew_ms)} "
+            f"{'behind' if offer.wall_ms > wall_ms else 'ahead of'} the cluster's; set it "
             "(`timedatectl set-ntp true`) and type the line again",
         )
 

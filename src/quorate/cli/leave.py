@@ -60,7 +60,8 @@ def leave(cluster: ChangedCluster, wishes: ChangeOptions, forget: bool) -> int:
         if path.exists():
             os.replace(path, path.with_name(path.name + _LEFT_SUFFIX))
     click.echo(
-        f"{local_node} has left. `quorate node list` on {others[0]} shows who stays. {cluster.path} is {cluster.path.name}{_LEFT_SUFFIX} here."
+        f"{local_node} has left. `quorate node list` on {others[0]} shows who stays. "
+        f"{cluster.path} is {cluster.path.name}{_LEFT_SUFFIX} here."
     )
     return Exit.OK
 

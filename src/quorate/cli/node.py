@@ -91,7 +91,10 @@ def _fencing_warnings(cluster: ChangedCluster, agreed: Agreed, name: str) -> Ite
         cib.touch()
     for unfenceable in unfenceable_nodes(cib, int(time.time()), has_watchdogs=agreed.watchdog_ms > 0):
         if unfenceable.node == name:
-            yield f"{name} cannot be fenced yet: {in_words(unfenceable.why)}; {in_words(unfenceable.remedy)}: {' ; '.join(unfenceable.lines)}"
+            yield (
+                f"{name} cannot be fenced yet: {in_words(unfenceable.why)}; {in_words(unfenceable.remedy)}: "
+                f"{' ; '.join(unfenceable.lines)}"
+            )
 
 
 def _cib(cluster: ChangedCluster) -> Cib:

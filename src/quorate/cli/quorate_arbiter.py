@@ -227,7 +227,10 @@ def _ensure_certificate(listen: config.Listen, names: tuple[str, ...]) -> str:
     try:
         write_certificate(Path(listen.certificate), Path(listen.key), subject_names)
     except (OSError, ValueError) as error:
-        return f"No certificate could be made for {', '.join(subject_names)} ({error}): give it certificate and key, then `quorate-arbiter check`."
+        return (
+            f"No certificate could be made for {', '.join(subject_names)} ({error}): give it certificate and key, "
+            "then `quorate-arbiter check`."
+        )
     return (
         f"{listen.certificate}: made for {', '.join(subject_names)}; copy it to the nodes (server_ca, for the resource ca_file). "
         "Next: `quorate-arbiter check`."

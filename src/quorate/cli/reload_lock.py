@@ -120,7 +120,8 @@ class ReloadLock:
             and clock.now() < reload_status.engine_at + STEADY_NS
         ):
             return (
-                f"the engine of this node was started again a moment ago, and {' '.join(old_nodes)} runs an older version, which takes an engine "
+                "the engine of this node was started again a moment ago, "
+                f"and {' '.join(old_nodes)} runs an older version, which takes an engine "
                 f"for faulty if it does not run for {STEADY_NS // SECOND} s"
             )
         return (

@@ -210,7 +210,8 @@ def remove_volume(name: str, volume: str, dry_run: bool, yes: bool) -> int:
         state = find_set_state(backend, name, call.now())
     final_notes = [
         f"The data is still there. To bring it back: quorate storage add-volume {state.storage_set.name} {volume}",
-        f"To delete it for ever, on the controller that serves {state.storage_set.name}: lvremove {layout.volume_group_name(state.storage_set.name)}/{volume}",
+        f"To delete it for ever, on the controller that serves {state.storage_set.name}: "
+        f"lvremove {layout.volume_group_name(state.storage_set.name)}/{volume}",
     ]
     if share := next((share for share in state.storage_set.shares if share.name == volume), None):
         names, extra_change = volumes.plan_nfs_removal(state, share)

@@ -233,7 +233,8 @@ class Machine:
             for number in range(len(self.plan.networks)):
                 bridge_port = f"v{self.number}-{number}"
                 commands += [
-                    f"link add {bridge_port} type veth peer name eth{number} address {self.hardware_address(number)} netns {process.network}",
+                    f"link add {bridge_port} type veth peer name eth{number} address "
+                    f"{self.hardware_address(number)} netns {process.network}",
                     f"link set {bridge_port} master br{number}",
                     f"link set {bridge_port} {'down' if number in self.cut else 'up'}",
                 ]

@@ -203,7 +203,10 @@ def to_pieces(graph: Graph) -> Iterator[bytes]:
 
 def _start_tag(action: Action) -> str:
     """Return the action's start tag, without the closing bracket."""
-    text = f'<{action.kind.value} id="{action.id}" operation="{_escape_value(action.operation)}" operation_key="{_escape_value(action.key)}"'
+    text = (
+        f'<{action.kind.value} id="{action.id}" operation="{_escape_value(action.operation)}" '
+        f'operation_key="{_escape_value(action.key)}"'
+    )
     if action.resource_long is not None and action.kind is not ActionKind.CLUSTER and action.resource is not None:
         text += f' internal_operation_key="{_escape_value(action.resource_long + action.key[len(action.resource) :])}"'
     if action.node is not None:

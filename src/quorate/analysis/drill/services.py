@@ -178,7 +178,10 @@ def objections(service: DrilledService, status: StatusReply, cib: Cib, now: int)
     constraints = cib.section("constraints")
     for location in constraints.iterchildren("rsc_location") if constraints is not None else ():
         if location.get("id", "").startswith("cli-") and location.get("rsc") == service.id:
-            yield f"{service.id} was moved by hand, or another drill of it is going on ({location.get('id')}): crm resource clear {service.id}"
+            yield (
+                f"{service.id} was moved by hand, or another drill of it is going on ({location.get('id')}): "
+                f"crm resource clear {service.id}"
+            )
 
 
 def power_cut_objections(

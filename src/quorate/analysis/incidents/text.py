@@ -179,7 +179,10 @@ def _format_step(fact: Fact, *, is_fence_target: bool, is_cause: bool) -> str:
         case EntryKind.TWICE:
             return f"{fact.resource} WAS FOUND RUNNING on {fact.why} at once"
         case EntryKind.FENCING:
-            delay_text = f". {fact.by} waits up to {_format_seconds(fact.delay)} first, unless it finds {fact.node} off: they must not fence each other"
+            delay_text = (
+                f". {fact.by} waits up to {_format_seconds(fact.delay)} first, unless it finds {fact.node} off: "
+                "they must not fence each other"
+            )
             waits = delay_text if fact.delay > 0 else ""
             return f"{fact.node} is to be fenced ({fact.operation}) by {fact.by}, because {fact.why}{waits}"
         case EntryKind.FENCED if fact.why == RAN_ON:

@@ -63,7 +63,10 @@ class UpdatedCluster:
                 Exit.DISCONNECT, f"{status.node} is not in the cluster at the moment; ask on another node"
             )
         if status.updates is None:
-            message = "This node shows no updates: it runs another release (`quorate reload` changes to this one), or access lists hide them"
+            message = (
+                "This node shows no updates: it runs another release (`quorate reload` changes to this one), "
+                "or access lists hide them"
+            )
             raise CommandFailed(Exit.UNIMPLEMENT_FEATURE, message)
         return status.updates
 

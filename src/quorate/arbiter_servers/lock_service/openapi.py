@@ -196,7 +196,8 @@ def page(configuration: ArbiterConfig) -> str:
                 for status, response in operation["responses"].items()
             )
             rows.append(
-                f"<h2><code>{method.upper()} {html.escape(path)}</code></h2><p>{html.escape(operation['summary'])}</p><table>{answers}</table>"
+                f"<h2><code>{method.upper()} {html.escape(path)}</code></h2>"
+                f"<p>{html.escape(operation['summary'])}</p><table>{answers}</table>"
             )
     shapes = html.escape(json.dumps(document["components"]["schemas"], indent=2))
     return (

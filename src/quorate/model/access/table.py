@@ -1,8 +1,9 @@
 """The authorization table: every socket on which quorate listens, who may send which request there, and the limits for
 each user.
 
-A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a request type or a listening socket
-is missing. Requests are listed by name, so that a small process can consult the table without loading every protocol.
+A request that is missing here is denied, also to root. tests/unit/repository/test_access_table.py fails when a
+request type or a listening socket is missing. Requests are listed by name, so that a small process can consult the
+table without loading every protocol.
 """
 
 from __future__ import annotations

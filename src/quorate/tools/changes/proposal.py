@@ -191,7 +191,8 @@ def _objections(answers: FitnessReports, present: Agreed | None, engine: str) ->
         if edited:
             edits = "; ".join(map(in_words, edited))
             yield (
-                f"{name}: its quorate.toml was edited by hand ({edits}); first `quorate settings adopt {name}` or `quorate settings discard`"
+                f"{name}: its quorate.toml was edited by hand ({edits}); "
+                f"first `quorate settings adopt {name}` or `quorate settings discard`"
             )
     yield from _key_mismatches({name: report.keys for name, report in answers.by_node.items()}, engine)
 

@@ -184,7 +184,10 @@ class Listener:
             self._report(
                 f"{peer}: has the code of {invitee.name}, but is not {allowed_addresses}; nothing was given to it"
             )
-            reason = f"the code is good for {invitee.name} at {allowed_addresses} only; give this machine that address, and `quorate join` from there"
+            reason = (
+                f"the code is good for {invitee.name} at {allowed_addresses} only; "
+                "give this machine that address, and `quorate join` from there"
+            )
             await channel.send(enrolment.Refusal(why=reason, addresses=invitee.addresses))
             return
         offer = enrolment.Configuration(
@@ -272,7 +275,8 @@ def run_invitation(
     if invitation.wrong >= WRONG_CODES_MAX:
         raise CommandFailed(
             Exit.INSUFFICIENT_PRIV,
-            f"{WRONG_CODES_MAX} wrong codes, so the invitation is over{invitation.format_missing()}; if nobody here mistyped it, somebody else tries",
+            f"{WRONG_CODES_MAX} wrong codes, so the invitation is over{invitation.format_missing()}; "
+            "if nobody here mistyped it, somebody else tries",
         )
     if missing := invitation.format_missing():
         outcome = (Exit.TIMEOUT, "the time is over") if invitation.waiting else (Exit.ERROR, "the invitation is over")

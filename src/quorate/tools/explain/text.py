@@ -93,7 +93,10 @@ def _format_node(node_view: NodeView) -> Iterator[str]:
     is_implied = bool(node_view.because) and all(
         cause.kind == "colocation" and cause.detail == "implied" for cause in node_view.because
     )
-    yield f"  {node_view.node}: {labels[node_view.verdict]}{' by itself' if is_implied and node_view.verdict == 'forbidden' else ''}, {score}"
+    yield (
+        f"  {node_view.node}: "
+        f"{labels[node_view.verdict]}{' by itself' if is_implied and node_view.verdict == 'forbidden' else ''}, {score}"
+    )
     for because in node_view.because:
         yield f"    - {format_cause(because)}"
 

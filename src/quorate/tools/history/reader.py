@@ -74,7 +74,10 @@ class Entry(msgspec.Struct, kw_only=True):
     def cib(self) -> Cib:
         """Return the CIB of this entry. Raises CommandFailed if it cannot be rebuilt."""
         if not self.packed:
-            message = f"The configuration of this entry cannot be rebuilt: {self.problem}; choose one before it, or a later one with a number"
+            message = (
+                f"The configuration of this entry cannot be rebuilt: {self.problem}; choose one before it, "
+                "or a later one with a number"
+            )
             raise CommandFailed(Exit.DATAERR, message)
         return decompress_cib(self.packed)
 

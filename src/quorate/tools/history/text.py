@@ -68,7 +68,10 @@ def format_update(run: UpdateRun) -> list[str]:
     causes = [
         in_words(message_or_fallback(cause, cause if isinstance(cause, str) else cause.code)) for cause in run.stops
     ]
-    line = f"{format_time(run.began_at)}  update by {run.by}: {', '.join(updated_nodes) or 'no node'}{suspect}; {run.step.value} at {format_time(run.step_at)}"
+    line = (
+        f"{format_time(run.began_at)}  update by {run.by}: {', '.join(updated_nodes) or 'no node'}{suspect}; "
+        f"{run.step.value} at {format_time(run.step_at)}"
+    )
     return [line, *(f"    stopped: {cause}" for cause in causes)]
 
 

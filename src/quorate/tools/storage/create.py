@@ -145,7 +145,8 @@ def _check_journal(request: SetRequest, devices: Devices) -> None:
     size = devices.size(request.journal) if request.journal else None
     if size is not None and size < JOURNAL_BYTES_MIN:
         raise refusal(
-            f"the write cache {request.journal} is too small: it has {_format_size(size)}, and needs {_format_size(JOURNAL_BYTES_MIN)} at least"
+            f"the write cache {request.journal} is too small: it has {_format_size(size)}, "
+            f"and needs {_format_size(JOURNAL_BYTES_MIN)} at least"
         )
 
 

@@ -125,7 +125,10 @@ def _scheduler_problems(ws: WorkingSet, state: SetState) -> Iterator[str]:
     simulated = simulate_give_back(ws, state)
     resource = simulated.resource_by_id[state.storage_set.resource]
     if resource.assigned is None or resource.assigned.name != state.storage_set.home or not resource.managed:
-        yield f"the cluster would not move {state.storage_set.name} to {state.storage_set.home}; see why: quorate explain {state.storage_set.resource}"
+        yield (
+            f"the cluster would not move {state.storage_set.name} to {state.storage_set.home}; see why: "
+            f"quorate explain {state.storage_set.resource}"
+        )
 
 
 def simulate_give_back(ws: WorkingSet, state: SetState) -> WorkingSet:

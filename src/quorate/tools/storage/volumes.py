@@ -165,7 +165,10 @@ def check_can_stop(state: SetState) -> None:
     would be fenced.
     """
     if any(not share.keeper for share in state.storage_set.shares):
-        reason = f"while a client has a file open, the files of {state.storage_set.name} cannot be stopped, and the controller would be fenced"
+        reason = (
+            f"while a client has a file open, the files of {state.storage_set.name} cannot be stopped, "
+            "and the controller would be fenced"
+        )
         raise refusal(
             f"{reason}. `quorate doctor` shows the two commands that change this; type them first", Exit.UNSAFE
         )

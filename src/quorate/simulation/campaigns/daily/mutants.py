@@ -286,7 +286,7 @@ def orphan_without_parameters() -> list[Any]:
 @bug("an agent that only fails on a node since its boot has the service running there", "late-daemon", "plain")
 def failed_probe_condemns() -> list[Any]:
     """Treat a resource as active on a node where its probe has only failed since boot."""
-    return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts: {})]
+    return [mock.patch.object(unseen, "marks_of", lambda cib, entry, counts_probes: {})]
 
 
 @bug("what may run where its agent only fails is waited for without an end", "never-ready", "plain")

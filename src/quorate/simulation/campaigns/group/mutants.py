@@ -312,7 +312,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         "free",
         _free_on_own_ack,
         # otherwise the bug is masked: a member whose gaps cannot be filled is excluded
-        ((OrderedDelivery, "deaf", _keep_unresponsive_members),),
+        ((OrderedDelivery, "check_unresponsive", _keep_unresponsive_members),),
         kinds=_MERGES,
     ),
     GroupMutant(
@@ -425,7 +425,7 @@ MUTANTS: tuple[GroupMutant, ...] = (
         FailureDetector,
         "send_links",
         _send_on_receiving_link,
-        ((OrderedDelivery, "deaf", _keep_unresponsive_members),),
+        ((OrderedDelivery, "check_unresponsive", _keep_unresponsive_members),),
         kinds=("cross",),
     ),
     GroupMutant(

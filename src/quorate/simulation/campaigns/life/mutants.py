@@ -101,7 +101,8 @@ def file_counts() -> list[Any]:
     "engine-without-fencing",
 )
 def owner_not_awaited() -> list[Any]:
-    return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in ("changes", "sign")]
+    names = ("expect_engine_change", "record_sign")
+    return [mock.patch.object(EngineRestarts, name, lambda self, node, at: None) for name in names]
 
 
 @bug(

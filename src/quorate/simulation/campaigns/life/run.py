@@ -307,7 +307,10 @@ class Life:
         if any(
             settings is None or settings.former is not None or settings != all_settings[0] for settings in all_settings
         ):
-            return f"the settings are not the same everywhere: {[settings and (settings.epoch, settings.former is not None) for settings in all_settings]}"
+            return (
+                "the settings are not the same everywhere: "
+                f"{[settings and (settings.epoch, settings.former is not None) for settings in all_settings]}"
+            )
         assert all_settings[0] is not None
         if all_settings[0].awaited or {node.name for node in all_settings[0].nodes} != set(self.cluster.nodes):
             return f"{' '.join(all_settings[0].awaited) or 'somebody'} is not a node yet, or still"

@@ -32,7 +32,7 @@ def sent_on_late() -> list[Any]:
 
 @bug("requests wait until somebody says what to do", "move between")
 def hold_without_end() -> list[Any]:
-    return [mock.patch.object(VolumeExport, "_limit_hold", lambda self, now, is_seen: None)]
+    return [mock.patch.object(VolumeExport, "_limit_hold", lambda self, now, is_flow_confirmed: None)]
 
 
 @bug("a front that was remote waits for a move that was called off", "called-off")
