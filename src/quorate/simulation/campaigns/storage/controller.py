@@ -188,7 +188,7 @@ class Kernel:
         for connection in connections:
             connection.is_known_lost = True
             if self.name not in connection.client.cut:
-                self.world.after(WIRE_NS, lambda connection=connection: connection.client.end(connection))  # type: ignore[misc]
+                self.world.after(WIRE_NS, lambda connection=connection: connection.client.disconnect(connection))  # type: ignore[misc]
 
     def observed_facts(self) -> Facts:
         """Return the state of the kernel as the holder process reads it."""
