@@ -116,7 +116,7 @@ def is_long(name: str, args: list[str]) -> bool:
     others.
     """
     if name == "cibadmin" and _has_any_option(args, ("xpath",), "A"):
-        return bool(command_module(name).searches_long(args))
+        return bool(command_module(name).has_slow_xpath(args))
     return (
         name == "crm_simulate"
         and _has_any_option(args, ("live-check",), "L")
