@@ -35,6 +35,7 @@ def user(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         own_root, "RANGES", {str(tmp_path / Path(file).name): option for file, option in own_root.RANGES.items()}
     )
     monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv(own_root.OWNERS, "{}")  # `enter` sets it; this way it is removed after the test
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(os, "execvp", run)
     return tmp_path
@@ -52,7 +53,6 @@ def test_owners_that_the_namespace_hides_are_handed_in(user: Path, monkeypatch: 
     status = os.stat(user)
     monkeypatch.setattr(own_root, "OWNED", (f"{user}/run/*",))
     monkeypatch.setattr(os, "lstat", lambda path: os.stat_result((status.st_mode, 0, 0, 0, 105, 106, 0, 0, 0, 0)))
-    monkeypatch.setenv(own_root.OWNERS, "")
     with pytest.raises(Ran):
         own_root.enter([])
     assert own_root.owners() == {f"{user}/run/database": (105, 106)}
