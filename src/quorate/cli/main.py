@@ -24,7 +24,7 @@ SUBCOMMANDS: dict[str, tuple[str, str, str]] = {
         "Run services on this machine for a cluster of which it is no member.",
     ),
     "remote-key": ("quorate.cli.remote_key", "remote_key_command", "Make the key file of a remote node."),
-    "dot": ("quorate.cli.transition_graph", "dot", "Draw the actions that the cluster would do now."),
+    "dot": ("quorate.cli.dot", "dot", "Draw the actions that the cluster would do now."),
     "history": (
         "quorate.cli.history",
         "history",

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 from lxml import etree
 
-from quorate.cli import explain_resource, transition_graph
+from quorate.cli import dot, explain_resource
 from quorate.core.scheduler import schedule
 from quorate.model.messages import protocol
 from quorate.tools.explain import causes, command, text
@@ -347,11 +347,11 @@ def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-un
     told = CliRunner().invoke(explain_resource.explain, ["b", "-x", str(file)])
     assert told.exit_code == 0 and told.output.startswith("b: is Stopped, will be Started on n2")
     assert CliRunner().invoke(explain_resource.explain, ["b", "-x", str(tmp_path / "none")]).exit_code == 66
-    drawn = CliRunner().invoke(transition_graph.dot, ["--svg", "-x", str(file)])
+    drawn = CliRunner().invoke(dot.dot, ["--svg", "-x", str(file)])
     tree = etree.fromstring(drawn.output.encode())
     titles = [title.text for title in tree.iter("{http://www.w3.org/2000/svg}title")]
     assert "a_start_0 n1" in titles and "b_start_0 n2" in titles
-    assert CliRunner().invoke(transition_graph.dot, ["-x", str(file)]).output.startswith(' digraph "g" {')
+    assert CliRunner().invoke(dot.dot, ["-x", str(file)]).output.startswith(' digraph "g" {')
 
 
 def test_an_arrow_that_another_path_implies_is_left_out() -> None:
