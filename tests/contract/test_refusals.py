@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorate.host.manager.absent_nodes import Refusals, parse_refusal, parse_refusal6
+from quorate.host.manager.icmp_refusals import Refusals, parse_refusal, parse_refusal6
 from quorate.model.engine import group
 from quorate.model.settings import UdpLink
 

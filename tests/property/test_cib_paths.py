@@ -6,7 +6,7 @@ import hypothesis.strategies as st
 from hypothesis import given
 from lxml import etree
 
-from quorate.model.cib.paths import INDEX_THRESHOLD, Finder, keys_of
+from quorate.model.cib.patch_paths import INDEX_THRESHOLD, Finder, keys_of
 
 NAMES = ("a", "b", "c")
 TAGS = ("x", "y-z")

@@ -10,7 +10,7 @@ import pytest
 
 from quorate.core.corosync import machine, messages
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.core.corosync.messages import Outgoing
+from quorate.core.corosync.send_queue import Outgoing
 from quorate.model.ids import NO_VIEW, ViewId
 from quorate.simulation.campaigns.group.run import GroupRun, run_group
 from quorate.simulation.engines.corosync import SimulatedCorosync

@@ -22,12 +22,12 @@ from quorate.base.handshake import AuthenticationError
 from quorate.base.locations import config_path
 from quorate.model.messages import enrolment
 from quorate.model.settings import Settings, SettingsError
+from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, format_duration
 from quorate.tools.enrolment.channel import TIMEOUT_SECONDS, EnrolmentChannel, OtherVersion, TalkBroken
 from quorate.tools.enrolment.keys import engine_files, installed_fingerprints, key_path
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.installation.layout import start_command
 from quorate.tools.node_files import is_local, is_running, read_settings, write_atomically
-from quorate.tools.times import CLOCK_SKEW_MS_MAX, format_duration
 
 _LINE_MAX = 1000  # characters of standard input
 

@@ -27,8 +27,9 @@ from quorate.tools.staging import echo, show_change
 from quorate.tools.storage import access, disks, layout, renaming, volumes
 from quorate.tools.storage.arguments import parse_volumes, refusal
 from quorate.tools.storage.create import check_names
+from quorate.tools.storage.devices import Devices
 from quorate.tools.storage.removal import remove_resources, with_dependents
-from quorate.tools.storage.steps import Devices, find_set_state, require_local_set, run_steps
+from quorate.tools.storage.steps import find_set_state, require_local_set, run_steps
 
 # Shared by all `quorate storage` commands: how they are invoked, and how they report failures.
 

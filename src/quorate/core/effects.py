@@ -16,7 +16,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.model import alerts, entries
-from quorate.model.agents import log_lines
+from quorate.model.agents.error_output import log_lines
 from quorate.model.arbiters import Question
 from quorate.model.engine import group
 from quorate.model.messages import protocol, remote

@@ -1,7 +1,5 @@
 """Parses times as people write them, in local time: `yesterday 18:00`, `2 hours ago`, `monday`, `2026-11-21 13:05`,
 `2h`.
-
-The module also holds the limits for clock skew between nodes, and formats durations.
 """
 
 from __future__ import annotations
@@ -64,19 +62,3 @@ def _parse_local_time(text: str, time_format: str) -> int | None:
         return int(time.mktime(time.strptime(text, time_format)))
     except (ValueError, OverflowError):
         return None
-
-
-# Limits for the clock skew between two machines, and its formatting.
-
-
-CLOCK_SKEW_MS_MAX = 3_600_000  # a node with more skew is not admitted to the cluster
-CLOCK_SKEW_WARNING_MS = 2_000  # the same threshold as in `quorate doctor`
-
-
-def format_duration(ms: float) -> str:
-    """Format a duration roughly, such as `5 years`, `3 minutes` or `12 s`."""
-    seconds = ms / 1000
-    for unit, length in (("years", 31_556_952), ("days", 86_400), ("hours", 3600), ("minutes", 60)):
-        if seconds >= 2 * length:
-            return f"{seconds / length:.0f} {unit}"
-    return f"{seconds:.0f} s"

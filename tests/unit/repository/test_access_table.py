@@ -13,7 +13,7 @@ import pytest
 
 from quorate.console.api.endpoint import ROOT
 from quorate.console.api.routes import ROWS
-from quorate.core.locks import PlainOperation
+from quorate.core.plain_locks import PlainOperation
 from quorate.host.sockets import admission, credentials
 from quorate.model.access import table
 from quorate.model.access.rules import Listener, Role, Share

@@ -50,7 +50,7 @@ EXCEPTIONS: dict[str, dict[str, str]] = {
                 "console/api/reads.py",
                 "core/quorum/agreement.py",
                 "core/scheduler/__init__.py",
-                "host/manager/writer.py",
+                "host/manager/history.py",
                 "model/cib/patchset.py",
                 "model/cib/update_marks.py",
                 "tools/pacemaker_commands/crm_verify.py",

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from quorate.cli import console as access
 from quorate.cli import token as token_command
-from quorate.host.manager.statistics_files import FencingRecord
+from quorate.host.manager.fencing_record import FencingRecord
 from quorate.host.secrets import SecretStore
 from quorate.model.messages import peer_requests as courier
 from quorate.model.secrets import Secret

@@ -14,7 +14,7 @@ import msgspec
 
 from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.fencing import device_commands, is_single_target
-from quorate.core.doctor.services import top_of
+from quorate.core.doctor.primitives import top_of
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import Cib, option_name, options_at
 from quorate.model.cib.document import Element

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 import msgspec
 
 from quorate.core.doctor.fencing import is_single_target
-from quorate.core.doctor.timing import default_timeout_ms, timeout_of
-from quorate.core.quorum.conditions import operations_of
+from quorate.core.doctor.operation_timeouts import default_timeout_ms, timeout_of
+from quorate.core.quorum.stop_timeouts import operations_of
 from quorate.model.cib import Cib, bundles
 from quorate.model.cib.document import Element
 from quorate.model.cib.nvpairs import ordered_sets, pair_value

@@ -17,7 +17,7 @@ from quorate.core import events as ev
 from quorate.core.arbitration import disk_timing
 from quorate.core.doctor.dependencies import device_dependencies
 from quorate.core.doctor.facts import planned_promises
-from quorate.core.quorum.conditions import longest_stop_ms
+from quorate.core.quorum.stop_timeouts import longest_stop_ms
 from quorate.model.arbiters import Nature, Verdict
 from quorate.model.cib import Cib, options_at
 from quorate.model.cib.remotes import remote_nodes

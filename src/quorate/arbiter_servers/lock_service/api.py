@@ -19,7 +19,8 @@ from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
 from quorate.core import locks
-from quorate.core.locks import LockOutcome, PlainOperation
+from quorate.core.locks import LockOutcome
+from quorate.core.plain_locks import PlainOperation
 from quorate.host import clock
 from quorate.host.web.access import RateLimiter, network_of
 from quorate.host.web.entrance import mark_authenticated

@@ -16,7 +16,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from quorate.core import locks
+from quorate.core import locks, plain_locks
 from quorate.model.files import toml as toml_file
 from quorate.model.patterns import lazy_pattern
 
@@ -81,7 +81,7 @@ class Plain(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     address: str = "0.0.0.0"
     port: Port = PLAIN_PORT_DEFAULT
     # another client may take the lock after this long without an update
-    lease_ms: Milliseconds = locks.LEASE_MS_DEFAULT
+    lease_ms: Milliseconds = plain_locks.LEASE_MS_DEFAULT
     rate_per_s: Rate = 20.0
     clients: tuple[PlainClient, ...] = ()
 

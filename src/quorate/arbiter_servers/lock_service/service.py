@@ -17,8 +17,9 @@ from typing import TypeVar
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
-from quorate.core import locks
-from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable, PlainAnswer, PlainOperation
+from quorate.core import plain_locks as core_plain_locks
+from quorate.core.locks import NS_PER_MS, LockReply, LockRequest, LockTable
+from quorate.core.plain_locks import PlainAnswer, PlainOperation
 from quorate.host import clock
 
 from .config import ArbiterConfig
@@ -98,7 +99,7 @@ class LockService:
         """Load the locks from the store. Raises `StoreError`."""
         contents = store.load()
         started_at = now()
-        plain_ms = configuration.plain.lease_ms if configuration.plain else locks.LEASE_MS_DEFAULT
+        plain_ms = configuration.plain.lease_ms if configuration.plain else core_plain_locks.LEASE_MS_DEFAULT
         self._store = store
         self._now = now
         self._plain_ms = plain_ms
@@ -131,7 +132,9 @@ class LockService:
     async def ask_plain(self, name: str, operation: PlainOperation, client: str) -> PlainAnswer:
         """Decide a request of the plain interface, and return when the result is durable. Raises `Unavailable`."""
         return await self._enqueue(
-            lambda: locks.handle_plain(self.plain_table, name, operation, client, self._plain_ms, self._now())
+            lambda: core_plain_locks.handle_plain(
+                self.plain_table, name, operation, client, self._plain_ms, self._now()
+            )
         )
 
     def left_ms(self, reply: LockReply) -> int:

@@ -21,7 +21,7 @@ from lxml import etree
 from quorate.core.replication.apply import FAULT, operation_of
 from quorate.core.replication.guard import hide_internal_sets, replaces_status
 from quorate.model import entries
-from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, paths
+from quorate.model.cib import Cib, CibError, acl, acl_changes, clearing, parse_fragment, patch_paths, paths
 from quorate.model.cib.acl import CODE
 from quorate.model.cib.document import CONFIGURATION_SECTIONS, Element, ancestors, attributes_of
 from quorate.model.cib.edit import CROWDED
@@ -144,7 +144,7 @@ def _first_rejected_path(xml: bytes | None, searches_max: int | None) -> str:
     searched = 0
     for change in root.iterchildren("change"):
         path = change.get("path", "/cib")
-        if paths.is_indexable(path):
+        if patch_paths.is_indexable(path):
             continue
         searched += 1
         if not paths.is_path(path) or (searches_max is not None and searched > searches_max):

@@ -60,7 +60,7 @@ from quorate.core.corosync.interface import (
     ToManager,
     TotemChanged,
 )
-from quorate.core.corosync.messages import Outgoing
+from quorate.core.corosync.send_queue import Outgoing
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, NO_VIEW, NodeId, ViewId
 

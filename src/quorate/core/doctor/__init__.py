@@ -15,7 +15,7 @@ import msgspec
 from quorate.model.sentences import Sentence, say
 
 from . import dependencies as bonds
-from . import fencing, live, outages, promises, quorum, services, storage, timing
+from . import fencing, live, operation_timeouts, outages, promises, quorum, services, storage, timing
 from .cluster_states import NodeState, being_fenced, state_of_node, state_of_remote_node
 from .departure import cost_of_leaving, objection_to_reload, services_lost_by_standby
 from .dependencies import databases_with_local_data
@@ -112,7 +112,7 @@ CODES = (
     "disk-times",
     "odd-value",
     "no-monitor",
-    *timing.CODES,
+    *operation_timeouts.CODES,
     "address-twice",
     "needs-dlm",
     *bonds.CODES,
@@ -174,7 +174,7 @@ def examine(facts: Facts) -> Diagnosis:
         *quorum.store_findings(facts, stance),
         *timing.findings(facts, stance),
         *services.findings(facts),
-        *timing.timeouts(facts),
+        *operation_timeouts.timeouts(facts),
         *bonds.findings(facts),
         *bonds.data_left_behind(facts),
         *services.placement_findings(facts),

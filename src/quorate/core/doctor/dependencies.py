@@ -18,7 +18,7 @@ from quorate.model.sentences import say
 
 from .facts import Facts
 from .findings import Finding, Severity, in_configuration
-from .services import all_primitives, kind_of, parameters_of, primitives_in, started_after, top_of
+from .primitives import all_primitives, kind_of, parameters_of, primitives_in, started_after, top_of
 
 CODES = ("bound-to-device", "starts-before-disk")
 _MOUNT_AGENT = "Filesystem"

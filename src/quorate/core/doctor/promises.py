@@ -26,7 +26,7 @@ from .dependencies import is_database
 from .facts import Facts, Stance, planned_promises, timing_of
 from .fencing import WATCHDOG_LINES, nodes_with_only_bmcs
 from .findings import CONFIGURATION, Finding, Severity
-from .services import all_primitives
+from .primitives import all_primitives
 
 CODES = (
     "self-fencing",

@@ -1,4 +1,4 @@
-"""The doctor's findings about resources, and helpers that read resources from the configuration.
+"""The doctor's findings about resources.
 
 It checks whether a resource's failure would be noticed, whether resources stop before their lock expires, and where
 they are placed.
@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from quorate.core.quorum.conditions import operations_of, stop_ms
+from quorate.core.doctor.primitives import all_primitives, kind_of, parameters_of, started_after
+from quorate.core.quorum.stop_timeouts import operations_of, stop_ms
 from quorate.model.arbiters.lease import LeasePlan, problems
 from quorate.model.cib import Cib, unsupported
 from quorate.model.cib.document import Element
@@ -224,83 +225,6 @@ def _longest_stop_ms(cib: Cib, after: dict[str, set[str]], lock: str) -> int:
             later = max((total_ms.get(successor, 0) for successor in after.get(name, ())), default=0)
             total_ms[name] = later + (0 if name == lock else stop_ms(cib, name))
     return total_ms[lock]
-
-
-# Helpers that read a resource's definition, and the start order, from the configuration.
-
-
-def _template(cib: Cib, primitive: Element) -> Element | None:
-    name = primitive.get("template")
-    return cib.find_id(name) if name else None
-
-
-def kind_of(cib: Cib, primitive: Element) -> tuple[str, str, str]:
-    """Return the primitive's class, provider and type."""
-    template = _template(cib, primitive)
-    source = primitive if template is None else template
-    return source.get("class") or "", source.get("provider") or "", source.get("type") or ""
-
-
-def parameters_of(cib: Cib, primitive: Element) -> dict[str, str]:
-    """Return the primitive's parameters, including those of its template."""
-    parameters: dict[str, str] = {}
-    for holder in (primitive, _template(cib, primitive)):
-        for attribute_set in ordered_sets(holder, "instance_attributes") if holder is not None else ():
-            for pair in attribute_set.iterchildren("nvpair"):
-                parameters.setdefault(pair.get("name", ""), pair.get("value", ""))
-    return parameters
-
-
-def top_of(cib: Cib, name: str) -> str:
-    """Return the id of the outermost group or clone that contains the resource, or its own id."""
-    element = cib.find_id(name)
-    while (
-        element is not None
-        and (parent := element.getparent()) is not None
-        and parent.tag in ("group", "clone", "master")
-    ):
-        element = parent
-    return (element.get("id") if element is not None else None) or name
-
-
-def all_primitives(cib: Cib) -> list[Element]:
-    resources = cib.section("resources")
-    return list(resources.iter("primitive")) if resources is not None else []
-
-
-def started_after(cib: Cib) -> dict[str, set[str]]:
-    """Map each primitive to the primitives that are started directly after it, and therefore stopped before it."""
-    successors: dict[str, set[str]] = {}
-
-    def add(first: list[str], then: list[str]) -> None:
-        for name in first:
-            successors.setdefault(name, set()).update(successor for successor in then if successor != name)
-
-    resources = cib.section("resources")
-    for group in resources.iter("group") if resources is not None else ():
-        members = [member.get("id", "") for member in group.iterchildren("primitive")]
-        for earlier, later in zip(members, members[1:], strict=False):
-            add([earlier], [later])
-    constraints = cib.section("constraints")
-    for order in constraints.iterchildren("rsc_order") if constraints is not None else ():
-        if order.get("first") and order.get("then"):
-            add(primitives_in(cib, order.get("first", "")), primitives_in(cib, order.get("then", "")))
-        former: list[str] = []
-        for resource_set in order.iterchildren("resource_set"):
-            members = [reference.get("id", "") for reference in resource_set.iterchildren("resource_ref")]
-            if is_true(resource_set.get("sequential"), True):
-                for earlier, later in zip(members, members[1:], strict=False):
-                    add(primitives_in(cib, earlier), primitives_in(cib, later))
-            set_primitives = [name for member in members for name in primitives_in(cib, member)]
-            add(former, set_primitives)
-            former = set_primitives
-    return successors
-
-
-def primitives_in(cib: Cib, name: str) -> list[str]:
-    """Return the id of the primitive itself, or the ids of the primitives in a group or clone."""
-    element = cib.find_id(name)
-    return [primitive.get("id", "") for primitive in element.iter("primitive")] if element is not None else []
 
 
 # Findings about placement: moves that were never cleared, clones that are not interleaved, and services without

@@ -15,7 +15,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.events import AgentExited
-from quorate.model.agents import AgentError, full_reason, parse_metadata, shorten
+from quorate.model.agents import AgentError, parse_metadata
+from quorate.model.agents.error_output import full_reason, shorten
 from quorate.model.cib.digests import restart_digest
 from quorate.model.cib.status import (
     COMPLETE,

@@ -22,9 +22,10 @@ from quorate.core.executor import Executor
 from quorate.core.fencing.last_owners import LastOwners
 from quorate.core.fencing.race import weight
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.conditions import Presence, all_stops_ms, blocks_takeover, settled_by
+from quorate.core.quorum.conditions import Presence, blocks_takeover, settled_by
 from quorate.core.quorum.last_man import change_of_voters, next_voters
 from quorate.core.quorum.rights import ArbiterAnswers, present_votes
+from quorate.core.quorum.stop_timeouts import all_stops_ms
 from quorate.core.replication.guard import CLIENT
 from quorate.model import entries
 from quorate.model.cib import option_name

@@ -12,8 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from lxml import etree
-
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.alerts import Alerts
@@ -21,24 +19,23 @@ from quorate.core.attributes import Attributes
 from quorate.core.controller import Controller
 from quorate.core.executor import Executor
 from quorate.core.fencing import Fencer
+from quorate.core.manager.initial_cib import first_cib
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.table import PromiseTable
-from quorate.core.quorum.conditions import stop_ms
 from quorate.core.quorum.rights import Electorate
+from quorate.core.quorum.stop_timeouts import stop_ms
 from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
 from quorate.core.remotes.permissions import is_result_acceptable
-from quorate.core.replication.guard import refusal_element
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.slowness import is_report_only
 from quorate.model import entries
-from quorate.model.cib import Cib, bundles
+from quorate.model.cib import bundles
 from quorate.model.cib.recovery import Recovery, predict_recovery
 from quorate.model.cib.remotes import is_connection
 from quorate.model.engine import group
 from quorate.model.messages import remote
-from quorate.model.promises import AUTO
 from quorate.model.settings.agreed import Agreed
 from quorate.model.zones import LocalTime
 
@@ -55,47 +52,18 @@ from .link_facts import LinkFacts
 from .log_input import LogInput, OwnerNotes
 from .losses import Losses
 from .no_view import NoView
+from .node_elements import Members
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts, restore
 from .router import receivers
+from .safety import Safety
 from .settings import AgreedSettings
 from .signs_of_life import Signs
 from .situation import OptionDates, current_situation
 from .updating import Updating
-from .upkeep import Members, Safety, relies_on_fencing
 from .waiting_for import WaitingFor
 from .watchdog_waits import WatchdogWaits
-
-
-def first_cib(configuration: ManagerConfiguration) -> Cib:
-    """Return the initial CIB of a new cluster, with its name and nodes. It is identical on all nodes that have the same
-    settings.
-    """
-    cib = Cib.empty(feature_set=configuration.feature_set, cluster_name=configuration.cluster)
-    options = cib.configuration.find("crm_config/cluster_property_set")
-    assert options is not None
-    for name, value in (
-        ("have-watchdog", "false"),
-        ("dc-version", f"quorate-{configuration.version}"),
-        # Pacemaker's schema cannot name the embedded engine: "heartbeat" was the name of an old cluster stack.
-        ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
-        # An upgraded, imported or restored configuration lacks this option, and so keeps its time for a clean stop.
-        (
-            "failover-time",
-            AUTO,
-        ),
-    ):
-        etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
-    if relies_on_fencing(configuration, "stop"):
-        options.append(refusal_element()[0])
-    nodes = cib.configuration.find("nodes")
-    assert nodes is not None
-    for name, node_id, _ in configuration.nodes:
-        etree.SubElement(nodes, "node", {"id": str(node_id), "uname": name})
-    cib.touch()
-    return cib
-
 
 INNER_MAX = 100_000  # the most steps for one event of the driver; more means an internal loop
 _DRAINED, _ANSWERS_DUE, _HANDLED = ev.Drained(), ev.AnswersDue(), ev.Handled()

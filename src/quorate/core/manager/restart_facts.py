@@ -16,8 +16,8 @@ from quorate.core.effects import Output
 from quorate.core.executor import Executor
 from quorate.core.parts import ClusterMoment, ManagerPart
 from quorate.core.promises.table import Term
-from quorate.core.quorum.agreement import Counts
 from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.quorum.file_comparison import Counts
 from quorate.core.replication.apply import write_node_state
 from quorate.core.replication.state import ReplicatedState
 from quorate.core.replication.stored import replay_journal

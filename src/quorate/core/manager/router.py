@@ -27,13 +27,14 @@ from .link_facts import LinkFacts
 from .log_input import LogInput, OwnerNotes
 from .losses import Losses
 from .no_view import NoView
+from .node_elements import Members
 from .own_promise import OwnPromise
 from .promise_records import PromiseRecords
 from .restart_facts import RestartFacts
+from .safety import Safety
 from .settings import AgreedSettings
 from .situation import OptionDates
 from .updating import Updating
-from .upkeep import Members, Safety
 from .waiting_for import WaitingFor
 from .watchdog_waits import WatchdogWaits
 

@@ -23,12 +23,12 @@ from quorate.core.controller import scheduler_runs
 from quorate.core.effects import Output
 from quorate.core.fencing import Fencer
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.quorum.agreement import describe_conflict
 from quorate.core.quorum.conditions import Presence, settled_by
+from quorate.core.quorum.file_comparison import describe_conflict
 from quorate.core.quorum.rights import Electorate
 from quorate.core.replication.apply import LAPSE
 from quorate.core.replication.state import ReplicatedState
-from quorate.model.agents import shorten
+from quorate.model.agents.error_output import shorten
 from quorate.model.arbiters import Verdict
 from quorate.model.cib.failures import failed_resource, failure_on
 from quorate.model.cib.holdings import possibly_active

@@ -26,7 +26,7 @@ from quorate.model.promises import Promise, wait_ms
 
 from .cluster import KnownCluster
 from .promise_records import PromiseRecords
-from .upkeep import relies_on_fencing
+from .safety import relies_on_fencing
 
 
 class Expiry(msgspec.Struct, frozen=True):

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import msgspec
 
-from quorate.core.quorum.conditions import clean_stop_ms, stop_limit_ms
+from quorate.core.quorum.stop_timeouts import clean_stop_ms, stop_limit_ms
 from quorate.model.arbiters import Arbiter, Nature
 from quorate.model.cib import Cib
 from quorate.model.fencing.devices import node_attributes, read_devices

@@ -14,21 +14,18 @@ joined yet.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 from lxml import etree
 
-from quorate.core.quorum.conditions import Presence, has_stopped_writing
 from quorate.model import entries
 from quorate.model.arbiters import COMING, Arbiter
 from quorate.model.cib import Cib
 from quorate.model.cib.nvpairs import pair_value
-from quorate.model.entries import Hello
-from quorate.model.sentences import Said, Sentence, say
+from quorate.model.sentences import Said, say
 from quorate.model.settings import ConfiguredNode, Quorum
-from quorate.model.settings.agreed import NAME, SET, Agreed, AgreedError, agreed_settings, differences
-from quorate.model.shared_settings import SHARED_DEFAULTS
+from quorate.model.settings.agreed import NAME, SET, Agreed, agreed_settings
 
 from .last_man import current
 from .rights import Electorate
@@ -200,62 +197,3 @@ def proposed_settings(xml: bytes | None) -> Agreed | None:
     sets = [element for element in root.iter("cluster_property_set") if element.get("id") == SET]
     text = pair_value(sets, NAME)
     return Agreed.parse(text) if text else None
-
-
-# Comparison of the nodes' files while no settings have been agreed yet. Each node then counts votes by its own
-# quorate.toml. Two nodes that differ in cluster name, nodes, votes, quorum options or arbiters may each find a
-# majority, so together they get no permission that depends on one. Links and timeouts grant no permission and may
-# differ. A node that has met such a node remembers it and informs every node that it meets, because the other node may
-# be acting on its own count until it returns with a matching file or is off. The code below decides whether the files
-# differ. Each node's settings come from its hello message. Released versions send only a digest there, and are not
-# compared.
-
-Counts = tuple[tuple[str, str], ...]  # sorted pairs of node and its `voting_settings`
-
-
-def voting_settings(file: Agreed) -> str:
-    """Return the settings of a file that affect permissions, as one line that is the same for equal values."""
-    return msgspec.structs.replace(file.bare, links=(), engine="", token_ms=0, watchdog_ms=0, **SHARED_DEFAULTS).text
-
-
-def collect_counts(hellos: Mapping[str, Hello]) -> Counts:
-    """Return the voting settings of each member of a view, and those that the members have heard earlier from other
-    nodes.
-
-    The result depends only on the hello messages, so it is the same on all members.
-    """
-    return tuple(
-        sorted(
-            {
-                pair
-                for name, hello in hellos.items()
-                for pair in hello.counts
-                if pair[0] == name or pair[0] not in hellos
-            }
-        )
-    )
-
-
-def conflicting_counts(counts: Counts, members: Iterable[str], presences: Mapping[str, Presence]) -> Counts:
-    """Return the voting settings of all nodes that may be active if they differ, or () if they agree. Nodes that are
-    off are ignored.
-    """
-    present = set(members)
-    acting = tuple(
-        pair
-        for pair in counts
-        if pair[0] in present or not has_stopped_writing(presences.get(pair[0], Presence.UNSEEN))
-    )
-    return acting if len({text for _, text in acting}) > 1 else ()
-
-
-def describe_conflict(counts: Counts, node: str) -> tuple[str, tuple[Sentence, ...]]:
-    """Return the first node whose voting settings differ from those of `node`, with a short message for each
-    difference.
-    """
-    own = next((text for name, text in counts if name == node), "")
-    other, theirs = next(((name, text) for name, text in counts if text != own), ("", ""))
-    try:
-        return other, differences(Agreed.parse(own), Agreed.parse(theirs))
-    except AgreedError:
-        return other, (say("settings.unknown"),)

@@ -1,4 +1,4 @@
-"""The conditions for failover, each of which is a fencing *method*, and the time that a node's stops may take.
+"""The conditions for failover, each of which is a fencing *method*.
 
 This module decides whether the resources that an absent node may have run are certain to be stopped. It does not decide
 which partition may act (quorum), how a condition is brought about (fencing), or what is started afterwards (scheduler).
@@ -11,14 +11,6 @@ their own.
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator
-
-from quorate.model.cib import Cib
-from quorate.model.cib.document import Element
-from quorate.model.cib.holdings import possibly_active
-from quorate.model.cib.nvpairs import ordered_sets, pair_value
-from quorate.model.time import parse_interval_ms
-from quorate.model.values import is_true
 
 
 class Presence(enum.Enum):
@@ -68,94 +60,3 @@ def blocks_takeover(presence: Presence) -> bool:
 def has_stopped_writing(presence: Presence) -> bool:
     """Return whether an absent node's replica of the log is certain to stay inactive until the node rejoins."""
     return settled_by(presence) is not None or presence is Presence.HOLDING
-
-
-# How long a node's stop operations may take, according to the configuration.
-
-STOP_MS_DEFAULT = 20_000  # Pacemaker's default for an operation without a timeout
-
-
-def operations_of(cib: Cib, primitive: Element) -> Iterator[Element]:
-    """Yield the `op` elements of a primitive, then those of its template."""
-    template = cib.find_id(name) if (name := primitive.get("template")) else None
-    for holder in (primitive, template):
-        for operations in holder.iterchildren("operations") if holder is not None else ():
-            reference = operations.get("id-ref")
-            source = cib.find_id(reference) if reference else operations
-            yield from source.iterchildren("op") if source is not None else ()
-
-
-def stop_ms(cib: Cib, resource: str) -> int:
-    """Return how long the stop of a primitive, or of one of its instances, may take."""
-    primitive = cib.find_id(resource.partition(":")[0])
-    defaults = cib.section("op_defaults")
-    sets = ordered_sets(defaults, "meta_attributes") if defaults is not None else []
-    default = parse_interval_ms(pair_value(sets, "timeout"), STOP_MS_DEFAULT) or STOP_MS_DEFAULT
-    for operation in operations_of(cib, primitive) if primitive is not None else ():
-        if operation.get("name") == "stop" and (texts := _timeouts(operation)):
-            return max(parse_interval_ms(text, default) or default for text in texts)
-    return default
-
-
-def _timeouts(operation: Element) -> list[str]:
-    """Return an operation's timeouts: its own, and those in its meta attributes, regardless of any rules."""
-    pairs = operation.iterfind("meta_attributes/nvpair")
-    values = [operation.get("timeout"), *(pair.get("value") for pair in pairs if pair.get("name") == "timeout")]
-    return [text for text in values if text]
-
-
-def _services(cib: Cib) -> Iterator[str]:
-    """Yield the ids of the primitives that are not fence devices."""
-    resources = cib.section("resources")
-    for primitive in resources.iter("primitive") if resources is not None else ():
-        if primitive.get("class") != "stonith":
-            yield primitive.get("id", "")
-
-
-def longest_stop_ms(cib: Cib) -> int:
-    """Return the longest time that one stop may take. The default counts only for a stop that has no other timeout."""
-    return max((stop_ms(cib, resource) for resource in _services(cib)), default=0)
-
-
-def stop_limit_ms(cib: Cib) -> int:
-    """Return the longest timeout that is configured for a stop or a demotion, and at least the default.
-
-    Releases without self-fencing promises give a node this time for all of its stops.
-    """
-    longest = 0
-    resources = cib.section("resources")
-    for operation in resources.iter("op") if resources is not None else ():
-        if operation.get("name") in ("stop", "demote"):
-            longest = max([longest, *(parse_interval_ms(text, STOP_MS_DEFAULT) or 0 for text in _timeouts(operation))])
-    defaults = cib.section("op_defaults")
-    for pair in defaults.iter("nvpair") if defaults is not None else ():
-        if pair.get("name") == "timeout":
-            longest = max(longest, parse_interval_ms(pair.get("value"), STOP_MS_DEFAULT) or 0)
-    return max(longest, STOP_MS_DEFAULT)
-
-
-def clean_stop_ms(cib: Cib) -> int:
-    """Return how long a node gets to stop its services: the sum of their stop timeouts, and at most `stop_limit_ms`."""
-    limit_ms, total_ms = stop_limit_ms(cib), 0
-    resources = cib.section("resources")
-    if resources is None:
-        return 0
-    if _stops_in_several_steps(resources):
-        return limit_ms
-    for resource in _services(cib):
-        total_ms += stop_ms(cib, resource)
-        if total_ms >= limit_ms:
-            return limit_ms
-    return total_ms
-
-
-def _stops_in_several_steps(resources: Element) -> bool:
-    """Return whether stopping a resource may also involve a demotion, a notification or the stop of a container."""
-    pairs = (pair for clone in resources.iter("clone") for pair in clone.iterfind("meta_attributes/nvpair"))
-    has_steps = any(pair.get("name") in ("promotable", "notify") and is_true(pair.get("value")) for pair in pairs)
-    return has_steps or next(resources.iter("master", "bundle"), None) is not None
-
-
-def all_stops_ms(cib: Cib, node: str) -> int:
-    """Return how long a node may take to stop all its resources, one after another."""
-    return max(stop_limit_ms(cib), sum(stop_ms(cib, resource) for resource in possibly_active(cib, node)))

@@ -3,7 +3,7 @@
 - The cluster-wide settings (`core/quorum/agreement`).
 - The set of voters (`core/quorum/last_man`).
 - The state of a rolling update (`core/update`).
-- The option `two-nodes-without-defence=refused` (`core/manager/upkeep`). It is an ordinary option, and the operator can
+- The option `two-nodes-without-defence=refused` (`core/manager/safety`). It is an ordinary option, and the operator can
   set it to `accepted`, but a replacement that does not mention it leaves it in place.
 - The status section and the quorum flag. They reflect what the cluster knows now, and a document that is loaded as a
   whole has at best an old copy.

@@ -31,8 +31,8 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
-from quorate.core.quorum.agreement import collect_counts, voting_settings
 from quorate.core.quorum.conditions import Presence, is_present
+from quorate.core.quorum.file_comparison import collect_counts, voting_settings
 from quorate.model import entries
 from quorate.model.cib import CibError, status
 from quorate.model.cib.remotes import least_rules, remote_names

@@ -18,8 +18,9 @@ import msgspec
 from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.effects import Output
-from quorate.core.quorum.agreement import Counts, conflicting_counts, electorate_in
+from quorate.core.quorum.agreement import electorate_in
 from quorate.core.quorum.conditions import has_stopped_writing
+from quorate.core.quorum.file_comparison import Counts, conflicting_counts
 from quorate.core.quorum.rights import Electorate
 from quorate.model import entries
 from quorate.model.engine import group

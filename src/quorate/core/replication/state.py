@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.core.quorum.conditions import Presence
 from quorate.model import entries
-from quorate.model.agents import without_middle
+from quorate.model.agents.error_output import without_middle
 from quorate.model.cib import Cib
 from quorate.model.decoding import decoded
 from quorate.model.entries import Position

@@ -56,21 +56,25 @@ from quorate.model.state.history import FORKS
 from quorate.model.state.recording import DIRECTORY as RECORDING
 
 from . import reserve
-from .absent_nodes import AbsentNodeWatch, Refusals
+from .absent_nodes import AbsentNodeWatch
+from .agent_times import AgentTimes
 from .disabled_parts import DisabledPartsReport
 from .disk_health import DiskHealth, Disks
 from .engine_client import EngineClient
 from .feeder_client import FeederClient
+from .fencing_record import FencingRecord
+from .history import History
+from .icmp_refusals import Refusals
 from .inbox import Inbox, remote_requester
-from .link_watch import LinkFaultsReport, LinkWatch, NetworkProblems
+from .link_faults import LinkFaultsReport, NetworkProblems
+from .link_watch import LinkWatch
 from .own_attributes import DiskGuardCheck, LeftRunningReport, LocalCheck, LostChangesCheck, UsageLook, WatchdogCheck
 from .recorder import Recorder
 from .run_directory import RunDirectoryCheck
 from .scheduler_client import KilledInputs, SchedulerClient
 from .settings_follower import SettingsFollower
-from .statistics_files import AgentTimes, FencingRecord
 from .storage import Storage, StorageError
-from .writer import History, StateStore, Writer
+from .writer import StateStore, Writer
 
 if TYPE_CHECKING:
     from quorate.host.remote.calls import Calls

@@ -18,100 +18,12 @@ from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 
-from quorate.core import events
 from quorate.core.membership.causes import LinkCause, LinkEvidence, cause_of
 from quorate.host import clock
+from quorate.host.manager.link_faults import WIRE_NS
 from quorate.host.probes import ProbeError, echo, interface, neighbour
 from quorate.model.engine import group
-from quorate.model.ids import SECOND
-from quorate.model.messages.protocol import Trouble
 from quorate.model.settings import NetworkLink, SerialLink, Settings
-from quorate.model.state import link_faults
-from quorate.model.words.reports import format_report
-
-from .own_attributes import OwnAttribute
-
-# The network problems that the manager has noticed recently, for `quorate doctor`: the newest for each kind, peer and
-# link. The engine repeats a diagnosis (`wire-...`) every ten seconds while its cause lasts, so an old one has ended.
-# The cause of a silent link (`cause-...`) is reported once, and holds until the link is up or another cause is found.
-
-
-WIRE_NS = 25 * SECOND  # a diagnosis expires after it has missed two repetitions
-KEPT_MAX = 64
-
-_Key = tuple[str, str, str]  # subject, peer, link
-
-
-class NetworkProblems:
-    """The current network problems, collected from the manager's log reports."""
-
-    def __init__(self) -> None:
-        self._problems: dict[_Key, tuple[int, Trouble]] = {}
-        # the faults to publish to the other nodes
-        self._faults: dict[_Key, tuple[int, link_faults.KnownLinkFault]] = {}
-
-    def on_report(self, code: str, fields: Mapping[str, str], now: int, wall: int) -> None:
-        """Record that a link problem has begun or ended. This is called with every report, and ignores the unrelated
-        ones.
-        """
-        peer, link = fields.get("peer", ""), fields.get("link", "")
-        if code.startswith("wire-") and (diagnosis := code.removeprefix("wire-")) in link_faults.CODES:
-            self._faults[code, peer, link] = (now, link_faults.fault_of(diagnosis, link, peer, fields))
-        if code == "link-up":
-            self._problems.pop(("cause", peer, link), None)
-            self._forget((f"wire-{link_faults.NOT_OPEN}", "", link))
-        elif code == group.MTU_RESTORED:
-            self._forget((f"wire-{fields['ended']}", peer, link))
-        elif code == "address-single":
-            self._problems.pop(("own", "", link), None)
-        elif code.startswith(("wire-", "cause-")):
-            subject = "own" if code == "cause-own-address-twice" else "cause" if code.startswith("cause-") else code
-            key = (subject, "" if subject == "own" else peer, link)
-            self._problems.pop(key, None)
-            self._problems[key] = (
-                now,
-                Trouble(code=code, text=format_report(code, fields, whole=False), at=wall, peer=peer, link=link),
-            )
-            if len(self._problems) > KEPT_MAX:
-                del self._problems[next(iter(self._problems))]
-
-    def _forget(self, key: _Key) -> None:
-        self._problems.pop(key, None)
-        self._faults.pop(key, None)
-
-    def faults_to_publish(self, now: int) -> list[link_faults.KnownLinkFault]:
-        """Return the current faults that the status shows on all nodes."""
-        self._faults = {key: (at, fault) for key, (at, fault) in self._faults.items() if now - at <= WIRE_NS}
-        return [fault for _, fault in self._faults.values()]
-
-    def current(self, now: int) -> tuple[Trouble, ...]:
-        """Return the current problems, oldest first."""
-        return tuple(
-            problem
-            for (subject, _, _), (at, problem) in self._problems.items()
-            if subject in ("own", "cause") or now - at <= WIRE_NS
-        )
-
-
-class LinkFaultsReport:
-    """Publishes this node's link faults to the cluster. Call `check` regularly. `post` receives the event that sets the
-    attribute.
-    """
-
-    def __init__(self, problems: NetworkProblems, post: Callable[[events.Event], None], now: int) -> None:
-        self._problems = problems
-        self._attribute = OwnAttribute(link_faults.ATTRIBUTE, post, private=True)
-        self._silent_until = now + WIRE_NS  # A new manager knows no fault before the engine has repeated its diagnoses.
-
-    def forget(self) -> None:
-        self._attribute.forget()
-
-    def check(self, now: int) -> None:
-        faults = self._problems.faults_to_publish(now)
-        if faults or now >= self._silent_until:
-            self._silent_until = 0
-            self._attribute.publish(link_faults.encode(faults))
-
 
 PROBE_SECONDS = 1.5
 REPEAT_SECONDS = 60.0

@@ -4,12 +4,11 @@ Requests that arrive during a flush are written together, and consecutive journa
 is answered with its own `Saved` event, which contains the error if the write failed. For the terms promise, lineage and
 fork, see `storage`.
 
-The class `History`, at the end of the file, writes the long-term history of the configuration in the same thread.
+`history` writes the long-term history of the configuration in the same thread.
 """
 
 from __future__ import annotations
 
-import os
 import queue
 import threading
 from collections.abc import Callable, Sequence
@@ -17,27 +16,14 @@ from pathlib import Path
 from typing import Protocol
 
 import msgspec
-from lxml import etree
 
-from quorate.base import directories
 from quorate.core import effects, events
 from quorate.host import clock, memory
-from quorate.model import entries
 from quorate.model.cib.private import without_private
 from quorate.model.entries import Position
 from quorate.model.state.history import (
-    FILE_NAME,
-    HistorySnapshot,
-    HistoryStep,
     LossNote,
-    Reaches,
-    Record,
-    Unreadable,
     encode_note,
-    frame,
-    parse_reaches_comment,
-    records_with_offsets,
-    with_change,
 )
 
 Post = Callable[[events.Event], None]
@@ -216,129 +202,3 @@ def _describe_job(job: _Job) -> str:
         if isinstance(job, (effects.SavePromise, effects.SavePromiseTable))
         else "A change of the configuration"
     )
-
-
-# The history of the configuration: everything that was stored as state, kept for months instead of ten generations. The
-# storage thread writes it after the state itself is durable. Nothing here is flushed, because after a power failure the
-# next start stores the whole configuration again. The history is bounded by the total size and by the age of each file.
-# The newest file is always kept.
-
-
-HISTORY_FILE_BYTES = 1024 * 1024  # once a file has this size, the next whole configuration starts a new one
-HISTORY_BYTES_MAX = 64 * 1024 * 1024
-HISTORY_AGE_S_MAX = 400 * 86_400
-_VOLATILE_ATTRIBUTES = ("have-quorum", "dc-uuid", "execution-date")
-
-
-class History:
-    """Writes the history of the configuration. It is not thread-safe.
-
-    Every method may raise OSError. After an error, changes are skipped until the next whole configuration.
-    """
-
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
-        self._file: Path | None = None
-        self._lineages: Reaches = ()  # the lineages that lead to the last record, and how far each reaches
-        self._document = b""  # the last record's document, if that record is a whole configuration
-        self._is_contiguous = False  # the next change follows directly from what is written
-
-    def keep_state(self, position: Position, document: bytes, change: bytes, fork: str, at: int) -> None:
-        """Add a whole configuration to the history, unless the history already ends with it.
-
-        `document` is the CIB as it is stored, with status and lineages.
-        """
-        if self._file is None:
-            self._open()
-        lineages, bare = parse_reaches_comment(document), _without_status(document)
-        is_known = bare == self._document or (bool(lineages) and lineages[-1:] == self._lineages[-1:])
-        if self._is_contiguous and is_known and not fork and not change:
-            return
-        self._is_contiguous = False
-        self._append(
-            HistorySnapshot(position=position, at=at, document=bare, lineages=lineages, change=change, fork=fork)
-        )
-        self._lineages, self._document, self._is_contiguous = lineages, bare, True
-
-    def keep_changes(self, changes: Sequence[tuple[Position, bytes]]) -> None:
-        for position, change in changes:
-            if not self._is_contiguous:
-                return
-            self._is_contiguous = False
-            self._append(HistoryStep(position=position, change=change))
-            self._lineages, self._document = _lineages_after(self._lineages, position, change), b""
-            self._is_contiguous = True
-
-    def _open(self) -> None:
-        """Continue in the newest file, if it can be read to its end."""
-        directories.own(self._directory, 0o700)
-        files = self._files()
-        self._file = self._directory / "changes-00000001"
-        if not files:
-            return
-        self._file = files[-1]
-        data = self._file.read_bytes()
-        records = list(records_with_offsets(data))
-        for record, _ in records:
-            if isinstance(record, HistorySnapshot):
-                self._lineages, self._document = record.lineages, record.document
-            elif isinstance(record, HistoryStep):
-                self._lineages, self._document = _lineages_after(self._lineages, record.position, record.change), b""
-        if not records:
-            return
-        last, end = records[-1]
-        self._is_contiguous = not isinstance(last, Unreadable)
-        if 0 < end < len(data):
-            os.truncate(self._file, end)  # remove a record that a power failure left incomplete
-
-    def _files(self) -> list[Path]:
-        return sorted(path for path in self._directory.iterdir() if FILE_NAME.fullmatch(path.name))
-
-    def _append(self, record: Record) -> None:
-        assert self._file is not None
-        try:
-            is_full = self._file.stat().st_size >= HISTORY_FILE_BYTES
-        except FileNotFoundError:
-            is_full = False
-        if is_full and isinstance(record, HistorySnapshot):
-            number = int(self._file.name.rpartition("-")[2]) + 1
-            self._file = self._directory / f"changes-{number:08}"
-            self._drop_old(record.at)
-        descriptor = os.open(self._file, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        with open(descriptor, "wb", buffering=0) as file:
-            old_size, data = os.fstat(descriptor).st_size, memoryview(frame(record))
-            try:
-                while data:
-                    data = data[file.write(data) :]
-            except OSError:
-                os.ftruncate(descriptor, old_size)
-                raise
-
-    def _drop_old(self, now: int) -> None:
-        *older, newest = self._files()
-        remaining_bytes = HISTORY_BYTES_MAX - newest.stat().st_size
-        for path in reversed(older):
-            status = path.stat()
-            remaining_bytes -= status.st_size
-            if remaining_bytes < 0 or status.st_mtime < now - HISTORY_AGE_S_MAX:
-                path.unlink()
-
-
-def _lineages_after(lineages: Reaches, position: Position, change: bytes) -> Reaches:
-    return with_change(lineages, position, entries.decode_change(change).request)
-
-
-def _without_status(document: bytes) -> bytes:
-    """Return the document without its status section, and without the attributes that change with the status or reflect
-    one node's momentary view.
-    """
-    root = etree.fromstring(
-        document, etree.XMLParser(resolve_entities=False, no_network=True, huge_tree=True)
-    )  # this node wrote the document itself
-    for status in root.findall("status"):
-        root.remove(status)
-    root.set("num_updates", "0")
-    for name in _VOLATILE_ATTRIBUTES:
-        root.attrib.pop(name, "")
-    text: bytes = etree.tostring(root, encoding="utf-8", xml_declaration=False)
-    return text

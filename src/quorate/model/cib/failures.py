@@ -7,7 +7,7 @@ releases have no message code, only a text.
 
 from __future__ import annotations
 
-from quorate.model.agents import shorten
+from quorate.model.agents.error_output import shorten
 from quorate.model.patterns import lazy_pattern
 from quorate.model.sentences import Said, Sentence, say
 from quorate.model.words import in_words

@@ -23,7 +23,7 @@ from quorate.model.values import parse_digits
 from .document import Cib, CibError, CibVersion, Element, attributes_of, is_comment, line_of, parse_fragment
 from .edit import Edit, new_patchset
 from .outcome import CibResult, failure
-from .paths import Finder, displaced_attributes, displaced_siblings, keys_of
+from .patch_paths import Finder, displaced_attributes, displaced_siblings, keys_of
 
 _VERSION_PARTS = ("admin_epoch", "epoch", "num_updates")
 

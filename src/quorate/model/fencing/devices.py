@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from quorate.model.agents import causes, likeliest_cause, parse_metadata
+from quorate.model.agents import parse_metadata
+from quorate.model.agents.error_output import causes, likeliest_cause
 from quorate.model.cib import Cib, node_names, status
 from quorate.model.cib.nvpairs import ordered_sets
 from quorate.model.node_names import ByNodeName, canonical_name, is_same_name

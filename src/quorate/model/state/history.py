@@ -3,7 +3,7 @@
 A *lineage* is a stretch of the replicated log, comparable to a Raft term. A *fork* is a node's saved copy of its
 configuration, made when that had diverged and was replaced by the cluster's.
 
-`host/manager/writer` writes the history and `tools/history` reads it. This module does no I/O. A file is a sequence of
+`host/manager/history` writes the history and `tools/history` reads it. This module does no I/O. A file is a sequence of
 frames. Each has its own checksum, and starts with a marker by which the next frame is found after corruption. The first
 record of a file is a complete configuration.
 """

@@ -23,7 +23,7 @@ from quorate.model.settings.agreed import Agreed, differences
 from quorate.model.settings.effect import describe_change, no_quorum_reason
 from quorate.model.settings.raw import ChangeError
 from quorate.model.words import in_words
-from quorate.tools.times import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
+from quorate.tools.clock_skew import CLOCK_SKEW_MS_MAX, CLOCK_SKEW_WARNING_MS, format_duration
 
 from ..failure import CommandFailed, Exit
 from ..staging import config_option

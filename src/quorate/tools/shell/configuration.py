@@ -37,7 +37,7 @@ from .obscured import refuse_masked_urls, restore_secrets
 from .structure import MERGED_KEYWORDS
 
 if TYPE_CHECKING:
-    from quorate.model.cib.paths import Finder
+    from quorate.model.cib.patch_paths import Finder
 
 CONFLICT_MESSAGE = "the configuration was changed by somebody else since it was read here"
 COMMIT_ATTEMPTS = 50  # an attempt fails if another client commits first
@@ -382,7 +382,7 @@ def apply_changes(original: Cib, changed: Cib, current: Cib) -> Element:
     Raises CommandFailed if another client has changed an element that these changes modify or delete.
     """
     from quorate.model.cib import patch
-    from quorate.model.cib.paths import Finder
+    from quorate.model.cib.patch_paths import Finder
 
     merged = current.copy()
     merged.version = original.version

@@ -26,7 +26,7 @@ from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
 from . import layout
 from .arguments import SERIAL_BYTES, Export, SetRequest, refusal
-from .steps import Devices
+from .devices import Devices
 
 # Validation of a new storage set. The first problem is reported, in one sentence. Whether the disks are usable (type,
 # size, reservations, contents) is decided by the resource agent: see `validate_with_agent`.

@@ -13,7 +13,8 @@ from quorate.tools.monitor.storage_sets import SetState
 from ..failure import Exit
 from .arguments import parse_device_path, refusal
 from .create import validate_with_agent
-from .steps import Devices, Step
+from .devices import Devices
+from .steps import Step
 
 _GROWABLE_LEVELS = ("raid4", "raid5", "raid6")
 

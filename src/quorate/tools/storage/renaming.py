@@ -30,9 +30,9 @@ from ..shell.session import Session
 from ..staging import ask_confirmation, echo, show_change
 from . import access, layout, volumes
 from .arguments import parse_set_name, refusal
+from .devices import Devices
 from .layout import stage_parameter
 from .removal import WAIT_MS, resources_stopped, with_dependents
-from .steps import Devices
 
 _IDLE_SYNC_ACTIONS = ("", "idle", "check")  # values of md's `sync_action` that mean no repair is in progress
 

@@ -21,8 +21,9 @@ from ..shell.structure import group_add
 from . import layout
 from .arguments import SERIAL_BYTES, Volume, refusal
 from .create import free_fsid
+from .devices import Devices
 from .layout import stage_parameter
-from .steps import Devices, Step
+from .steps import Step
 
 _SIZE = lazy_pattern(r"\+?[1-9]\d{0,11}[MGTP]")
 # The parameters that a new iSCSI export copies from an existing export of the same set.

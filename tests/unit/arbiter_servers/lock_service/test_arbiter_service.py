@@ -15,7 +15,8 @@ from quorate.arbiter_servers.lock_service.config import ArbiterConfig, TokenClie
 from quorate.arbiter_servers.lock_service.service import LockService, Metrics, Unavailable
 from quorate.arbiter_servers.lock_service.sqlite_store import SqliteStore
 from quorate.arbiter_servers.lock_service.store import Batch, Contents, StoreError
-from quorate.core.locks import Lock, LockOutcome, LockRequest, PlainOperation
+from quorate.core.locks import Lock, LockOutcome, LockRequest
+from quorate.core.plain_locks import PlainOperation
 from quorate.model.arbiters import Operation
 from tests.waiting import PATIENCE_SECONDS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from quorate.core.quorum.conditions import longest_stop_ms, stop_ms
+from quorate.core.quorum.stop_timeouts import longest_stop_ms, stop_ms
 from quorate.model.cib import Cib
 
 PAIR = '<meta_attributes id="t">{}<nvpair id="v" name="timeout" value="5min"/></meta_attributes>'

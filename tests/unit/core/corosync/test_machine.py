@@ -24,7 +24,7 @@ from quorate.core.corosync.interface import (
     TotemChanged,
 )
 from quorate.core.corosync.machine import CorosyncGroup
-from quorate.core.corosync.messages import MESSAGE_BYTES, Outgoing
+from quorate.core.corosync.send_queue import MESSAGE_BYTES, Outgoing
 from quorate.model.engine import group
 from quorate.model.ids import SECOND, NodeId, ViewId
 from tests.rig import Rig

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor.dependencies import data_left_behind, databases_with_local_data
-from quorate.core.doctor.services import all_primitives
+from quorate.core.doctor.primitives import all_primitives
 
 from .bonds_helpers import colocation, heartbeat, order
 from .clusters import facts, pair_cib

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorate.core.doctor import examine
-from quorate.core.doctor.timing import timeout_mismatches
+from quorate.core.doctor.operation_timeouts import timeout_mismatches
 from quorate.model.cib import Cib
 from quorate.model.state.durations import ActionStats, key, merge_durations, parse, render, with_run, with_timeout
 

@@ -18,10 +18,10 @@ from quorate.core.doctor import (
     disk_space_problem,
     examine,
     live,
+    operation_timeouts,
     outages,
     promises,
     storage,
-    timing,
 )
 from quorate.model.cib import Cib
 from quorate.model.messages import peer_requests
@@ -323,7 +323,7 @@ def test_every_finding_has_a_case() -> None:
         dependencies.DATA_STAYS,
     }  # they have own files
     elsewhere |= {"port-closed", "unconfined", "denied", *promises.CODES}
-    elsewhere |= {"no-service-groups", *timing.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
+    elsewhere |= {"no-service-groups", *operation_timeouts.CODES, live.UNHEALTHY, storage.NFS_CLIENTS}
     assert {code for code, _, _ in BITES} == set(CODES) - elsewhere
 
 

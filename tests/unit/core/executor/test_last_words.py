@@ -9,7 +9,7 @@ import pytest
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.model.agents import (
+from quorate.model.agents.error_output import (
     ADDED_CHARACTERS_MIN,
     LOG_LINES_MAX,
     REASON_CHARACTERS_MAX,

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from quorate.core.manager import ManagerConfiguration
-from quorate.core.manager.upkeep import relies_on_fencing
+from quorate.core.manager.safety import relies_on_fencing
 from quorate.model.arbiters import Arbiter
 from quorate.model.cib import options_at
 from quorate.model.cib.nvpairs import cluster_options_location, values

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.host.manager.statistics_files import AgentTimes
+from quorate.host.manager.agent_times import AgentTimes
 from quorate.model.state.durations import NAME, key, parse
 
 

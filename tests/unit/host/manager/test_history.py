@@ -1,4 +1,4 @@
-"""host/manager/writer: what is kept beside the state, how it is bounded, what damage costs."""
+"""host/manager/history: what is kept beside the state, how it is bounded, what damage costs."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from quorate.host.manager import writer
-from quorate.host.manager.writer import History
+from quorate.host.manager import history as manager_history
+from quorate.host.manager.history import History
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
@@ -72,8 +72,8 @@ def test_what_took_the_place_of_a_fork_is_always_kept(tmp_path: Path) -> None:
 def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(writer, "HISTORY_FILE_BYTES", 1)
-    monkeypatch.setattr(writer, "HISTORY_BYTES_MAX", 3_000)
+    monkeypatch.setattr(manager_history, "HISTORY_FILE_BYTES", 1)
+    monkeypatch.setattr(manager_history, "HISTORY_BYTES_MAX", 3_000)
     book = History(tmp_path)
     for number in range(1, 30):
         book.keep_state(Position(1, number), stored(number), change(number), "", NOW)
@@ -81,7 +81,7 @@ def test_it_is_bounded_by_size_and_age_and_the_newest_file_stays(
     assert 2 < len(sizes) < 29 and sum(sizes) < 3_000 + 2 * max(sizes)
     for path in tmp_path.iterdir():
         os.utime(path, (NOW, NOW))
-    later = NOW + writer.HISTORY_AGE_S_MAX + 1
+    later = NOW + manager_history.HISTORY_AGE_S_MAX + 1
     book.keep_state(Position(1, 30), stored(30), change(30), "", later)
     assert len(list(tmp_path.iterdir())) == 2  # the new one, and the one that it follows from
 
@@ -94,7 +94,7 @@ def test_a_full_disk_costs_what_came_meanwhile_and_no_more(tmp_path: Path, monke
         raise OSError("no space left on device")
 
     with monkeypatch.context() as full:
-        full.setattr(writer, "frame", fails)
+        full.setattr(manager_history, "frame", fails)
         with pytest.raises(OSError):
             book.keep_changes([(Position(1, 2), change(2))])
     book.keep_changes([(Position(1, 3), change(3))])  # would not follow

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorate.host.manager.link_watch import KEPT_MAX, WIRE_NS, LinkFaultsReport, NetworkProblems
-from quorate.host.manager.statistics_files import FencingRecord
+from quorate.host.manager.fencing_record import FencingRecord
+from quorate.host.manager.link_faults import KEPT_MAX, WIRE_NS, LinkFaultsReport, NetworkProblems
 from quorate.model.state import link_faults
 from quorate.model.state.fencings import NAME, FencingAttempts, parse
 

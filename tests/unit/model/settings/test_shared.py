@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from quorate.core.quorum.agreement import voting_settings
+from quorate.core.quorum.file_comparison import voting_settings
 from quorate.model import entries
 from quorate.model.secrets import names_a_secret
 from quorate.model.settings import OPTIONS, Settings, effect

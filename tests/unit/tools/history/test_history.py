@@ -13,7 +13,7 @@ from click.testing import CliRunner, Result
 from quorate.cli.history import history
 from quorate.core.quorum import agreement
 from quorate.core.replication.stored import apply_stored_change
-from quorate.host.manager.writer import History
+from quorate.host.manager.history import History
 from quorate.model import entries
 from quorate.model.cib import Cib
 from quorate.model.entries import Position
@@ -191,7 +191,7 @@ def test_what_happened_while_the_node_was_away_is_one_entry(node: Node) -> None:
 
 
 def test_entries_go_on_over_files(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("quorate.host.manager.writer.HISTORY_FILE_BYTES", 1)
+    monkeypatch.setattr("quorate.host.manager.history.HISTORY_FILE_BYTES", 1)
     for number in range(6):
         node.change(dummy(f"r{number}"), whole=number % 2 == 0)
     assert len(list((node.state / "history").iterdir())) == 4

@@ -13,7 +13,7 @@ from quorate.model.storage_sets import storage_of
 from quorate.tools.backends import live
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.storage import steps
-from quorate.tools.storage.steps import Devices
+from quorate.tools.storage.devices import Devices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, A, B, Controllers, call
 from tests.unit.tools.storage.living import LivingManager

@@ -13,7 +13,7 @@ from quorate.model.storage_sets import storage_of
 from quorate.tools.failure import CommandFailed, Exit
 from quorate.tools.storage.arguments import Export, SetRequest, Volume
 from quorate.tools.storage.create import JOURNAL_BYTES_MIN, check_new_set
-from quorate.tools.storage.steps import Devices
+from quorate.tools.storage.devices import Devices
 from tests.unit.tools.storage.agents import install
 from tests.unit.tools.storage.controllers import BARE, DISKS, A, B, Controllers, call, in_order
 from tests.unit.tools.storage.machine import Machine

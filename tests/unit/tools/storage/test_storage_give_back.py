@@ -21,7 +21,7 @@ from quorate.tools.pacemaker_commands import execute
 from quorate.tools.simulate.execution import FailedAction
 from quorate.tools.storage.arguments import Export, SetRequest, Volume
 from quorate.tools.storage.create import create
-from quorate.tools.storage.steps import Devices
+from quorate.tools.storage.devices import Devices
 from tests.unit.tools.storage.agents import install, stand_in
 from tests.unit.tools.storage.controllers import BARE, DISKS, NOW, A, B, Controllers, call
 from tests.unit.tools.storage.living import LivingManager

@@ -19,7 +19,7 @@ from quorate.model.sentences import Said, Sentence, say
 from quorate.model.time import parse_interval_ms
 
 from ..cluster import KnownCluster
-from ..upkeep import relies_on_fencing
+from ..safety import relies_on_fencing
 
 OPTION = "failover-time"
 

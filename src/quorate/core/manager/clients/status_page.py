@@ -42,9 +42,9 @@ from quorate.model.words import in_words
 from ..cluster import KnownCluster
 from ..link_facts import LinkFacts
 from ..losses import Losses
+from ..safety import Safety
 from ..settings import AgreedSettings
 from ..updating import Updating
-from ..upkeep import Safety
 from ..waiting_for import Awaited, WaitingFor
 from .promise_status import fencing_off_banner, node_promises, promise_banners
 from .questions import WallTimes, open_questions

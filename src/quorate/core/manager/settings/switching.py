@@ -32,7 +32,7 @@ from quorate.core import effects as fx
 from quorate.core.arbitration.lost_node_waits import CHANGE_GRACE_NS, CHANGE_LEAD_NS, engine_change_until
 from quorate.core.executor import Executor
 from quorate.core.manager.signs_of_life import Signs
-from quorate.core.quorum.conditions import all_stops_ms
+from quorate.core.quorum.stop_timeouts import all_stops_ms
 from quorate.model import entries
 from quorate.model.engine import group
 from quorate.model.ids import MILLISECOND, SECOND

@@ -1,5 +1,4 @@
-"""Statistics that this node keeps on disk: how long its agents take (`model/state/durations`), and when each node was
-last fenced.
+"""Measures how long this node's agents take, and keeps the statistics on disk (`model/state/durations`).
 
 `AgentTimes` sits between the manager and the agent runner. It writes its file periodically in a thread, and on exit. A
 machine crash loses at most an hour of measurements.
@@ -9,20 +8,16 @@ from __future__ import annotations
 
 import contextlib
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from typing import Protocol
 
 from quorate.base import atomic_file
 from quorate.core import effects as fx
 from quorate.core import events as ev
-from quorate.core.fencing.watchdog_fencing import WATCHDOG
-from quorate.core.replication.apply import LAPSE
-from quorate.core.replication.refuted import RAN_ON
 from quorate.host import clock
 from quorate.host.timers import Loop
 from quorate.model.state import durations
-from quorate.model.state.fencings import MANUAL, NAME, FencingAttempts, parse, render, with_outcome
 
 # time until the first write, between writes, and allowed for the write on exit
 FIRST_S, EVERY_S, LAST_S = 300.0, 3600.0, 1.0
@@ -97,51 +92,3 @@ class AgentTimes:
         # no decision depends on this file, and other code reports a full disk
         with contextlib.suppress(OSError):
             atomic_file.write(self._file, durations.render(snapshot), 0o644, durable=False)
-
-
-# The record on this node's disk of when each node was last fenced, and whether that worked (`model/state/fencings`).
-# Only fencing by a device counts. A manual confirmation or an expired wait does not show that a device works.
-
-
-_NO_DEVICES = frozenset({MANUAL, WATCHDOG, LAPSE})
-
-
-class FencingRecord:
-    """The file with the latest fencing outcome for each node."""
-
-    def __init__(self, state: Path) -> None:
-        self._file = state / NAME
-
-    def on_report(self, code: str, fields: Mapping[str, str], wall: int) -> None:
-        """Record the outcome of a fencing. This is called with every log report. Raises OSError if the file cannot be
-        written.
-        """
-        if code == "fencing-refuted":
-            reason = f"{fields.get('device', '')}: {RAN_ON}"
-            self._write(
-                render(
-                    with_outcome(self._read(), fields.get("target", ""), FencingAttempts(failed_at=wall, reason=reason))
-                )
-            )
-            return
-        if code not in ("fenced", "fencing-failed") or fields.get("action") not in ("off", "reboot"):
-            return
-        if fields.get("by_hand") == "true" or fields.get("device") in _NO_DEVICES:
-            return
-        took = fields.get("took_s", "")
-        if code == "fenced":
-            outcome = FencingAttempts(
-                worked_at=wall, device=fields.get("device", ""), took_s=int(took) if took.isdecimal() else 0
-            )
-        else:
-            outcome = FencingAttempts(failed_at=wall, reason=fields.get("reason", ""))
-        self._write(render(with_outcome(self._read(), fields.get("target", ""), outcome)))
-
-    def _read(self) -> dict[str, FencingAttempts]:
-        try:
-            return parse(self._file.read_bytes()) or {}
-        except FileNotFoundError:
-            return {}
-
-    def _write(self, data: bytes) -> None:
-        atomic_file.write(self._file, data, 0o644, durable=False)  # no decision depends on this file

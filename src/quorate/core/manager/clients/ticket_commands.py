@@ -1,0 +1,128 @@
+"""Ticket commands, such as those of booth, in a partition without quorum.
+
+Tickets are stored in the status section, which every partition of a split cluster may change. When the partitions
+merge, only one state is kept, so a confirmed command could be lost: the service of a granted ticket would run nowhere,
+and that of a revoked ticket would keep running at two sites.
+
+So a partition without quorum grants no ticket. It executes a command that revokes a ticket or puts it on standby,
+because services may still run there, but does not confirm it. It logs the command again as soon as there is quorum,
+unless the ticket has been granted again meanwhile. Booth numbers its commands (`term`), and that number decides which
+is later. Manual commands have no number, so the clocks of two nodes are compared.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import msgspec
+
+from quorate.core import effects as fx
+from quorate.core import events as ev
+from quorate.core.effects import Output
+from quorate.model import entries
+from quorate.model.cib import CibError, parse_fragment
+from quorate.model.cib.document import Element
+from quorate.model.sentences import Sentence, say
+from quorate.model.values import is_true, parse_digits
+
+from ..cluster import KnownCluster
+
+
+def _ticket_commands(xml: bytes | None) -> dict[str, Element]:
+    """Return the `ticket_state` elements of a change that set `granted` or `standby`, by ticket id."""
+    if xml is None or b"ticket_state" not in xml:
+        return {}
+    try:
+        elements = parse_fragment(xml).iter("ticket_state")
+    except CibError:
+        return {}  # the change is refused with the proper reason when it is applied
+    return {
+        element.get("id", ""): element
+        for element in elements
+        if "granted" in element.attrib or "standby" in element.attrib
+    }
+
+
+def _is_withdrawn(state: Element) -> bool:
+    """Return whether a `ticket_state` element revokes the ticket or puts it on standby."""
+    return not is_true(state.get("granted"), True) or is_true(state.get("standby"))
+
+
+class _Withdrawal(NamedTuple):
+    """A command that withdrew a ticket in a partition without quorum."""
+
+    entry: entries.Change
+    granted: str  # the ticket's `last-granted` time, as this partition knew it then
+    term: str  # booth's number for the command; "" for a manual command
+
+
+class TicketCommands:
+    """Handles ticket commands without quorum, and repeats them once there is quorum. Call `repeat_withdrawals` after
+    every change.
+    """
+
+    def __init__(self, cluster: KnownCluster) -> None:
+        self._cluster = cluster
+        self._taken: dict[str, _Withdrawal] = {}  # the unconfirmed withdrawals, by ticket id
+        self._said_in = 0  # the log epoch in which they were last repeated
+
+    def handle_without_quorum(self, entry: entries.Change) -> tuple[list[Output], Sentence] | None:
+        """Handle a change in a partition without quorum, and return the outputs and the message for the client.
+
+        Return None if the change is not a ticket command.
+        """
+        commands = _ticket_commands(entry.xml)
+        if not commands:
+            return None
+        if grants := [ticket for ticket, command in commands.items() if not _is_withdrawn(command)]:
+            return [], say("refusals.ticket-without-quorum", ticket=grants[0])
+        states = self._ticket_states()
+        self._taken |= {
+            ticket: _Withdrawal(entry, _last_granted(states.get(ticket)), command.get("term", ""))
+            for ticket, command in commands.items()
+        }
+        return [fx.Log(entry=entry)], say("refusals.ticket-taken-here", ticket=next(iter(commands)))
+
+    def repeat_withdrawals(self, situation: ev.Situation, epoch: int) -> list[Output]:
+        """Log the withdrawals again that are not in effect, once per epoch, if the partition has quorum."""
+        if not self._taken or not (situation.synced and situation.rights.quorate) or epoch == self._said_in:
+            return []
+        self._said_in = epoch
+        states = self._ticket_states()
+        outstanding = [
+            withdrawal.entry
+            for ticket, withdrawal in self._taken.items()
+            if _must_repeat(states.get(ticket), withdrawal)
+        ]
+        if not outstanding:
+            self._taken.clear()
+        unique_entries = {entry.request: entry for entry in outstanding}.values()
+        return [
+            fx.Log(entry=msgspec.structs.replace(entry, request=f"{entry.request}-{epoch}")) for entry in unique_entries
+        ]
+
+    def _ticket_states(self) -> dict[str, Element]:
+        return {
+            element.get("id", ""): element
+            for element in self._cluster.state.cib.status.iterfind("tickets/ticket_state")
+        }
+
+
+def _last_granted(state: Element | None) -> str:
+    return "" if state is None else state.get("last-granted", "")
+
+
+def _must_repeat(state: Element | None, withdrawal: _Withdrawal) -> bool:
+    """Return whether the withdrawal must be repeated, because the ticket is still held and no later grant has
+    superseded the command.
+
+    The clocks of two nodes are compared only if the other partition has granted the ticket since the split and no
+    `term` decides.
+    """
+    if state is None or _is_withdrawn(state):
+        return False
+    term = state.get("term", "")
+    if term.isdecimal() and withdrawal.term.isdecimal() and parse_digits(term) != parse_digits(withdrawal.term):
+        return parse_digits(term) < parse_digits(withdrawal.term)
+    granted = _last_granted(state)
+    return granted == withdrawal.granted or not granted.isdecimal() or parse_digits(granted) <= withdrawal.entry.at

@@ -1,0 +1,41 @@
+"""Builds the CIB that a new cluster starts with."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.replication.guard import refusal_element
+from quorate.model.cib import Cib
+from quorate.model.promises import AUTO
+
+from .configuration import ManagerConfiguration
+from .safety import relies_on_fencing
+
+
+def first_cib(configuration: ManagerConfiguration) -> Cib:
+    """Return the initial CIB of a new cluster, with its name and nodes. It is identical on all nodes that have the same
+    settings.
+    """
+    cib = Cib.empty(feature_set=configuration.feature_set, cluster_name=configuration.cluster)
+    options = cib.configuration.find("crm_config/cluster_property_set")
+    assert options is not None
+    for name, value in (
+        ("have-watchdog", "false"),
+        ("dc-version", f"quorate-{configuration.version}"),
+        # Pacemaker's schema cannot name the embedded engine: "heartbeat" was the name of an old cluster stack.
+        ("cluster-infrastructure", "quorate" if configuration.engine == "heartbeat" else configuration.engine),
+        # An upgraded, imported or restored configuration lacks this option, and so keeps its time for a clean stop.
+        (
+            "failover-time",
+            AUTO,
+        ),
+    ):
+        etree.SubElement(options, "nvpair", {"id": f"cib-bootstrap-options-{name}", "name": name, "value": value})
+    if relies_on_fencing(configuration, "stop"):
+        options.append(refusal_element()[0])
+    nodes = cib.configuration.find("nodes")
+    assert nodes is not None
+    for name, node_id, _ in configuration.nodes:
+        etree.SubElement(nodes, "node", {"id": str(node_id), "uname": name})
+    cib.touch()
+    return cib

@@ -1,0 +1,58 @@
+"""The `nodes` section of the CIB.
+
+Every member has an element there, and a node that is removed is neither fenced nor waited for. The DC adds an element
+for each member that lacks one, as Pacemaker's controller does, because nothing runs on a node without one. This module
+also decides which nodes `crm_node --remove` may remove. What is known about the machine itself is not changed.
+"""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.effects import Output
+from quorate.core.manager.upkeep import Upkeep
+from quorate.core.quorum.conditions import is_present, settled_by
+from quorate.core.replication.state import ReplicatedState
+from quorate.model.cib.remotes import remote_names
+from quorate.model.sentences import Said, say
+from quorate.model.settings.agreed import is_configured_node
+
+
+def node_element(state: ReplicatedState, name: str) -> bytes | None:
+    """Return a minimal `node` element that identifies the node in the CIB, or None if it is not configured."""
+    for node in state.cib.configuration.iterfind("nodes/node"):
+        if node.get("uname") == name:
+            return _element(node.get("id") or "", name)
+    return None
+
+
+def removal_refusal(state: ReplicatedState, name: str) -> Said:
+    """Return why a node may not be removed, or "" if it may."""
+    record = state.nodes.get(name)
+    if name in remote_names(state.cib):
+        return say("refusals.is-remote", node=name)
+    if record is None or not record.id or settled_by(record.presence) is not None:
+        return ""
+    if is_present(record.presence):
+        return say("refusals.is-member", node=name)
+    return say("refusals.may-be-on", node=name)
+
+
+def _element(id: str, name: str) -> bytes:
+    return etree.tostring(etree.Element("node", {"id": id, "uname": name}))
+
+
+class Members(Upkeep):
+    """Adds each online member that is missing from the CIB's `nodes` section."""
+
+    name = "members"
+
+    def _corrections(self) -> list[Output]:
+        state = self._cluster.state
+        missing = [
+            name
+            for name in self._cluster.situation.online
+            if node_element(state, name) is None and is_configured_node(state.cib, name)
+        ]
+        new = b"".join(_element(str(state.record(name).id), name) for name in missing)
+        return [self._change("modify", "nodes", b"<nodes>" + new + b"</nodes>")] if new else []

@@ -1,0 +1,83 @@
+"""Maintains the option that blocks services in a cluster with no protection against split brain.
+
+Without protection against split brain, exclusive services are not started until the operator explicitly accepts the
+risk.
+
+If only fencing keeps two partitions apart (`relies_on_fencing`), the configuration carries the cluster option
+`two-nodes-without-defence`. A new cluster starts with the value `refused`. No configuration change removes that, except
+setting it to `accepted`, which is the operator's decision and is never altered (`replication/guard`). The DC adds the
+option when a protection is removed from the settings, and deletes `refused` when there is one again.
+
+The scheduler acts on the option (`scheduler/defence`): while fencing is disabled and the value is `refused`, it starts
+no exclusive service.
+"""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from quorate.core.effects import Output
+from quorate.core.manager.upkeep import Upkeep
+from quorate.core.quorum.rights import can_any_partition_take_over, partitions_may_overlap
+from quorate.core.replication.guard import CLIENT, refusal_element, refusal_xml
+from quorate.core.scheduler import refused_resources
+from quorate.core.scheduler.constraints.defence import ACCEPTED, REFUSED
+from quorate.model.sentences import Sentence, say
+
+from .cluster import KnownCluster
+from .configuration import ManagerConfiguration
+from .waiting_for import format_with_commas
+
+SHOWN_MAX = 5  # the most service names that the banner lists
+
+
+def relies_on_fencing(configuration: ManagerConfiguration, policy: str) -> bool:
+    """Return whether only fencing prevents two partitions that lose contact from running the same services.
+
+    That is so if one partition may take over while the other continues, or, with two nodes, if the losing node need not
+    have stopped by the time the other takes over.
+    """
+    electorate = configuration.electorate
+    if partitions_may_overlap(electorate, policy):
+        return True
+    if len(configuration.nodes) != 2 or not can_any_partition_take_over(electorate, policy):
+        return False
+    return not (configuration.self_fences and policy in ("stop", "suicide"))
+
+
+class Safety(Upkeep):
+    """Adds or deletes `two-nodes-without-defence=refused` as the settings require, and builds the banner about it."""
+
+    name = CLIENT
+
+    def __init__(self, cluster: KnownCluster) -> None:
+        super().__init__(cluster)
+        self._refused: tuple[object, tuple[str, ...]] = (None, ())  # a cache: its key, and the blocked services
+
+    def _corrections(self) -> list[Output]:
+        cluster = self._cluster
+        value = cluster.options.two_nodes_without_defence
+        if relies_on_fencing(cluster.configuration, cluster.options.policy):
+            return [] if value in (REFUSED, ACCEPTED) else [self._change("modify", "crm_config", refusal_xml())]
+        return [self._change("delete", "crm_config", etree.tostring(refusal_element()[0]))] if value == REFUSED else []
+
+    def banner(self, *, fencing: bool) -> Sentence | None:
+        """Return the status banner about the missing protection against split brain, or None if there is nothing to
+        report.
+        """
+        cluster = self._cluster
+        if fencing or not relies_on_fencing(cluster.configuration, cluster.options.policy):
+            return None
+        count = len(cluster.configuration.nodes)
+        if cluster.options.two_nodes_without_defence == ACCEPTED:
+            return say("manager.two-accepted") if count == 2 else say("manager.nodes-accepted", count=count)
+        cache_key = cluster.policy_key()
+        if self._refused[0] != cache_key:
+            self._refused = (cache_key, refused_resources(cluster.state.cib.root, cluster.wall))
+        names = self._refused[1]
+        if not names:
+            return None
+        services = format_with_commas(names, SHOWN_MAX)
+        if count == 2:
+            return say("manager.two-undefended", services=services)
+        return say("manager.nodes-undefended", count=count, services=services)

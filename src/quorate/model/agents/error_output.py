@@ -1,0 +1,188 @@
+"""Formats the error output of agents for logs and failure reasons: finds the likely cause and shortens the text.
+
+This module formats what an agent wrote to standard error and to its log: as log lines, and as a short reason for the
+status display. It decides which lines can be the cause of a failure, how much of them is shown, and how they are made
+safe for a terminal. Source: the output of `ocf-shellfuncs` of resource-agents and of the library of fence-agents (both
+4.12).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from quorate.model.patterns import lazy_pattern
+from quorate.model.sentences import Said, say
+from quorate.model.words import in_words
+
+REASON_CHARACTERS_MAX = 200  # The length of an exit reason. It must fit an error with a file name and line.
+ADDED_CHARACTERS_MIN = 80  # The space for the last output lines, however long the agent's own reason is.
+LOG_LINES_MAX = 100  # Per run of an agent.
+LOG_CHARACTERS_MAX = 1_000  # Per line.
+_OWN_REASON = "ocf-exit-reason:"
+_CUT = " ... "
+_TIMESTAMP = lazy_pattern(r"^\d{4}[-/]\d\d[-/]\d\d[ T][\d:,.]+Z? ")
+_LEVEL = lazy_pattern(r"^(CRIT|CRITICAL|ERROR|WARN|WARNING|NOTICE|INFO|DEBUG):(?:root:)? ?(?:Failed: )?")
+_ERRORS = ("CRIT", "CRITICAL", "ERROR")
+# The heading of a Python warning or traceback. The indented lines after it are source code.
+_HEADING = lazy_pattern(r"^(?:\S.*:\d+: \w*Warning: |Traceback \(most recent call last\):)")
+# The first is written on every run, because the cluster passes options that a fence agent does not know (`nodeid`). The
+# second is the last line of its usage text.
+_NOISE = ("Parse error: Ignoring unknown option ", "Please use '-h' for usage")
+# The words with which programs and strerror(3) report an error. They do not count within a path or an option, such as
+# `error.log`.
+_ERROR_WORDS = lazy_pattern(
+    r"(?i)(?<![\w/.=-])(?:can't|cannot|can not|could not|couldn't|unable to|failed|failure|fatal|panic|emerg|errors?"
+    r"|[\w.]+(?:error|exception):|denied|refused|invalid|illegal|unknown|unexpected|expecting|missing|corrupt(?:ed)?|no such"
+    r"|no space|no route|out of memory|too many|timed out|unreachable"
+    r"|not (?:found|permitted|supported)|does not exist|already in use|read-only file|line \d+:)(?![\w/=-]|\.\w)"
+)
+_CONTEXT = 40  # The characters around such a word that show what it refers to.
+
+
+def lines(errors: str) -> list[str]:
+    """Return the non-empty lines of an agent's error output, with control characters replaced by question marks."""
+    collapsed = (" ".join(line.split()) for line in errors.splitlines())
+    return ["".join(c if c.isprintable() else "?" for c in line) for line in collapsed if line]
+
+
+def log_lines(errors: str) -> list[str]:
+    """Return the last lines of one run for the log. If earlier lines are omitted, a first line says how many."""
+    all_lines = lines(errors)
+    left_out = len(all_lines) - LOG_LINES_MAX
+    shown = [shorten(line, LOG_CHARACTERS_MAX) for line in all_lines[-LOG_LINES_MAX:]]
+    return [f"({left_out} earlier lines are left out)", *shown] if left_out > 0 else shown
+
+
+def causes(errors: str) -> tuple[list[str], list[str]]:
+    """Return the lines that the agent logged as errors, and its other lines, without timestamps and without the noise
+    of every run.
+    """
+    error_lines: list[str] = []
+    others: list[str] = []
+    for line in dict.fromkeys(lines("\n".join(_without_source(errors)))):
+        text = _TIMESTAMP.sub("", line)
+        level = _LEVEL.match(text)
+        text = _TIMESTAMP.sub("", text[level.end() :]) if level is not None else text
+        if text and not text.startswith((_OWN_REASON, *_NOISE)):
+            (error_lines if level is not None and level[1] in _ERRORS else others).append(text)
+    return error_lines, others
+
+
+def _without_source(errors: str) -> Iterator[str]:
+    """Yield the lines of an error output without Python's warnings and traceback headings, and without the source lines
+    below them.
+    """
+    is_below = False
+    for line in errors.splitlines():
+        if is_below and line[:1].isspace():
+            continue
+        is_below = _HEADING.match(line) is not None
+        if not is_below:
+            yield line
+
+
+def likeliest_cause(errors: str) -> str:
+    """Return the line that best explains why the agent failed, or "" if there is none."""
+    named, others = causes(errors)
+    return (named or others or [""])[-1]
+
+
+def full_reason(reason: Said, code: int | None, errors: str) -> Said:
+    """Return the agent's own exit reason, then its exit code if `code` is given, then as many of its last lines as fit,
+    errors first.
+    """
+    parts = [reason] if reason else []
+    if code is not None:
+        parts.append(say("reasons.exit-code", code=code))
+    reason_text = in_words(reason)
+    width = max(REASON_CHARACTERS_MAX - len("; ".join(map(in_words, parts))), ADDED_CHARACTERS_MIN)
+    added = ""
+    for group in causes(errors):
+        width -= len(f"{added}; ") if added else 0
+        added = _most_relevant([line for line in group if line not in reason_text], width, may_cut=not added)
+        parts += [added] if added else []
+    plain_parts = [part for part in parts if isinstance(part, str)]
+    return (
+        "; ".join(plain_parts)
+        if len(plain_parts) == len(parts)
+        else parts[0]
+        if len(parts) == 1
+        else say("reasons.several", reasons=tuple(parts))
+    )
+
+
+def _most_relevant(output_lines: Sequence[str], width: int, *, may_cut: bool) -> str:
+    """Return the last lines that fit. If that would omit lines with an error, prefer those.
+
+    Many programs print a banner before the error, and advice after it.
+    """
+    last = _last_lines(output_lines, width, may_cut=may_cut)
+    errors = [line for line in output_lines if _ERROR_WORDS.search(line)]
+    if len(output_lines) < 2 or all(line in last for line in errors):
+        return last
+    text = "; ".join(errors)
+    if len(text) > width:
+        return shorten(text, width) if may_cut else _last_lines(errors, width, may_cut=False)
+    return (
+        f"{text}; {output_lines[-1]}"
+        if output_lines[-1] not in errors and len(f"{text}; {output_lines[-1]}") <= width
+        else text
+    )
+
+
+def _last_lines(output_lines: Sequence[str], width: int, *, may_cut: bool) -> str:
+    """Return the last line, shortened if that is needed and `may_cut` allows it, with as many preceding lines as fit."""
+    joined = ""
+    for line in reversed(output_lines):
+        longer = f"{line}; {joined}" if joined else shorten(line, width) if may_cut else line
+        if len(longer) > width:
+            break
+        joined = longer
+    return joined
+
+
+def without_middle(text: str, width: int) -> str:
+    """Cut a text to `width` characters by removing its middle. The result enters the replicated state, so all releases
+    must cut alike.
+    """
+    if len(text) <= width:
+        return text
+    kept = width - len(_CUT)
+    return text[: kept - kept // 2] + _CUT + text[-(kept // 2) :]
+
+
+def shorten(text: str, width: int) -> str:
+    """Cut a text to `width` characters.
+
+    Usually the middle is removed, because a message starts with what failed and ends with why. But `ocf_run` joins all
+    output of a program into one line. If there is an error in the middle, that part is kept, and the beginning and the
+    end only if they report an error too.
+    """
+    if len(text) <= width:
+        return text
+    kept = width - len(_CUT)
+    head, tail = kept - kept // 2, kept // 2
+    starts = [match.start() for match in _ERROR_WORDS.finditer(text)]
+    middle = [start for start in starts if head - min(_CONTEXT, head // 2) < start < len(text) - tail]
+    if not middle or width < 2 * _CONTEXT:
+        return without_middle(text, width)
+    return _excerpt(text, width, middle[0], has_head=starts[0] < middle[0], has_tail=starts[-1] > middle[-1])
+
+
+def _excerpt(text: str, width: int, error_at: int, *, has_head: bool, has_tail: bool) -> str:
+    """Return the part of a text around an error. The beginning and the end, if they are included, get a quarter of
+    `width` each.
+    """
+    quarter = width // 4
+    head, tail = text[:quarter] if has_head else "", text[-quarter:] if has_tail else ""
+    length = width - len(head) - len(tail) - 2 * len(_CUT)
+    start = max(0, error_at - min(_CONTEXT, length // 3))
+    if text[error_at].isupper() and text[error_at + 1].islower():  # A sentence begins here.
+        start = error_at
+    elif start:
+        start = text.find(" ", start, error_at) + 1 or start
+    start = min(start, len(text) - len(tail) - length)
+    end = start + length
+    before = text[:start] if start <= len(head) + len(_CUT) else (head + _CUT).lstrip()
+    after = text[end:] if len(text) - end <= len(tail) + len(_CUT) else (_CUT + tail).rstrip()
+    return before + text[start:end] + after

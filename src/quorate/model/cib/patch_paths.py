@@ -1,0 +1,187 @@
+"""Resolving the paths of a patch set.
+
+It may have thousands of changes, each with a path from the root, and XPath would scan all siblings for each one. So the
+children of an element that many paths pass through are indexed once by tag and ID. The result is the same as with
+XPath: the first match in document order. Paths of any other form are left to XPath.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from typing import TypeVar
+
+import msgspec
+from lxml import etree
+
+from quorate.model.cib.paths import LENGTH_MAX
+from quorate.model.patterns import lazy_pattern
+
+from .document import Element, is_comment
+
+INDEX_THRESHOLD = 8  # For up to this many paths, building an index does not pay.
+_NAME = r"[A-Za-z_][\w.-]*"
+_TEST = rf"\[@({_NAME})=('[^']*'|\"[^\"]*\")\]"
+_STEP = lazy_pattern(rf"/({_NAME})((?:{_TEST})*)", re.ASCII)
+_TESTS = lazy_pattern(_TEST, re.ASCII)
+_INDEXED_ATTRIBUTES = ("id", "id-ref")
+
+# (tag, one of _INDEXED_ATTRIBUTES, its value). A key like ("primitive", "", "") covers all elements with the tag.
+Key = tuple[str, str, str]
+
+
+class _Step(msgspec.Struct):
+    tag: str
+    tests: list[tuple[str, str]]
+
+    @property
+    def key(self) -> Key:
+        return next(
+            ((self.tag, name, value) for name, value in self.tests if name in _INDEXED_ATTRIBUTES), (self.tag, "", "")
+        )
+
+
+class Finder:
+    """Finds elements by path in a document that is being changed.
+
+    Report changes with `on_remove` and `on_attributes_changed`. Newly inserted elements are not found.
+    """
+
+    __slots__ = ("_lookup_count", "_children", "_root")
+
+    def __init__(self, root: Element) -> None:
+        self._root = root
+        self._lookup_count = 0
+        self._children: dict[Element, dict[Key, dict[Element, None]]] = {}
+
+    def find(self, path: str, position: int | None = None) -> Element | None:
+        """Return the element that a path names, or None. A comment is identified by its `position` in the parent."""
+        if path.endswith("/comment"):
+            parent = self.find(path[: -len("/comment")])
+            if parent is None or position is None or position >= len(parent):
+                return None
+            child = parent[position]
+            return child if is_comment(child) else None
+        self._lookup_count += 1
+        steps = _steps(path) if self._lookup_count > INDEX_THRESHOLD else None
+        if steps is None:
+            return _by_xpath(self._root, path)
+        top = steps[0]
+        return (
+            next(self._matches(self._root, steps, 1), None)
+            if self._root.tag == top.tag and _has(self._root, top)
+            else None
+        )
+
+    def _matches(self, parent: Element, steps: list[_Step], at: int) -> Iterator[Element]:
+        if at == len(steps):
+            yield parent
+            return
+        step = steps[at]
+        for child in self._child_index(parent).get(step.key, ()):
+            if _has(child, step):
+                yield from self._matches(child, steps, at + 1)
+
+    def _child_index(self, parent: Element) -> dict[Key, dict[Element, None]]:
+        index = self._children.get(parent)
+        if index is None:
+            index = self._children[parent] = {}
+            for child in parent.iterchildren(etree.Element):
+                for key in keys_of(child):
+                    index.setdefault(key, {})[child] = None
+        return index
+
+    def on_remove(self, element: Element) -> None:
+        """Forget an element. Call this before the element is removed."""
+        parent = element.getparent()
+        if parent is not None and (index := self._children.get(parent)) is not None and not is_comment(element):
+            for key in keys_of(element):
+                index[key].pop(element, None)
+
+    def on_attributes_changed(self, element: Element, before: list[Key]) -> None:
+        """Update the index after an element's attributes have changed. `before` holds its previous keys."""
+        parent, keys = element.getparent(), keys_of(element)
+        if keys == before or parent is None or (index := self._children.get(parent)) is None:
+            return
+        for key in before[1:]:
+            index[key].pop(element, None)
+        # The document order decides which comes first, so the index must be rebuilt.
+        if any(index.get(key) for key in keys[1:]):
+            del self._children[parent]
+            return
+        for key in keys[1:]:
+            index[key] = {element: None}
+
+
+def keys_of(element: Element) -> list[Key]:
+    """Return the index keys of an element. The first is the key of all elements with its tag."""
+    tag = str(element.tag)
+    return [
+        (tag, "", ""),
+        *((tag, name, value) for name in _INDEXED_ATTRIBUTES if (value := element.get(name)) is not None),
+    ]
+
+
+def is_indexable(path: str) -> bool:
+    """Return whether a path can be resolved without scanning all siblings."""
+    return _steps(path.removesuffix("/comment")) is not None
+
+
+def _has(element: Element, step: _Step) -> bool:
+    return all(element.get(name) == value for name, value in step.tests)
+
+
+def _steps(path: str) -> list[_Step] | None:
+    """Return the steps of a path, or None if it is not a path of names and IDs."""
+    if len(path) > LENGTH_MAX:
+        return None
+    steps: list[_Step] = []
+    at = 0
+    while at < len(path):
+        if (step := _STEP.match(path, at)) is None:
+            return None
+        steps.append(_Step(step[1], [(name, value[1:-1]) for name, value in _TESTS.findall(step[2])]))
+        at = step.end()
+    return steps or None
+
+
+def _by_xpath(root: Element, path: str) -> Element | None:
+    try:
+        matches = root.xpath(path)
+    except etree.XPathError:
+        return None
+    if not isinstance(matches, list) or not matches or not isinstance(matches[0], etree._Element):
+        return None
+    return matches[0]
+
+
+# Which siblings have changed position, as Pacemaker's patch sets count it.
+
+T = TypeVar("T", bound=Hashable)
+
+
+def displaced_siblings(candidates: Iterable[T], before: Sequence[T], after: Sequence[T]) -> list[T]:
+    """Return those of `candidates` whose position differs, examining them in order.
+
+    Once a sibling is found to have moved to the front, its old position no longer counts for the others. For one that
+    moved to the back, its new position no longer counts.
+    """
+    if before == after:
+        return []
+    left_old, left_new = list(before), list(after)
+    moved = []
+    for sibling in candidates:
+        old, new = left_old.index(sibling), left_new.index(sibling)
+        if old == new:
+            continue
+        moved.append(sibling)
+        (left_old if old > new else left_new).pop(max(old, new))
+    return moved
+
+
+def displaced_attributes(before: list[tuple[str, str]], after: list[tuple[str, str]]) -> list[str]:
+    """Return the names of the attributes that kept their value but changed position."""
+    kept = dict(after)
+    return displaced_siblings(
+        [name for name, value in before if kept.get(name) == value], [n for n, _ in before], [n for n, _ in after]
+    )
