@@ -35,7 +35,6 @@ NOT_SERVED = {
     "tools/setup/check.py": (1, "tries whether a port is free"),
     "cli/quorate_arbiter.py": (1, "tries whether an address exists"),
     "cli/quorate_witness.py": (1, "tries whether an address exists"),
-    "cli/storage_changes.py": (1, "its `let_in` is about storage clients"),
 }
 
 

@@ -137,7 +137,7 @@ def test_no_class_is_changed():
     """A pickle may give any object a state, a class too."""
     before = EffectiveToken.advance_time
     named = pickle.dumps(EffectiveToken, 5)[2:-1].partition(b"\x8c")[2]
-    attack = b"\x80\x05\x8c" + named + b"N}\x8c\x09pass_timeK\x01s\x86b."
+    attack = b"\x80\x05\x8c" + named + b"N}\x8c\x0cadvance_timeK\x01s\x86b."
     assert pickle.loads(attack) is EffectiveToken and EffectiveToken.advance_time == 1  # so it would be
     EffectiveToken.advance_time = before  # type: ignore[method-assign]
     with pytest.raises(CheckpointError):

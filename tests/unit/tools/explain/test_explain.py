@@ -356,7 +356,7 @@ def test_explain_and_dot_work_on_a_file(tmp_path) -> None:  # type: ignore[no-un
 
 def test_an_arrow_that_another_path_implies_is_left_out() -> None:
     graph = schedule(scenario(primitive("a") + primitive("b"), '<rsc_order id="o" first="a" then="b"/>'), NOW).graph
-    arrows = transition_graph.direct_prerequisites(graph)
+    arrows = dot.direct_prerequisites(graph)
     keys = {action.id: action.key for synapse in graph.synapses for action in synapse.actions}
     start = next(number for number, key in keys.items() if key == "b_start_0")
     assert "a_start_0" in [keys[first] for first in arrows[start]]
