@@ -22,7 +22,7 @@ from quorate.core import effects as fx
 from quorate.core import events as ev
 from quorate.core.manager import Manager, ManagerConfiguration
 from quorate.core.recording import moments
-from quorate.core.remotes import permissions
+from quorate.core.remotes import rights
 from quorate.host.log import format_report
 from quorate.host.remote.calls import Calls
 from quorate.model import entries, update
@@ -174,7 +174,7 @@ PLAUSIBLE: Plausible = {
     "target": (REMOTE, "n2"),
     "resource": ("site", "site", REMOTE, "db"),
     "request": ("@new",),
-    "Question.request": lambda source: source.message(source.pick(permissions.OPEN)),
+    "Question.request": lambda source: source.message(source.pick(rights.OPEN)),
     "pattern": (False, False, False, True),
     "private": (False, False, False, True),
     "delay_ms": (0, 0, 100),
@@ -227,7 +227,7 @@ def _step(source: Source) -> tuple[Any, ...]:
         + ("word", "remote", "result", "agent", "agent", "attribute", "kernel", "wait")
     ):
         case "question":
-            request = _request(source, source.pick(permissions.OPEN))
+            request = _request(source, source.pick(rights.OPEN))
             return "remote_says", {
                 "type": "question",
                 "client": 1,

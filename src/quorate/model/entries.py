@@ -22,7 +22,7 @@ from quorate.model.ids import ViewId
 from quorate.model.promises import Promise
 from quorate.model.sentences import Said, Sentence
 from quorate.model.shared_settings import SHARED_KEYS
-from quorate.model.words import message_or_fallback
+from quorate.model.words import readable
 
 MAJORITY_STEP = (
     # The epochs of views with a majority are multiples of this. Other views get the consecutive epochs in between.
@@ -407,7 +407,7 @@ class FenceRequest(msgspec.Struct, frozen=True, kw_only=True, tag="fence"):
 
     @property
     def why(self) -> Said:
-        return message_or_fallback(self.said, self.cause)
+        return readable(self.said, self.cause)
 
 
 class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
@@ -431,7 +431,7 @@ class FenceResult(msgspec.Struct, frozen=True, kw_only=True, tag="fenced"):
 
     @property
     def why(self) -> Said:
-        return message_or_fallback(self.said, self.reason)
+        return readable(self.said, self.reason)
 
 
 class ManagerLapsed(msgspec.Struct, frozen=True, kw_only=True, tag="lapsed"):

@@ -25,7 +25,7 @@ from quorate.core.promises.table import PromiseTable
 from quorate.core.quorum.rights import Electorate
 from quorate.core.quorum.stop_timeouts import stop_ms
 from quorate.core.remotes import OfflineRemotePoller, RemoteHosts
-from quorate.core.remotes.permissions import is_result_acceptable
+from quorate.core.remotes.rights import is_result_acceptable
 from quorate.core.replication.machine import Replication
 from quorate.core.replication.replica import Identity
 from quorate.core.replication.state import ReplicatedState

@@ -2,7 +2,7 @@
 (send) and `HangUp` (disconnect).
 
 Commands that run on a remote node are clients of this manager, like those on its local socket. They may not send every
-request, because a remote node is not a member (`core/remotes/permissions`). If an action has secret parameters (`lrm://`),
+request, because a remote node is not a member (`core/remotes/rights`). If an action has secret parameters (`lrm://`),
 their values are sent to the remote node before the action.
 """
 
@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from quorate.core import effects, events
-from quorate.core.remotes import permissions
+from quorate.core.remotes import rights
 from quorate.host.agents import bundle_keys
 from quorate.host.keys import remote_key_of
 from quorate.host.secrets import SecretError, SecretStore
@@ -179,7 +179,7 @@ class Calls:
 
     def _on_question(self, link: RemoteLink, node: str, question: remote.Question) -> None:
         request, refusal = question.request, None
-        if not isinstance(request, permissions.OPEN):
+        if not isinstance(request, rights.OPEN):
             refusal = (
                 _RC_PERMISSION,
                 f"{node} is a remote node, which may not ask for this; do it on a node of the cluster",

@@ -101,6 +101,10 @@ def message_or_fallback(message: object, text: str) -> Said:
     return message
 
 
+# `model.entries` must import it by this name: a running manager of an earlier release may load that module late.
+readable = message_or_fallback
+
+
 def fields_of(template: str) -> set[str]:
     return {field for _, field, _, _ in string.Formatter().parse(template) if field}
 

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from quorate.core import events as ev
-from quorate.core.remotes import permissions
+from quorate.core.remotes import rights
 from quorate.core.replication import guard
 from quorate.core.replication.apply import Rules, apply_entry
 from quorate.model import entries
@@ -68,7 +68,7 @@ def test_its_public_attribute_stays_private_on_members(node: ManagerRig) -> None
 
 def test_private_is_not_logged_while_a_member_would_apply_it_to_all_nodes() -> None:
     for name, is_kept in (("pingd", False), (RESULT_ATTRIBUTE, True)):
-        request = permissions.confine_request(
+        request = rights.confine_request(
             "far", attribute(name, "far", private=True), delayed_count=0, has_own_privacy=False
         )
         assert isinstance(request, protocol.AttributeSet) and request.private == is_kept
@@ -152,7 +152,7 @@ def test_its_request_id_does_not_cancel_the_request_of_a_member(node: ManagerRig
 
 def test_it_reports_no_result_of_a_connection(node: ManagerRig) -> None:
     forged = msgspec.structs.replace(result("db", "stop", "far"), provider="pacemaker", agent="remote")
-    assert not permissions.is_result_acceptable(node.manager.state.cib, {}, "far", forged)
+    assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", forged)
 
 
 def test_nested_json_in_its_attributes_counts_as_no_value(node: ManagerRig) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from quorate.core.remotes import permissions
+from quorate.core.remotes import rights
 from quorate.model import entries
 from quorate.model.cib import status
 from quorate.model.messages import protocol
@@ -116,7 +116,7 @@ def test_passwords_of_what_it_never_runs_are_not_shown(node: ManagerRig) -> None
 def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) -> None:  # noqa: F811
     refused = ask(node, change(2, NEW, section="resources"), at)
     assert f"attribute of {resource}" in refused.message
-    trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", permissions.TRUSTED, "true")}'
+    trusted = f'<resources><primitive id="{resource}"><meta_attributes id="t">{pair("t", rights.TRUSTED, "true")}'
     assert (
         node.ask(change(3, f"{trusted}</meta_attributes></primitive></resources>".encode(), section="resources")).rc
         == 0
@@ -126,7 +126,9 @@ def test_a_trusted_one_may_change_all(node: ManagerRig, at: str, resource: str) 
 
 
 def test_all_are_trusted_by_the_defaults_of_resources(node: ManagerRig) -> None:  # noqa: F811
-    defaults = f'<rsc_defaults><meta_attributes id="t">{pair("t", permissions.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
+    defaults = (
+        f'<rsc_defaults><meta_attributes id="t">{pair("t", rights.TRUSTED, "yes")}</meta_attributes></rsc_defaults>'
+    )
     assert node.ask(change(3, defaults.encode(), section="rsc_defaults")).rc == 0
     assert ask(node, change(4, NEW, section="resources"), "inside").rc == 0
 
@@ -150,28 +152,28 @@ def test_it_does_not_say_how_actions_of_other_nodes_have_ended(node: ManagerRig)
         )
 
     cib, said = node.manager.state.cib, result("web", "stop", "far")
-    assert not permissions.is_result_acceptable(cib, {"k": action("n2")}, "far", said)
-    assert not permissions.is_result_acceptable(cib, {"k": action("far", "db")}, "far", said)
-    assert permissions.is_result_acceptable(cib, {"k": action("far")}, "far", said)
+    assert not rights.is_result_acceptable(cib, {"k": action("n2")}, "far", said)
+    assert not rights.is_result_acceptable(cib, {"k": action("far", "db")}, "far", said)
+    assert rights.is_result_acceptable(cib, {"k": action("far")}, "far", said)
 
 
 def test_it_is_given_no_secrets_by_saying_that_a_service_runs_there(node: ManagerRig) -> None:  # noqa: F811
     """The cluster would stop it, with all that its agent needs for that."""
     cib = node.manager.state.cib
-    assert permissions.is_result_acceptable(cib, {}, "far", result("db:1", "monitor", "far"))
-    assert not permissions.is_result_acceptable(cib, {}, "far", result("web", "start", "far"))  # never looked for there
-    assert not permissions.is_result_acceptable(
+    assert rights.is_result_acceptable(cib, {}, "far", result("db:1", "monitor", "far"))
+    assert not rights.is_result_acceptable(cib, {}, "far", result("web", "start", "far"))  # never looked for there
+    assert not rights.is_result_acceptable(
         cib, {}, "far", msgspec.structs.replace(result("db:0", "start", "far"), agent_class="stonith")
     )
 
 
 @pytest.mark.parametrize(
-    "odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * permissions.BYTES_MAX}, {"call_id": 1 << 62}]
+    "odd", [{"changed_at": 2**64 - 1}, {"rc": -5}, {"digest": "x" * rights.BYTES_MAX}, {"call_id": 1 << 62}]
 )
 def test_results_with_which_nobody_can_calculate_do_not_count(node: ManagerRig, odd: dict[str, Any]) -> None:  # noqa: F811
     said = result("db:0", "monitor", "far")
-    assert permissions.is_result_acceptable(node.manager.state.cib, {}, "far", said)
-    assert not permissions.is_result_acceptable(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
+    assert rights.is_result_acceptable(node.manager.state.cib, {}, "far", said)
+    assert not rights.is_result_acceptable(node.manager.state.cib, {}, "far", msgspec.structs.replace(said, **odd))
 
 
 def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:  # noqa: F811
@@ -179,11 +181,11 @@ def test_the_ids_of_its_attributes_count_too(node: ManagerRig) -> None:  # noqa:
     ask(node, msgspec.structs.replace(attribute("first", "far"), set_id="s" * 5_000))
     codes = [ask(node, attribute(f"a{number}", "far")).rc for number in range(100)]
     assert codes[:10] == [0] * 10 and codes[-1] == 4
-    assert len(node.manager.state.cib.serialize()) < 2 * permissions.TRANSIENT_BYTES_MAX
+    assert len(node.manager.state.cib.serialize()) < 2 * rights.TRANSIENT_BYTES_MAX
 
 
 def test_it_does_not_fill_the_memory_of_the_members(node: ManagerRig) -> None:  # noqa: F811
-    half = "x" * (permissions.TRANSIENT_BYTES_MAX // 2)
+    half = "x" * (rights.TRANSIENT_BYTES_MAX // 2)
     first, second = (protocol.AttributeSet(serial=1, request=name, name=name, value=half, node="far") for name in "ab")
     assert ask(node, first).rc == 0
     assert ask(node, second).rc == 4
@@ -228,4 +230,4 @@ def test_a_container_writes_for_the_service_of_its_bundle_and_is_trusted_by_the_
     assert refused.rc == 4 and refused.message.endswith("as a meta attribute of box")
     trusted = f'<meta_attributes id="t">{pair("t", "remote-trusted", "true")}</meta_attributes>'
     assert node.ask(change(3, box.format(trusted).encode(), section="resources")).rc == 0
-    assert permissions.is_trusted(node.manager.state.cib, "box-0")
+    assert rights.is_trusted(node.manager.state.cib, "box-0")

@@ -29,7 +29,7 @@ from quorate.core.fencing import Fencer
 from quorate.core.manager.arbiter_status import arbiters_report
 from quorate.core.manager.signs_of_life import Signs
 from quorate.core.parts import ClusterMoment, ManagerPart
-from quorate.core.remotes import permissions
+from quorate.core.remotes import rights
 from quorate.core.replication.outbox import NO_ROOM
 from quorate.model import entries
 from quorate.model.alerts import OWN_KINDS
@@ -198,14 +198,14 @@ class Requests(ManagerPart):
             return request
         replica = self._cluster.replica
         is_known = replica is not None and not replica.members_older_than(MEMBERS_PRIVACY)
-        return permissions.confine_request(
+        return rights.confine_request(
             remote, request, delayed_count=self._attributes.delayed_count(remote), has_own_privacy=is_known
         )
 
     def _on_request(self, event: ev.Asked, now: int) -> list[Output]:
         """Validate and authorize a request, then execute it, unless it is held because its target shows signs of life."""
         request = event.request
-        if event.remote and permissions.is_trusted(self._cluster.state.cib, event.remote):
+        if event.remote and rights.is_trusted(self._cluster.state.cib, event.remote):
             event = msgspec.structs.replace(event, remote="")
         for name in request.__struct_fields__:
             text = getattr(request, name)
@@ -217,7 +217,7 @@ class Requests(ManagerPart):
         request = self._confine(event.remote, self._normalize(request))
         event = msgspec.structs.replace(event, request=request)
         if event.remote and (
-            refused := permissions.refusal_reason(
+            refused := rights.refusal_reason(
                 self._cluster.state.cib, event.remote, request, self._attributes.pending_characters
             )
         ):

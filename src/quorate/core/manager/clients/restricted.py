@@ -5,7 +5,7 @@ see.
 - Root may send a request on behalf of another user, and is then treated as that user.
 - All users get the same status, except for the parts that need read permission: the CIB document, and the other fields
   that name a node. A user who may read nothing gets no status.
-- An untrusted remote node sees only what `core/remotes/permissions` allows, whichever user asks there.
+- An untrusted remote node sees only what `core/remotes/rights` allows, whichever user asks there.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 
 from quorate.core import events as ev
 from quorate.core.access.visible import filter_status, resources_of
-from quorate.core.remotes import permissions as rights
+from quorate.core.remotes import rights
 from quorate.core.replication.guard import hide_internal_sets
 from quorate.model.access.rules import Role
 from quorate.model.access.table import MANAGER
