@@ -292,7 +292,9 @@ class Node:
     def _inject_fault(self, store: Store) -> contextlib.AbstractContextManager[object]:
         if not self.fails_in or self.is_disabled:
             return contextlib.nullcontext()
-        owner, method = (store.log.table, "apply") if self.fails_in == "entry" else (store.clients, "settle")
+        owner, method = (
+            (store.log.table, "apply") if self.fails_in == "entry" else (store.clients, "answer_due_requests")
+        )
         return mock.patch.object(owner, method, _raise_fault)
 
     @property

@@ -158,7 +158,7 @@ def parse_operation(cursor: TokenCursor, context: Context) -> Element:
     if len(extra_attributes):
         element.insert(0, extra_attributes)
         if "interval" not in element.attrib:
-            for attribute in extra_attributes[:100]:  # Each comparison is slow.
+            for attribute in list(extra_attributes)[:100]:  # Each comparison is slow.
                 if hint := did_you_mean(attribute.get("name") or "", ("interval",)):
                     raise cursor.error(f"operation {name}: there is no option {attribute.get('name')}{hint}")
             raise cursor.error(
