@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import os
 import re
+import zlib
 from collections.abc import Callable
 from typing import Any
 
@@ -15,7 +16,7 @@ from quorate.model import network
 from quorate.model.entries import Position
 from quorate.model.files import authkey, remote_key
 from quorate.model.settings import Settings
-from quorate.model.settings.agreed import Agreed
+from quorate.model.settings.agreed import Agreed, pack_settings
 from quorate.model.state import files
 from quorate.model.store import backup
 from quorate.tools.shell.language import lexer
@@ -24,6 +25,7 @@ from quorate.tools.shell.language.sets import Context
 from .values import as_bytes, as_text
 
 KEY = b"k" * 32
+SYSFS_BYTES_MAX = 4096
 HEADER = Header(disk=b"d" * 16, key=KEY, block_bytes=512, cluster="c", created=1, base_term=1, nodes=(1, 2))
 CONTEXT = Context(find=lambda id: None, agent=lambda spec: ("ocf", "heartbeat", spec))
 # Parameters beside the input, by name.
@@ -36,7 +38,7 @@ ARGUMENTS: dict[str, Any] = {
     "cluster": "c",
     "keys": (KEY,),
     "key": "k",
-    "place": "n1",
+    "socket_id": "n1",
     "generation": 1,
     "version": 4,
     "hop_limit": 255,
@@ -83,6 +85,11 @@ def _slot(module: Any, case: Any) -> object:
     return module.read_record((data[: HEADER.block_bytes], data[HEADER.block_bytes :]), 0, 1, HEADER)
 
 
+def _history_record(module: Any, case: Any) -> object:
+    module._decode_record(as_bytes(case))
+    return module._decode_record(zlib.compress(as_bytes(case)))
+
+
 def is_refusal(result: object) -> bool:
     """Return whether a result is one by which a decoder refuses its input."""
     return (
@@ -107,30 +114,40 @@ CALLS: dict[str, Callable[[Any, Any], object]] = {
     "base.kernel:decode_names": lambda module, case: msgspec.msgpack.encode(
         module.decode_names(os.fsdecode(as_bytes(case)))
     ),
+    "console.api.endpoint:parse_etags": lambda module, case: module.parse_etags(as_text(case)),
+    "console.web.guard:parse_form": lambda module, case: module.parse_form(module.FORM_TYPE, as_bytes(case)),
+    "model.state.recording:decode_recording": lambda module, case: list(module.decode_recording(as_bytes(case))[1]),
+    "model.state.history:_decode_record": _history_record,
+    "model.watchdog_driver:parse_limits": lambda module, case: module.parse_limits(
+        dict.fromkeys(("identity", "min_timeout", "max_timeout", "nowayout"), as_text(case)[:SYSFS_BYTES_MAX])
+    ),
     "model.mounts:on_disks": lambda module, case: module.on_disks(as_text(case)),
     "model.options.option:Option.parse": _options,
-    "model.posix.syntax:Parser": lambda module, case: module.Parser(as_text(case)).tree(),
+    "model.posix.syntax:Parser.parse": lambda module, case: module.Parser(as_text(case)).parse(),
     "model.signed:read": _signed,
-    "model.state.files:unsealed": lambda module, case: module.decode_generation(1, as_bytes(case)),
+    "model.state.files:decode_generation": lambda module, case: module.decode_generation(1, as_bytes(case)),
     "tools.confinement.problems:parse_denials": lambda module, case: module.parse_denials(as_text(case).splitlines()),
     "tools.shell.language.lexer:split": lambda module, case: module.split(as_text(case)),
     "tools.shell.language.lexer:lines_of": lambda module, case: module.lines_of(as_text(case)),
     "tools.shell.language.parse:parse": lambda module, case: module.parse(lexer.split(as_text(case)) or ["a"], CONTEXT),
-    "tools.shell.main:parse_line": lambda module, case: module.parse_command_line(_words(case)),
+    "tools.shell.main:parse_command_line": lambda module, case: module.parse_command_line(_words(case)),
 }
 
 # Exceptions by which a decoder refuses its input, where its docstring does not name them.
 REFUSALS: dict[str, str] = {
+    "analysis.proof.runs:decode_run": "DecodeError",
+    "console.web.guard:parse_form": "Refused",
+    "tools.cib_text:parse_cib_root": "CommandFailed",
     "host.probes.interface:_parse_route": "ProbeError",
     "model.agents:parse_metadata": "AgentError",
     "model.cib.document:Cib.parse": "CibError",
     "model.cib.document:parse_fragment": "CibError",
     "model.fencing.devices:parse_agent": "AgentError",
     "model.files.authkey:parse": "AuthKeyError",
-    "model.messages.courier:decode_errand": "DecodeError",
-    "model.messages.courier:decode_examined": "DecodeError",
-    "model.messages.courier:decode_outcome": "DecodeError",
-    "model.posix.syntax:Parser": "PatternError",
+    "model.messages.peer_requests:decode_request": "DecodeError",
+    "model.messages.peer_requests:decode_examined": "DecodeError",
+    "model.messages.peer_requests:decode_outcome": "DecodeError",
+    "model.posix.syntax:Parser.parse": "PatternError",
     "model.settings:Settings.parse_bytes": "SettingsError",
     "model.time:_parse_day": "ValueError",
     "model.time:_parse_time": "ValueError",
@@ -141,41 +158,142 @@ REFUSALS: dict[str, str] = {
     "tools.shell.language.lexer:split": "LanguageError",
     "tools.shell.language.parse:parse": "LanguageError",
     "tools.shell.language.parse:parse_xml": "LanguageError",
-    "tools.shell.main:parse_line": "UsageError",
+    "tools.shell.main:parse_command_line": "UsageError",
     "tools.simulate.injection:parse_failure": "CommandFailed",
 }
 
 _SCHEDULER = "It reads a parsed CIB. The target `manager` runs the scheduler."
 _ARGUMENTS = "It reads the command line of whoever runs it."
+_STATEMENT = "It parses a part of a statement, and `tools.shell.language.parse:parse` calls it."
+_SHELL_INPUT = (
+    "It gets a statement from whoever runs the command, and passes it to the parsers of `tools.shell.language`."
+)
+_CIB = "It passes the bytes to a parser of `model.cib.document`."
+
+
+def _each(module: str, functions: str, reason: str) -> dict[str, str]:
+    return {f"{module}:{function}": reason for function in functions.split()}
+
+
 # What looks like a decoder and has no target of its own, with the reason.
 EXEMPT: dict[str, str] = {
     "checks.programs:_parse_answer": "It reads what `sandbox_init` has written with `json.dumps`.",
-    "console.pages.acts:read_act": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
+    "console.pages.actions:parse_action": "It gets the fields of a form that Starlette has parsed, from a user who has logged in.",
     "core.scheduler.facts.history_entries:parse_operation": _SCHEDULER,
-    "core.scheduler.facts.options:decode": _SCHEDULER,
-    "core.scheduler.facts.resource_options:decode": _SCHEDULER,
     "core.scheduler.facts.resource_options:_decode_requires": _SCHEDULER,
     "host.agents.runner:AgentRunner._read_metadata": "It runs an agent. `parse_metadata` and `read_facts` get the output.",
     "host.alerts.alert_links:Links.read": "It hands the token to `model.alerts.answers:read`.",
     "host.engine.adapters.corosync:MapHandle.read": "It calls Corosync's library.",
     "host.services.records:Records.read": "It opens a file that only root can write.",
-    "host.sockets.connections:_read": "It unpacks a struct of fixed layout that the kernel has filled, without any name in it.",
+    "host.sockets.connections:_parse_connection": "It unpacks a struct of fixed layout that the kernel has filled, without any name in it.",
     "model.decoding:Decoder.decode": "It is a protocol, without code.",
     "model.files.authkey:_parse_line": "`parse` of its module calls it.",
     "model.files.remote_key:_parse_line": "`parse` of its module calls it.",
     "model.files.toml:read": "The parsers of the detector, the witness and the lock service call it.",
     "tools.backends.offline:OfflineBackend._parse": "It hands the bytes to `Cib.parse`.",
-    "tools.doctor.machine:parse_cards": "It gets the parsed output of `ip -json`, in a command of the administrator.",
+    "tools.doctor.machine:parse_interfaces": "It gets the parsed output of `ip -json`, in a command of the administrator.",
     "tools.options:OptionTable.parse": _ARGUMENTS,
     "cli.claim:_ClaimCommand.parse_args": _ARGUMENTS,
+    "analysis.replay.terminal:parse_time_ns": _ARGUMENTS,
+    "analysis.whatif.changes:parse_change": _ARGUMENTS,
+    "base.frames:_parse_length": "It converts a header of fixed size to a number and compares that with the limit.",
+    "cli.link:_parse_link_args": _ARGUMENTS,
+    "cli.set:parse_pairs": _ARGUMENTS,
+    "cli.takeover:_parse_decision_and_node": _ARGUMENTS,
+    **_each("cli.update", "_parse_window _parse_program", _ARGUMENTS),
+    "console.api.actions:_parse_action": "It needs the API call of a user who has logged in. msgspec decodes the body.",
+    "console.reading.snapshot:parse_cib": _CIB,
+    **_each(
+        "core.arbitration.disk_format",
+        "_decode_header_copy _decode_record_copy _decode_authenticated _decode_envelope",
+        "`read_header` or `read_record` calls it.",
+    ),
+    "core.manager.settings.files:_parse_or_none": "It passes the text to the parser of the settings.",
+    "core.store.table:KeyTable.read_range": "It looks up keys and decodes nothing.",
+    "host.detector.probes:_read_includes": "It opens files. `model.files.keepalived:parse` gets their text.",
+    **_each(
+        "host.slowness.sockets",
+        "_parse_address _parse_reply",
+        "It reads the kernel's socket tables, which hold only numbers.",
+    ),
+    "host.slowness.tasks:_parse_call_table": "It reads constants of its module.",
+    "model.alerts.answers:_decode_base64url": "`read` of its module calls it.",
+    "model.cib.operations:_parse_input": _CIB,
+    **_each(
+        "model.options.option",
+        "_parse_string _parse_boolean _parse_number _parse_score _parse_time _parse_percentage _parse_select",
+        "`Option.parse` calls it.",
+    ),
+    **_each(
+        "model.posix.syntax",
+        """Parser._parse_alternatives Parser._parse_sequence Parser._parse_repeats Parser._parse_quantifier
+        Parser._parse_atom Parser._parse_group Parser._parse_escape Parser._parse_bracket Parser._parse_bracket_item
+        Parser._parse_bracket_char Parser._read_until""",
+        "`Parser.parse` calls it.",
+    ),
+    "model.settings:decode_file": "`Settings.parse_bytes` calls it.",
+    "model.settings.parser:SettingsReader._parse_node_address": "`Settings.parse` calls it.",
+    **_each("model.state.usage", "_parse_services _parse_triple", "`parse_usage` calls it."),
+    "model.settings.changes:_parse_value": _ARGUMENTS,
+    "model.state.console:_decode_secret": "It passes a secret that the cluster has stored to `decode_json`.",
+    "model.time:parse_rule_time": "It passes the text to `parse_zoned`.",
+    "model.values:parse_digits": "`parse_integer` calls it, with digits only.",
+    "tools.apply.document:_DocumentReader._parse": "`read` of its module calls it.",
+    "tools.apply.resources:_parse_line": _SHELL_INPUT,
+    "tools.backends.live:_parse_cib": _CIB,
+    "tools.pacemaker_commands.cibsecret:_decode_secret": "It passes the bytes on to `model.files.saved_text:decode_text`.",
+    "tools.report.recordings:_decode_events": "It passes the bytes to `decode_recording`, and the frames to their decoder.",
+    "tools.confinement.problems:_decode_field": "`parse_denials` calls it.",
+    "tools.migration.old_cluster:_parse_cib": _CIB,
+    **_each("tools.options", "_Parser._parse_long _Parser._parse_short", _ARGUMENTS),
+    "tools.pacemaker_commands.crm_error:_parse_codes": _ARGUMENTS,
+    "tools.pacemaker_commands.crm_ticket:parse_update": _ARGUMENTS,
+    **_each("tools.pacemaker_commands.iso8601", "parse_date parse_period", _ARGUMENTS),
+    "tools.pacemaker_commands.resource_agents:parse_overrides": _ARGUMENTS,
+    "tools.shell.configuration:StagedCib._parse_line": _SHELL_INPUT,
+    **_each(
+        "tools.shell.language.constraints",
+        "_parse_sets parse_location _parse_location_target parse_colocation parse_order parse_ticket",
+        _STATEMENT,
+    ),
+    **_each(
+        "tools.shell.language.others",
+        """parse_property_set parse_rsc_defaults parse_op_defaults _parse_option_set parse_node parse_fencing_topology
+        parse_tag parse_role _parse_permissions parse_acl_target parse_acl_group _parse_acl_subject parse_user
+        parse_alert _parse_alert_sets _parse_select _parse_recipient""",
+        _STATEMENT,
+    ),
+    **_each(
+        "tools.shell.language.resources",
+        """parse_primitive parse_template parse_description _parse_resource_body _parse_operations_ids parse_operation
+        _parse_operation_pairs parse_group parse_clone parse_master parse_promotable _parse_clone_as
+        _parse_container_body parse_bundle _parse_xml_attributes""",
+        _STATEMENT,
+    ),
+    "tools.shell.language.resources:parse_monitor": _ARGUMENTS,
+    **_each(
+        "tools.shell.language.sets",
+        """parse_attribute_set _parse_ids parse_pairs parse_pair parse_rule _parse_expression _parse_date_expression
+        _parse_date_pairs""",
+        _STATEMENT,
+    ),
+    "tools.shell.levels.configure_load:_parse_xml_line": _SHELL_INPUT,
+    "tools.shell.levels.resource:_parse_move_args": _ARGUMENTS,
+    "tools.storage.access:_parse_clientspec": _ARGUMENTS,
+    **_each(
+        "tools.storage.arguments",
+        "parse_set_name parse_disks parse_device_path parse_volumes parse_ports parse_address parse_portals",
+        _ARGUMENTS,
+    ),
+    **_each("tools.times", "_parse_time_of_day _parse_local_time", "`parse_time` calls it."),
 }
 
 OF_ATTRIBUTES = (
-    "model.update:read_word",
-    "model.state.usage:read",
+    "model.update:parse_order_result",
+    "model.state.usage:parse_usage",
     "model.state.link_faults:decode",
-    "model.store.won:read",
-    "core.manager.signs:read",
+    "model.store.won:parse_attribute",
+    "core.manager.signs_of_life:decode_signs",
 )
 
 SETTINGS = """cluster = "c"
@@ -211,8 +329,25 @@ _DENIALS = (
 )
 # Good inputs, in which the fuzzer replaces a few words.
 SAMPLES: dict[str, tuple[str | bytes, ...]] = {
+    "console.metrics.pacemaker:_parse_timestamp": ("Sat Nov 21 11:59:11 2026",),
+    "console.web.guard:parse_form": ("a=1&b=%C3%A4",),
+    "core.doctor.quorum:_parse_ip": ("127.0.0.1", "::1"),
+    "host.agents.plans:_parse_lsb_header": (
+        "### BEGIN INIT INFO\n# Provides: a\n# Description: b\n#  c\n### END INIT INFO\n",
+    ),
+    "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
+    "host.detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
+    "host.manager.absent_nodes:parse_refusal": (
+        b"E" + bytes(19) + b"\3\3" + bytes(6) + b"E" + bytes(8) + b"\x11" + bytes(18),
+    ),
+    "host.manager.absent_nodes:parse_refusal6": (b"\1\4" + bytes(12) + b"\x11" + bytes(41),),
+    "model.settings.agreed:unpack_settings": (pack_settings(Agreed.from_settings(Settings.parse(SETTINGS, "fuzz"))),),
+    "model.state.history:parse_reaches_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
+    "model.watchdog_driver:parse_limits": ("1", "60"),
+    "peer_requests.console:_parse_key_pair": ("a\n-----BEGIN PRIVATE KEY-----\nb\n",),
+    "tools.cib_text:parse_cib_root": (CIB,),
     "core.executor.results:read_facts": (_METADATA,),
-    "core.manager.signs:read": ("key|n2|net0|127.0.0.2 engine|n3||",),
+    "core.manager.signs_of_life:decode_signs": ("key|n2|net0|127.0.0.2 engine|n3||",),
     "core.quorum.last_man:parse": ("3 n1 n2 / n1 n2 n3",),
     "core.scheduler.facts.history_entries:parse_transition_key": ("1:2:0:8d0e5c5a-0000-4000-8000-000000000000",),
     "core.scheduler.facts.resource_options:parse_role": ("Started", "Master"),
@@ -229,7 +364,7 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.mounts:on_disks": ("36 35 8:1 / /mnt\\040a rw,noatime master:1 - ext4 /dev/sda1 rw,errors=remount-ro\n",),
     "model.network:parse_arp": (network.arp_request(b"\x02abcde", "127.0.0.1", "127.0.0.2"),),
     "model.options.option:Option.parse": ("10", "10s", "true", "b", "50%", "-INFINITY", "PT10S"),
-    "model.posix.syntax:Parser": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
+    "model.posix.syntax:Parser.parse": ("^(a|b[[:digit:]x-z]){1,3}c*$",),
     "model.rules.date_spec:parse_range": ("1-5",),
     "model.settings.agreed:Agreed.parse": (Agreed.from_settings(Settings.parse(SETTINGS, "fuzz")).text,),
     "model.settings.corosync:parse": ("totem {\n version: 2\n}\nnodelist {\n node {\n nodeid: 1\n }\n}\n",),
@@ -238,16 +373,18 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "model.state.files:parse_journal": (
         files.journal_header(1, Position(1, 1)) + files.encode_record(1, Position(1, 2), b"a"),
     ),
-    "model.state.usage:read": ("4096/512/2 web=10/20/3 db=100/200/30",),
+    "model.state.usage:parse_usage": ("4096/512/2 web=10/20/3 db=100/200/30",),
     "model.store.backup:decode": (backup.encode({b"/a": b"b", b"/c": b"\xff"}, node="n1", taken="now", revision=1),),
-    "model.store.won:read": ("10,2,,a",),
+    "model.store.won:parse_attribute": ("10,2,,a",),
     "model.time:_parse_day": ("2024-02-29", "2024-W09-4", "2024-060"),
     "model.time:_parse_time": ("12:30:59 +01:00",),
     "model.time:parse_duration": ("P1Y2M3DT4H5M6S", "P2W"),
     "model.time:parse_interval_ms": ("10s", "1.5 min", "PT10S"),
     "model.time:parse_moment": _MOMENTS,
     "model.time:parse_zoned": _MOMENTS,
-    "model.update:read_word": ('{"boot_id":"b","key":"u/1","outcome":"done","survey":{"manager":"apt","count":1}}',),
+    "model.update:parse_order_result": (
+        '{"boot_id":"b","key":"u/1","outcome":"done","survey":{"manager":"apt","count":1}}',
+    ),
     "model.values:parse_integer": ("-10",),
     "model.values:parse_score": ("-10", "+INFINITY"),
     "store.etcd.messages:parse": (
@@ -261,5 +398,5 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     "tools.shell.language.parse:parse": _SHELL,
     "tools.shell.language.parse:parse_xml": ('<primitive id="p" class="ocf" type="Dummy"/>',),
     "tools.simulate.injection:parse_failure": ("web_monitor_10000@n1=7",),
-    "tools.when:parse_time": ("2024-02-29 12:30:59", "10 minutes ago", "12:30", "last monday at 18:00"),
+    "tools.times:parse_time": ("2024-02-29 12:30:59", "10 minutes ago", "12:30", "last monday at 18:00"),
 }

@@ -34,7 +34,7 @@ from quorate.model.entries import Position
 from quorate.model.files import detector
 from quorate.model.messages import enrolment
 from quorate.model.settings import OPTIONS
-from quorate.model.state import files
+from quorate.model.state import files, recording
 from quorate.model.state.console import Scope
 from quorate.peer_requests.visitors import sessions
 
@@ -150,7 +150,7 @@ def _session_cookie(source: Source) -> str:
         id="a", user="root", scope=source.value(type_info(Scope), 1), began_at=1, ends_at=2, closed_at=0
     )
     body = _base64(as_bytes(Json(_message(source, session))))
-    return f"{body}.{signed.signature(body, ARGUMENTS['key'], 'session ' + ARGUMENTS['place'])}"
+    return f"{body}.{signed.signature(body, ARGUMENTS['key'], 'session ' + ARGUMENTS['socket_id'])}"
 
 
 def _disk_block(source: Source, valid: bytes) -> bytes:
@@ -272,6 +272,13 @@ def _recorded_events(source: Source) -> Packed:
     return Packed([source.value(type_info(moments.RecordedEvent), 20) for _ in range(source.pick((0, 1, 1, 2)))])
 
 
+def _recording(source: Source) -> bytes:
+    writer = recording.Frames()
+    opening = as_bytes(Packed(source.message(recording.Opening)))
+    data = b"quorate recording %d\n" % recording.FORMAT + writer.frame(opening) + writer.frame(b"a")
+    return data[:-1] if source.one_in(5) else data
+
+
 def _document(text: str, kind: Any) -> Maker:
     """Return the maker of a TOML file with the shape `kind`: the valid `text` with a few changes, or any values for the real keys."""
     return lambda source: Toml(source.message(kind) if source.one_in(5) else _changed_tree(source, tomllib.loads(text)))
@@ -330,6 +337,7 @@ MAKERS: dict[str, Maker] = {
     "model.alerts.answers:read": _answer_token,
     "model.engine.wire:unpack_header": _packet_header,
     "model.files.detector:parse": _document(_DETECTOR, detector.DetectorFile),
+    "model.state.recording:decode_recording": _recording,
     "model.messages.enrolment:read_code": _enrolment_code,
     "model.network:parse_advertisement": _advertisement,
     "model.network:parse_echo_reply": _echo_reply,
@@ -337,7 +345,7 @@ MAKERS: dict[str, Maker] = {
     "model.settings:Settings.parse_bytes": _settings,
     "model.state.files:parse_journal": _journal,
     "model.state.files:parse_promise": _promise,
-    "model.state.files:unsealed": _generation,
+    "model.state.files:decode_generation": _generation,
     "peer_requests.visitors.sessions:read": _session_cookie,
     "arbiter_servers.lock_service.config:parse": _document(_LOCK_SERVICE, lock_config.ArbiterConfig),
     "arbiter_servers.witness.config:parse": _document(witness_config.EXAMPLE, witness_config.WitnessConfig),

@@ -99,7 +99,7 @@ def test_a_target_that_accepts_nothing_fails_the_run(capsys: pytest.CaptureFixtu
         "core.arbitration.disk_format:read_header",
         "model.state.files:parse_journal",
         "base.frames:FrameReader.feed",
-        "model.store.won:read",
+        "model.store.won:parse_attribute",
     ],
 )
 def test_a_refusal_by_return_value_is_not_counted_as_accepted(name: str) -> None:
