@@ -153,3 +153,23 @@ print([name for name in sys.modules if name.startswith("quorate") and name not i
 def test_a_proof_reads_the_task_of_a_console_of_the_last_release(old: str) -> None:
     task = TaskUnpickler(io.BytesIO(output_of(CONSOLE, old, TOML))).load()
     assert task == Task(settings=Settings.parse(TOML, "quorate.toml"), cib=b"<cib/>")
+
+
+def test_an_engine_of_the_last_release_opens_its_first_shared_link(tmp_path: Path) -> None:
+    """It loads `shared` from the new files, and that extends the old `udp`."""
+    script = """
+import sys
+old, new = sys.argv[1:]
+sys.path.insert(0, old)
+from quorate.host.engine import adapters
+from quorate.host.engine.adapters import udp
+
+adapters.__path__[:] = [place.replace(old, new) for place in adapters.__path__]
+from quorate.host.engine.adapters import shared
+
+assert udp.__file__.startswith(old) and shared.__file__.startswith(new)
+link = shared.SharedLink("all", 0, 0, 1, {1: "127.0.0.1", 2: "127.0.0.2"}, "broadcast", "127.255.255.255", 1)
+link.open()
+link.close()
+"""
+    output_of(script, modules_of(RELEASED, tmp_path), str(TOP / "src"))

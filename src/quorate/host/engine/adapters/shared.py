@@ -19,7 +19,7 @@ import struct
 from collections.abc import Mapping, Sequence
 
 from . import LinkError
-from .udp import UdpLink, enlarge_buffers, mark_urgent, read_datagrams
+from .udp import UdpLink, enlarge, mark_urgent, read_datagrams
 
 _IP_MULTICAST_ALL = 49  # linux/in.h; the socket module does not define it
 _INTERFACES_6 = "/proc/net/if_inet6"
@@ -74,7 +74,7 @@ class SharedLink(UdpLink):
         except OSError:
             sock.close()
             raise
-        enlarge_buffers(sock)
+        enlarge(sock)
         mark_urgent(sock)
         return sock
 
@@ -130,20 +130,20 @@ class SharedLink(UdpLink):
     def address_of(self, peer: int) -> str:
         return f"{super().address_of(peer)} by {self._target}"
 
-    def _socket_settings(self) -> tuple[object, ...]:
-        return (*super()._socket_settings(), self._target, self._ttl)
+    def _socket_of(self) -> tuple[object, ...]:
+        return (*super()._socket_of(), self._target, self._ttl)
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams from each of the two sockets, and drop those that this node sent."""
         received: list[tuple[bytes, str]] = []
         for sock in (self._group_socket, self._socket):
             if sock is not None:
-                received += (pair for pair in read_datagrams(sock, limit, self._port_limiter) if pair[1] != self._own)
+                received += (pair for pair in read_datagrams(sock, limit, self._others) if pair[1] != self._own)
         return received
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams once to the group if they are for all peers, and otherwise to each peer."""
-        if self._socket is None or self._destinations.keys() != frozenset(peers):
+        if self._socket is None or self._ways.keys() != frozenset(peers):
             return super().send(peers, datagrams, priority)
         try:
             if self._is_stale:

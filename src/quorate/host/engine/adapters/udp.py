@@ -101,11 +101,11 @@ class UdpLink:
         self._peers = {peer: (address, port) for peer, address in addresses.items() if peer != node}
         self._senders = {address: peer for peer, (address, _) in self._peers.items()}
         # by peer: the current (address, port), then previous ones
-        self._destinations: dict[int, tuple[tuple[str, int], ...]] = {}
+        self._ways: dict[int, tuple[tuple[str, int], ...]] = {}
         self.settle()
         self._socket: socket.socket | None = None
         self._sends_runs = False
-        self._port_limiter = OtherPortLimiter(port)
+        self._others = OtherPortLimiter(port)
         self.dropped = 0  # datagrams lost because the kernel's send buffer was full
 
     def open(self) -> None:
@@ -123,7 +123,7 @@ class UdpLink:
         except OSError as error:
             sock.close()
             raise LinkError(self._format_open_error(error), error) from None
-        enlarge_buffers(sock)
+        enlarge(sock)
         mark_urgent(sock)
         self._sends_runs = _supports_runs(sock)
         self._socket = sock
@@ -141,9 +141,9 @@ class UdpLink:
         return False
 
     def address_of(self, peer: int) -> str:
-        if peer not in self._destinations:
+        if peer not in self._ways:
             return "none"
-        address, port = self._destinations[peer][0]
+        address, port = self._ways[peer][0]
         return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
 
     def own_address(self) -> str:
@@ -154,34 +154,32 @@ class UdpLink:
         """Return the peer that has this address. Until `settle` is called, previous addresses count too."""
         peer = self._senders.get(address)
         return (
-            peer
-            if peer is not None
-            else next((former for former in self._destinations if self.is_from(former, address)), None)
+            peer if peer is not None else next((former for former in self._ways if self.is_from(former, address)), None)
         )
 
     def is_from(self, peer: int, address: str) -> bool:
-        return any(address == peer_address for peer_address, _ in self._destinations.get(peer, ()))
+        return any(address == peer_address for peer_address, _ in self._ways.get(peer, ()))
 
     def adopt(self, following: Link) -> bool:
-        if not isinstance(following, UdpLink) or self._socket_settings() != following._socket_settings():
+        if not isinstance(following, UdpLink) or self._socket_of() != following._socket_of():
             return False
         self.name = following.name
         self._peers, self._senders = following._peers, following._senders
         for peer, destination in following._peers.items():
-            previous = self._destinations.get(peer, ())
-            self._destinations[peer] = (destination, *(other for other in previous if other != destination))
+            previous = self._ways.get(peer, ())
+            self._ways[peer] = (destination, *(other for other in previous if other != destination))
         return True
 
-    def _socket_settings(self) -> tuple[object, ...]:
+    def _socket_of(self) -> tuple[object, ...]:
         """Return the settings that the open socket depends on."""
         return (self.kind, self._own, self._port)
 
     def settle(self) -> None:
-        self._destinations = {peer: (destination,) for peer, destination in self._peers.items()}
+        self._ways = {peer: (destination,) for peer, destination in self._peers.items()}
 
     def receive(self, limit: int) -> list[tuple[bytes, str]]:
         """Read at most `limit` datagrams with their sender's address."""
-        return [] if self._socket is None else read_datagrams(self._socket, limit, self._port_limiter)
+        return [] if self._socket is None else read_datagrams(self._socket, limit, self._others)
 
     def send(self, peers: tuple[int, ...], datagrams: Sequence[bytes], priority: int) -> str | None:
         """Send the datagrams to each peer. Return the cause if the kernel refused a send; a full buffer only counts as
@@ -192,7 +190,7 @@ class UdpLink:
         parts = self._parts_of(datagrams)
         cause = None
         for peer in peers:
-            for destination in self._destinations.get(peer, ()):
+            for destination in self._ways.get(peer, ()):
                 try:
                     for data, size in parts:
                         self._send_part(self._socket, data, size, destination)
@@ -269,7 +267,7 @@ def read_datagrams(source: socket.socket, limit: int, limiter: OtherPortLimiter)
     return received
 
 
-def enlarge_buffers(sock: socket.socket) -> None:
+def enlarge(sock: socket.socket) -> None:
     """Enlarge the socket's buffers, beyond the system limit if this process has the privilege."""
     for forced, plain, size in (
         (_SO_RCVBUFFORCE, socket.SO_RCVBUF, _RECEIVE_BUFFER),
