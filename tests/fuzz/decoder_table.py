@@ -337,10 +337,10 @@ SAMPLES: dict[str, tuple[str | bytes, ...]] = {
     ),
     "host.alerts.answering:parse_fields": ("a=1&b=%C3%A4",),
     "host.detector.probes:parse_addresses": ("    inet 127.0.0.1/8 scope host lo\n::1\n",),
-    "host.manager.absent_nodes:parse_refusal": (
+    "host.manager.icmp_refusals:parse_refusal": (
         b"E" + bytes(19) + b"\3\3" + bytes(6) + b"E" + bytes(8) + b"\x11" + bytes(18),
     ),
-    "host.manager.absent_nodes:parse_refusal6": (b"\1\4" + bytes(12) + b"\x11" + bytes(41),),
+    "host.manager.icmp_refusals:parse_refusal6": (b"\1\4" + bytes(12) + b"\x11" + bytes(41),),
     "model.settings.agreed:unpack_settings": (pack_settings(Agreed.from_settings(Settings.parse(SETTINGS, "fuzz"))),),
     "model.state.history:parse_reaches_comment": ("<cib/><!-- quorate-lineages 1:0123456789abcdef:2 -->\n",),
     "model.watchdog_driver:parse_limits": ("1", "60"),
