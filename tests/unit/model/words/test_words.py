@@ -72,7 +72,7 @@ PARTS = {
     "witness": ("core/witness.py",),
 }
 FROM_TABLES = ("drill",)  # many codes stand in a table, and are said with the same fields
-SPEAKERS = ("say", "words")  # `words(code, ...)` is what pages call
+SPEAKERS = ("say", "i18n")  # `i18n(code, ...)` is what pages call
 
 
 def trees_of(part: str) -> list[ast.Module]:
