@@ -251,7 +251,9 @@ class ExportHolder:
                 # If in doubt, assume a lost client, so that no stale I/O is released.
                 client_lost, borrower_silent = True, False
             self._inbox.put(
-                lambda result=(export, changes, flows, client_lost, borrower_silent): result[0].on_poll_result(*result[1:])  # type: ignore[misc]
+                lambda result=(export, changes, flows, client_lost, borrower_silent): result[0].on_poll_result(
+                    *result[1:]
+                )  # type: ignore[misc]
             )
         self._inbox.put(self._on_poll_done)
 

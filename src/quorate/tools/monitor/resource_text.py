@@ -306,7 +306,9 @@ def write_storage_sets(status: ClusterStatus, lines: Lines) -> None:
         if status.shows_resource(resource_by_id.get(state.storage_set.resource), state.storage_set.resource)
     ]
     away = [
-        f"{state.storage_set.name}: {state.location_text}" for state in set_states if state.whereabouts is SetLocation.AWAY
+        f"{state.storage_set.name}: {state.location_text}"
+        for state in set_states
+        if state.whereabouts is SetLocation.AWAY
     ]
     problems = [line for state in set_states for line in _format_problems(state)]
     for title, items in (("Storage Sets Away From Home", away), ("Storage Sets With Problems", problems)):

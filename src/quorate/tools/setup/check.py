@@ -364,7 +364,8 @@ def examine_driver(settings: Settings, directory: Path) -> Iterator[MachineProbl
         if problem:
             description, remedy = unpack_remedy(problem)
             message = with_remedy(
-                say("flaws.at", place=f"{settings.watchdog.device}{driver.identity_suffix}", problem=description), remedy
+                say("flaws.at", place=f"{settings.watchdog.device}{driver.identity_suffix}", problem=description),
+                remedy,
             )
             yield MachineProblem(fatal=False, place=f"{settings.source}: watchdog", said=message, code=code)
 

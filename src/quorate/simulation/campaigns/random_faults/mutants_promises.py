@@ -176,7 +176,9 @@ def leaves_unreleased() -> list[Any]:
     "rule 7: a grant is acquired with a lineage that nobody has confirmed", kinds="rival-lineages", recipes="lock-lapse"
 )
 def unconfirmed_lineage_wins() -> list[Any]:
-    return [mock.patch.object(Arbitration, "_lineage_for", lambda self, line, operation, now: self._epoch_and_lineage()[1])]
+    return [
+        mock.patch.object(Arbitration, "_lineage_for", lambda self, line, operation, now: self._epoch_and_lineage()[1])
+    ]
 
 
 @mutant(
