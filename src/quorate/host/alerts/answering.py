@@ -51,9 +51,9 @@ _BUTTONS = {"now": "Take over now", "no": "Do not take over"}
 class Refused(Exception):
     """A request is rejected. The exception has the HTTP `status` and a one-sentence localized message in `said`."""
 
-    def __init__(self, status: int, message: Said) -> None:
-        super().__init__(in_words(message))
-        self.status, self.said = status, message
+    def __init__(self, status: int, said: Said) -> None:
+        super().__init__(in_words(said))
+        self.status, self.said = status, said
 
 
 class ManagerUnavailable(Refused):
