@@ -66,7 +66,7 @@ def lease_never_ends() -> list[Any]:
 
     def patched_apply(self: Any, entry: Any, now: int, *, mine: bool, index: int) -> Any:
         effects = original(self, entry, now, mine=mine, index=index)
-        line = self._lines[entry.arbiter]
+        line = self._states[entry.arbiter]
         line.heard = msgspec.structs.replace(line.heard, until=1 << 61)
         return effects
 

@@ -347,7 +347,7 @@ def given_up_disk_alone() -> list[Any]:
         pair.checks.barred.clear()
         given_up.peer.power_off()
         given_up.switch_on()
-        pair.manager.confirmed(given_up)
+        pair.manager.confirm_peer_off(given_up)
 
     return [mock.patch.object(scenarios, "comes_back", comes_back)]
 
