@@ -11,7 +11,6 @@ monitor is not counted: a check that hangs must not hold up a fencing. Virtual d
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 import msgspec
@@ -702,8 +701,8 @@ class FenceExecution:
 def parse_hosts(output: str) -> frozenset[str]:
     """The first field of each line of an agent's `list` (name,alias), and the aliases; in small letters."""
     found: set[str] = set()
-    for line in output.lower().splitlines():
-        fields = [part.strip() for part in re.split(r"[,\t]", line.strip())]
+    for line in set(output.lower().splitlines()):
+        fields = [part.strip() for part in line.strip().replace("\t", ",").split(",", 2)]
         found.update(part for part in fields[:2] if part)
         found.update(fields[0].split()[:1])
     return frozenset(found)
