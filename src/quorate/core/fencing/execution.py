@@ -14,7 +14,6 @@ wait.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 import msgspec
@@ -789,8 +788,8 @@ class FenceExecution:
 def parse_hosts(output: str) -> frozenset[str]:
     """Parse the output of an agent's `list` action (name,alias per line) into a set of lowercase names and aliases."""
     hosts: set[str] = set()
-    for line in output.lower().splitlines():
-        fields = [part.strip() for part in re.split(r"[,\t]", line.strip())]
+    for line in set(output.lower().splitlines()):
+        fields = [part.strip() for part in line.strip().replace("\t", ",").split(",", 2)]
         hosts.update(part for part in fields[:2] if part)
         hosts.update(fields[0].split()[:1])
     return frozenset(hosts)

@@ -362,8 +362,7 @@ def test_a_fencing_for_a_failed_resource_names_it_for_a_day(tmp_path: Path) -> N
         out = run(tmp_path, "-1")
         assert (
             f"Fencing History:\n  * reboot of node2 by node1 for controller@node1 successful at "
-            f"{formatting.format_iso_time(began + 5)}: {cause}\n"
-            in out
+            f"{formatting.format_iso_time(began + 5)}: {cause}\n" in out
         )
         assert (
             f"  * reboot of node2 for controller@node1 pending: {cause}\n" in out
