@@ -32,7 +32,7 @@ PRECISE = """
 import ctypes
 libc = ctypes.CDLL(None)
 libc.madvise.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
-for begin, size, rights, path in list(realtime._files()):
+for begin, size, rights, path in list(realtime._mapped_files()):
     if realtime._is_large(path) and rights == "r-xp":
         for place in range(begin, begin + size, 8192):
             assert libc.madvise(place, 4096, 1) == 0

@@ -103,13 +103,13 @@ time.sleep(600)
         return bool(self.next_engine) and "spare started" in notes
     def next_at(self, now):
         return now + 20_000_000
-    def manager_ended(self, now):
+    def on_manager_exited(self, now):
         pass
-    def spare(self):
+    def standby_program(self):
         return [sys.executable, "-c", self.program, str(directory / "notes")]
     def programs(self):
         self.engine = "next"
-        return [("engine", self.spare())]
+        return [("engine", self.standby_program())]
 
 switch = Switch() if manager_does == "changes its engine" else None
 guardian = supervisor.Supervisor(chosen, Log("n1", "supervisor", str(directory / "log")), children, (), renewed, switch)

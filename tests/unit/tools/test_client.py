@@ -73,7 +73,7 @@ with socket.socket(socket.AF_UNIX) as listener, Connection(sys.argv[1], client="
         print(type(error).__name__)
 """
     done = subprocess.run([sys.executable, "-c", code, str(tmp_path)], capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout) == (0, "_Lost\n"), done.stderr
+    assert (done.returncode, done.stdout) == (0, "_ConnectionLost\n"), done.stderr
 
 
 def test_a_change_is_seen_by_the_next_query_of_the_same_user(manager: FakeManager, backend: LiveBackend) -> None:

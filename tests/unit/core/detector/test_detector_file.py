@@ -139,7 +139,7 @@ class Looks:
     def __init__(self, *web: Truth | None) -> None:
         self._web = list(web)
 
-    async def look(self) -> ProbeRound:
+    async def run_round(self) -> ProbeRound:
         web = self._web.pop(0)
         if not self._web:
             os.kill(os.getpid(), signal.SIGTERM)

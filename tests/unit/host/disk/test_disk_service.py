@@ -387,7 +387,7 @@ def test_another_path_to_the_same_disk_makes_no_second_writer(house: House) -> N
     while second.machine is None:
         second.turn()
     second.close()
-    assert first.machine is not None and first.machine.trouble == ""
+    assert first.machine is not None and first.machine.problem == ""
 
 
 def test_a_disk_that_is_to_come_is_noted_and_waited_for(house: House) -> None:
