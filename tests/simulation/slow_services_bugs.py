@@ -27,11 +27,11 @@ _judged = queue.diagnose
 # name: where, which name there, what stands in its place
 BUGS: Mapping[str, tuple[Any, str, Any]] = {
     "stopped-disk-is-slow": (slowness, "_STOPPED_STORAGE", frozenset()),
-    "silent-service-is-slow": (queue, "is_alive", lambda look, found: found.code in slowness._SLOW_CODES),
+    "silent-service-is-slow": (queue, "is_merely_slow", lambda look, found: found.code in slowness._SLOW_CODES),
     "first-look-counts": (queue, "diagnose", _first_look_counts),
     "looks-of-any-run": (Executor, "_on_agent_slow", _looks_of_any_run),
     "told-for-ever": (queue, "TOLERATED_NS", 1_000_000 * SECOND),
-    "never-told": (queue, "is_alive", lambda look, found: False),
+    "never-told": (queue, "is_merely_slow", lambda look, found: False),
 }
 
 

@@ -44,17 +44,15 @@ class Refused(Exception):
     pages show it, it is a localized message with a code. `remedy` says what the user can do.
     """
 
-    def __init__(self, status: int, code: str, message: Said, *, remedy: Said = "", rc: int = 1) -> None:
-        text = in_words(message)
+    def __init__(self, status: int, code: str, said: Said, *, remedy: Said = "", rc: int = 1) -> None:
+        text = in_words(said)
         super().__init__(text)
         self.status = status
         self.code = code
         self.remedy = in_words(remedy)
         self.help = Text(text=self.remedy, said=remedy)
         self.rc = rc
-        self.text = (
-            Text(text=text, code=message.code, said=message) if isinstance(message, Sentence) else Text(text=text)
-        )
+        self.text = Text(text=text, code=said.code, said=said) if isinstance(said, Sentence) else Text(text=text)
 
 
 class Cluster(Protocol):

@@ -91,7 +91,7 @@ class HttpRequest(msgspec.Struct, frozen=True, kw_only=True):
             try:
                 document = decode_json(self.body)
             except ValueError:
-                raise Refused(400, "The body is not JSON.") from None
+                raise Refused(400, say("entry.body-not-json")) from None
             token = str(document.get("token", "")) if isinstance(document, dict) else ""
         else:
             form = parse_fields(self.body.decode("ascii", "replace"))
@@ -110,7 +110,7 @@ def parse_fields(text: str) -> dict[str, list[str]]:
     try:
         return parse_qs(text, max_num_fields=QUERY_FIELDS_MAX)
     except ValueError:
-        raise Refused(400, "The fields of the request are malformed.") from None
+        raise Refused(400, say("entry.fields-malformed")) from None
 
 
 async def respond(manager: Path, request: HttpRequest, client: str) -> Response:

@@ -38,6 +38,7 @@ from quorate.model.access.rules import Role
 from quorate.model.alerts import answers
 from quorate.model.confinement import Need
 from quorate.model.messages import protocol
+from quorate.model.sentences import say
 from quorate.model.words import in_words
 
 from .alert_links import PATH
@@ -78,15 +79,15 @@ class Exchange:
                     case h11.Data(data=part):
                         self._body += part
                         if len(self._body) > BODY_BYTES_MAX:
-                            raise Refused(413, "The body is too long.")
+                            raise Refused(413, say("entry.body-too-long"))
                     case h11.EndOfMessage() if self._head is not None:
                         return msgspec.structs.replace(self._head, body=bytes(self._body))
                     case _:
                         return None
         except h11.RemoteProtocolError as error:
             if error.error_status_hint == HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE:
-                raise Refused(431, "The head of the request is too long.") from None
-            raise Refused(400, f"This is not a request that is understood here: {error}") from None
+                raise Refused(431, say("entry.head-too-long")) from None
+            raise Refused(400, say("entry.not-understood", error=str(error))) from None
 
     def continue_response(self) -> bytes:
         """Return "100 Continue" if the client is waiting for it before it sends the body, and b"" otherwise."""
@@ -107,15 +108,15 @@ def _request(head: h11.Request) -> HttpRequest:
     headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
     # a proxy in front may disagree on where the request ends
     if "transfer-encoding" in headers and "content-length" in headers:
-        raise Refused(400, "The request names two lengths.")
+        raise Refused(400, say("entry.two-lengths"))
     if int(headers.get("content-length", "0")) > BODY_BYTES_MAX:
-        raise Refused(413, "The body is too long.")
+        raise Refused(413, say("entry.body-too-long"))
     try:
         parts = urlsplit(head.target.decode("ascii"))
         if not parts.path.startswith("/"):
             raise ValueError(parts.path)
     except ValueError:
-        raise Refused(400, "The address is malformed.") from None
+        raise Refused(400, say("entry.address-malformed")) from None
     return HttpRequest(
         method=head.method.decode("ascii"), path=parts.path, query=parse_fields(parts.query), headers=headers
     )
@@ -174,9 +175,9 @@ class Receiver:
     async def _handle_request(self, request: HttpRequest) -> Response:
         """Return the response to one HTTP request. Raises Refused."""
         if not access.ANSWERS.allows(Role.OTHER, request.path):
-            raise Refused(404, "Answers to alerts are received here, and nothing else.")
+            raise Refused(404, say("entry.only-answers"))
         if request.method not in ("GET", "HEAD", "POST"):
-            raise Refused(405, "Look at the link, or send the answer with POST.")
+            raise Refused(405, say("entry.get-or-post"))
         return await respond(self._socket, request, "answers")
 
 

@@ -32,4 +32,13 @@ SENTENCES: Mapping[str, str] = {
     "foreign-origin": "此请求来自其他网站的页面，因此未执行任何操作。",
     "old-form": "此表单不属于您当前的会话，因此未执行任何操作。请重新加载页面。",
     "too-many": "每秒请求超过 10 个。请稍候。",
+    "body-not-json": "请求体不是 JSON。",
+    "fields-malformed": "请求的字段格式错误。",
+    "body-too-long": "请求体过长。",
+    "head-too-long": "请求头过长。",
+    "not-understood": "无法理解此请求：{error}",
+    "two-lengths": "请求中给出了两个长度。",
+    "address-malformed": "地址格式错误。",
+    "only-answers": "此处只接收对告警的答复。",
+    "get-or-post": "请打开链接，或用 POST 发送答复。",
 }

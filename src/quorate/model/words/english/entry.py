@@ -32,4 +32,13 @@ SENTENCES: Mapping[str, str] = {
     "foreign-origin": "This request comes from another site's page, so nothing was done.",
     "old-form": "This form is not of your present session, so nothing was done. Load the page again.",
     "too-many": "These are more than 10 requests a second. Wait a moment.",
+    "body-not-json": "The body is not JSON.",
+    "fields-malformed": "The fields of the request are malformed.",
+    "body-too-long": "The body is too long.",
+    "head-too-long": "The head of the request is too long.",
+    "not-understood": "This is not a request that is understood here: {error}",
+    "two-lengths": "The request names two lengths.",
+    "address-malformed": "The address is malformed.",
+    "only-answers": "Answers to alerts are received here, and nothing else.",
+    "get-or-post": "Look at the link, or send the answer with POST.",
 }
