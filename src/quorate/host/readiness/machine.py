@@ -177,7 +177,7 @@ def unit_files(name: str) -> tuple[str, ...]:
     """Return the files of a systemd unit: the effective unit file and its drop-ins."""
     if "." not in name:
         name += ".service"
-    generic = re.sub(r"@[^@]*(?=\.\w+$)", "@", name)
+    generic = re.sub(r"^([^@]*+@).*(?=\.\w+$)", r"\1", name)
     main = next(
         (
             path
