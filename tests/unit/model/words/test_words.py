@@ -38,6 +38,7 @@ PARTS = {
         "console/process.py",
         "peer_requests/visitors",
         "host/alerts/answering.py",
+        "host/alerts/receiver.py",
     ),
     "enrolment": ("model/messages/enrolment.py",),
     "errands": ("peer_requests", "model/messages/peer_requests.py"),
